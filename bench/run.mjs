@@ -14,6 +14,7 @@ const BENCHES = {
   api: script('api'),
   frames: script('frames'),
   joining: ['cargo', 'bench', '--locked', '-p', 'gossipstore-core', '--bench', 'joining', '--'],
+  relay: ['cargo', 'bench', '--locked', '-p', 'gossipstore-relay', '--bench', 'load', '--'],
   members: script('members'),
   direct: script('direct'),
   durable: script('durable'),

@@ -25,7 +25,12 @@ export default defineConfig<object, Settings>({
     // No screenshots in Firefox: Playwright would insert a style for them, and the page's Content
     // Security Policy reports that as an error.
     { name: 'chromium', use: { browsers: ['chromium'], screenshot: 'only-on-failure' } },
-    { name: 'firefox', use: { browsers: ['firefox'] }, testIgnore: 'sleep.spec.ts', ...inOtherBrowsers },
+    {
+      name: 'firefox',
+      use: { browsers: ['firefox'] },
+      testIgnore: ['deploy.spec.ts', 'sleep.spec.ts'],
+      ...inOtherBrowsers,
+    },
     // Projects with two browsers test that they are compatible. The person who joins later starts
     // the exchange and the earlier one answers, so each browser must do both.
     {

@@ -18,3 +18,12 @@ export async function set(page: Page, key: string, value: string): Promise<void>
     value,
   ] as const);
 }
+
+export function status(page: Page): Promise<Status> {
+  return page.evaluate(() => (window.gossipstore as { store: GossipStore }).store.status);
+}
+
+/** Waits until a member or a mailbox holds the same data. */
+export function synced(page: Page): Promise<void> {
+  return page.evaluate(() => (window.gossipstore as { store: GossipStore }).store.synced());
+}

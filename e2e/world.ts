@@ -12,6 +12,7 @@ import { freePort, startRelay } from '../scripts/relay.mjs';
 import { serve } from '../scripts/serve.mjs';
 import { type BrowserName, launch, PERMISSIONS } from './browsers.ts';
 import { Line } from './line.ts';
+import { status } from './store.ts';
 
 declare global {
   interface Window {
@@ -45,11 +46,12 @@ export class Relay {
   constructor(
     readonly port: number,
     private readonly identity: string,
+    private readonly options: string[],
   ) {}
 
   async start(): Promise<void> {
     const binary = process.env.GOSSIPSTORE_RELAY ?? relayBinary('dev');
-    this.#running = await startRelay({ binary, port: this.port, identity: this.identity });
+    this.#running = await startRelay({ binary, port: this.port, identity: this.identity, options: this.options });
   }
 
   async stop(): Promise<void> {
@@ -182,10 +184,7 @@ export class Person {
 
   /** The status of the store. */
   get status(): Promise<Status> {
-    return this.page.evaluate(() => {
-      const store = window.gossipstore?.store as GossipStore;
-      return store.status;
-    });
+    return status(this.page);
   }
 
   /** Waits until this number of other people are connected, all of them directly. */
@@ -237,6 +236,8 @@ export interface Arrangement {
   /** Returns the fragment of an invitation to the test's list, with these relays. */
   invite: (...relays: string[]) => string;
   relay: Relay;
+  /** Whether the relay keeps mailboxes. Tests of the paths between members turn them off. */
+  mailboxes: boolean;
 }
 
 export interface Settings {
@@ -277,10 +278,11 @@ export const test = base.extend<Arrangement, Settings & Standing>({
     { scope: 'worker' },
   ],
 
-  // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's needs from its pattern.
-  relay: async ({}, use, info) => {
+  mailboxes: [true, { option: true }],
+
+  relay: async ({ mailboxes }, use, info) => {
     const folder = mkdtempSync(join(tmpdir(), 'gossipstore-relay-'));
-    const relay = new Relay(await freePort(), join(folder, 'relay.key'));
+    const relay = new Relay(await freePort(), join(folder, 'relay.key'), mailboxes ? [] : ['--no-mailboxes']);
     await relay.start();
     await use(relay);
     await relay.stop();

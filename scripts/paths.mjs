@@ -31,12 +31,20 @@ export const PACKAGE_DIST = join(ROOT, 'wasm', 'dist');
 export const DEMO_DIST = join(ROOT, 'web-demo', 'dist');
 export const INTEROP_DIST = join(ROOT, 'interop', 'dist');
 
+/** The servers that tests put in front of the relay, unpacked from Debian's packages. */
+export const SERVERS = join(TOOLS, 'servers');
+
+/** Returns the file names of the relay and of the command line on an operating system. */
+export function programNames(os) {
+  return ['gossipstore-relay', 'gossipstore'].map((name) => (os === 'win32' ? `${name}.exe` : name));
+}
+
 /**
  * Returns the path of the relay's binary.
  * @param {'dev' | 'release'} profile
  */
 export function relayBinary(profile) {
-  const name = process.platform === 'win32' ? 'gossipstore-relay.exe' : 'gossipstore-relay';
+  const [name] = programNames(process.platform);
   return join(TARGET, profile === 'dev' ? 'debug' : 'release', name);
 }
 

@@ -2,11 +2,11 @@
 // second. It requires only Node and Rust with rustup. It installs exact versions (see
 // `versions.mjs`), and keeps tools that take minutes to compile outside the checkout (see
 // `paths.mjs`).
-import { readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { ask, dim, duration, Failure, green, heading, isMain, main, run } from './console.mjs';
 import { isLong } from './form.mjs';
-import { findChromedriver, findChromium, findFirefox, ROOT, TOOLS, TOOLS_BIN } from './paths.mjs';
+import { findChromedriver, findChromium, findFirefox, ROOT, SERVERS, TOOLS, TOOLS_BIN } from './paths.mjs';
 import { CARGO_DENY, GECKODRIVER, RUST_COMPONENTS, RUST_TARGETS, WASM_BINDGEN, WASM_PACK } from './versions.mjs';
 
 const NODE_MIN = [20, 19];
@@ -34,6 +34,7 @@ export async function setup({ tests = true, fuzz = tests, lint = false } = {}) {
   if (fuzz) await needCpp();
   if (tests) await needBrowsers();
   if (tests && process.platform === 'linux') await needWebKit();
+  if (tests && process.platform === 'linux' && process.getuid() === 0) await needLaboratory();
   await needRust();
   await needCargoTool('wasm-bindgen', 'wasm-bindgen-cli', WASM_BINDGEN);
   if (tests) {
@@ -210,6 +211,29 @@ async function needWebKit() {
   ]);
   if (!found.includes(undefined)) return;
   await aptInstall('WebKit for the tests', ['webkit2gtk-driver', 'gir1.2-webkit2-4.1', 'python3-gi', 'xvfb', 'xauth']);
+}
+
+/**
+ * Installs the tools for network namespaces, which only root can make, and the servers that run in
+ * them. The servers are only unpacked, because an installation would start them on this machine.
+ */
+async function needLaboratory() {
+  const found = await Promise.all([
+    ask('ip', ['-V']),
+    ask('nft', ['-v']),
+    ask('openssl', ['version']),
+    ask('curl', ['-V']),
+  ]);
+  if (!found.includes(undefined) && existsSync(SERVERS)) return;
+  await aptInstall('tools for network namespaces', ['iproute2', 'nftables', 'openssl', 'curl']);
+  const cwd = `${SERVERS}.new`;
+  mkdirSync(cwd, { recursive: true });
+  await run('nginx, Caddy and Pebble', 'apt-get', ['download', 'nginx', 'caddy', 'pebble'], { cwd, remedy: RETRY });
+  for (const file of readdirSync(cwd).filter((name) => name.endsWith('.deb'))) {
+    await run(file, 'dpkg-deb', ['--extract', file, '.'], { cwd });
+  }
+  rmSync(SERVERS, { recursive: true, force: true });
+  renameSync(cwd, SERVERS);
 }
 
 /**

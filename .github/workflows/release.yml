@@ -7,13 +7,14 @@ on:
     tags: ["v*"]
 
 permissions:
-  contents: read
+  contents: write
   id-token: write
 
 jobs:
   publish:
-    runs-on: ubuntu-latest
-    timeout-minutes: 90
+    # Only a Mac can build for all platforms.
+    runs-on: macos-latest
+    timeout-minutes: 120
     steps:
       - uses: actions/checkout@v6
       - uses: actions/setup-node@v6
@@ -26,10 +27,13 @@ jobs:
             test "v$(jq -r .version "$manifest")" = "$GITHUB_REF_NAME"
           done
       - run: npm run build
-      - run: pip install cargo-zigbuild ziglang
-      - run: node relay/npm/build.mjs --all
+      - run: brew install cargo-zigbuild dpkg mingw-w64
+      - run: npm run release
       # The launcher of the relay depends on the packages with the programs.
       - run: |
           for package in relay/npm/dist/relay-* relay/npm/dist/relay wasm/dist; do
             npm publish "./$package" --provenance --access public
           done
+      - run: gh release create "$GITHUB_REF_NAME" relay/dist/* --notes "See CHANGELOG.md."
+        env:
+          GH_TOKEN: ${{ github.token }}

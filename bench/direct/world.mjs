@@ -53,6 +53,8 @@ export class World {
       binary: relayBinary('release'),
       port: await freePort(),
       identity: join(folder, 'relay.key'),
+      // These benches measure the paths between members.
+      options: ['--no-mailboxes'],
     });
     world.#closing.push(() => relay.stop());
     // Use a real server: a page that Playwright provides itself may not access ports on this

@@ -182,9 +182,9 @@ impl Member {
                 break vector;
             }
         };
-        self.driver.feed(Input::Uploading {
-            vector: vector.clone().into(),
-        });
+        for is_reachable in [true, false] {
+            self.driver.feed(Input::Mailbox { is_reachable });
+        }
         let summary = self.packs.summary(&upload, &vector).unwrap();
         let part = Part {
             id,

@@ -37,6 +37,9 @@ fn made() -> Vectors {
         ("name of 2025-06-15", topics.at(today)),
         ("name of 2025-06-14", topics.at(today - 24 * 60 * 60)),
         ("proof of ann to ben", hex(&secret.prover().prove(ann, ben))),
+        ("mailbox key", hex(&*secret.mailbox_key())),
+        ("access key at ann", hex(&secret.mailbox_access(b"ann").0)),
+        ("locator", hex(&secret.locator().0)),
         ("invitation", invitation.encode().unwrap()),
     ];
     made.map(|(name, value)| (name.to_owned(), value)).into()

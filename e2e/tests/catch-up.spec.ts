@@ -2,6 +2,8 @@
 // deleted ones back.
 import { expect, RELAY_NOT_REACHED, test } from '../world.ts';
 
+test.use({ mailboxes: false });
+
 test('a newcomer receives 1,000 existing keys', async ({ join }) => {
   const ada = await join('Ada');
   await ada.page.evaluate(async () => {

@@ -3,22 +3,25 @@ import { type ChildProcessWithoutNullStreams, execFileSync, spawn } from 'node:c
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join as path } from 'node:path';
+import { dirname, join as path } from 'node:path';
 import { packRelay } from '../../relay/npm/build.mjs';
 import { relayBinary } from '../../scripts/paths.mjs';
+import { get, synced } from '../store.ts';
 import { expect, RELAY_NOT_REACHED, test } from '../world.ts';
 
 let folder: string;
+let installedFrom: number;
 let relay: ChildProcessWithoutNullStreams;
 
 test.beforeEach(() => {
   folder = mkdtempSync(path(tmpdir(), 'gossipstore-npm-'));
   const program = process.env.GOSSIPSTORE_RELAY ?? relayBinary('dev');
-  const packages = packRelay({ [`${process.platform}-${process.arch}`]: program });
+  const packages = packRelay({ [`${process.platform}-${process.arch}`]: dirname(program) });
   const npm = (...args: string[]) => execFileSync('npm', args, { cwd: folder, encoding: 'utf8' });
   const tarballs = npm('pack', '--silent', ...packages)
     .trim()
     .split('\n');
+  installedFrom = Date.now();
   npm('install', '--offline', '--no-audit', '--no-fund', ...tarballs.map((name) => `./${name}`));
 });
 
@@ -50,6 +53,7 @@ test('two people meet through the installed relay, at the address that it prints
   const options = { fragment: invite(url), expectedErrors: [RELAY_NOT_REACHED] };
   const people = [await join('Ada', options), await join('Ben', options)];
   for (const person of people) await person.inSyncWith(1);
+  console.log(`  from \`npm install\` until two browsers are in sync: ${Date.now() - installedFrom} ms`);
 
   const key = readFileSync(path(folder, 'relay.key'));
   relay.kill('SIGTERM');
@@ -57,4 +61,21 @@ test('two people meet through the installed relay, at the address that it prints
   expect(await start('--listen-ws', new URL(url).host.replace('localhost', '127.0.0.1'))).toBe(url);
   expect(readFileSync(path(folder, 'relay.key'))).toEqual(key);
   for (const person of people) await person.inSyncWith(1);
+});
+
+test('the installed command reads and writes the same values as a browser', async ({ invite, join }) => {
+  const fragment = invite(await start('--listen-ws', '127.0.0.1:0'));
+  const env = { PATH: process.env.PATH, GOSSIPSTORE_INVITATION: `https://example.org/${fragment}` };
+  const run = (...args: string[]) =>
+    execFileSync('node_modules/.bin/gossipstore-relay', args, { cwd: folder, env, encoding: 'utf8' });
+  // The package reads only canonical encodings.
+  const json =
+    '{"ü":[0,-0,1.0,1.5,0.1,100000.5,-25,1e300,5e-324,9007199254740991,9007199254740992],"aa":"𝄞","b":{"":null}}';
+  run('set', 'theirs', json);
+  const ada = await join('Ada', { fragment, expectedErrors: [RELAY_NOT_REACHED] });
+  await synced(ada.page);
+  expect(await get(ada.page, 'theirs')).toEqual(JSON.parse(json));
+  await ada.page.evaluate((json) => window.gossipstore?.store.set('ours', [JSON.parse(json), new Date(1_000)]), json);
+  await synced(ada.page);
+  expect(JSON.parse(run('get', 'ours'))).toEqual([JSON.parse(json), { $tag: 1, value: 1 }]);
 });

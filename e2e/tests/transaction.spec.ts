@@ -1,6 +1,8 @@
 // Transactions become visible as a whole, whether they arrive through gossip or in a session.
 import { expect, test } from '../world.ts';
 
+test.use({ mailboxes: false });
+
 const KEYS = Array.from({ length: 50 }, (_, n) => `together/${String(n).padStart(2, '0')}`);
 const ROUNDS = 8;
 

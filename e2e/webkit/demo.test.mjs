@@ -106,17 +106,36 @@ class Person {
     return this.until(`${others} others are in sync`, isInSync, others);
   }
 
+  leave() {
+    return this.#browser.goto('about:blank');
+  }
+
   reload() {
     return this.#browser.run(() => location.reload()).then(() => this.until('it is open', () => window.gossipstore));
   }
 }
 
-test('two people share a list through the relay, also after they were apart', PATIENCE, async (t) => {
+/** Starts a relay and serves the demo. Returns the relay and a link to a new list. */
+async function newList(t) {
   const relay = await Relay.start(t);
   const server = await serve(DEMO_DIST);
   t.after(() => server.close());
   const invited = invitation({ name: 'shopping', secret: newSecret(), relays: [relay.address] });
-  const url = `${server.origin}/#join=${invited}`;
+  return { relay, url: `${server.origin}/#join=${invited}` };
+}
+
+test('somebody who comes alone finds the last write of a page that was left', PATIENCE, async (t) => {
+  const { url } = await newList(t);
+  const ann = await Person.join(t, url, 'Ann');
+  await ann.until('the mailbox is read', () => window.gossipstore.store.status.mailboxes[0]?.state === 'saved');
+  await ann.add('milk');
+  await ann.leave();
+  const ben = await Person.join(t, url, 'Ben');
+  await ben.sees('milk');
+});
+
+test('two people share a list through the relay, also after they were apart', PATIENCE, async (t) => {
+  const { relay, url } = await newList(t);
   const ann = await Person.join(t, url, 'Ann');
   await ann.add('milk');
   const ben = await Person.join(t, url, 'Ben');

@@ -21,7 +21,7 @@ pub(crate) struct ValidatedOptions {
     /// The invitation that others join the store with.
     pub(crate) invitation: Invitation,
     pub(crate) relays: Vec<RelayAddress>,
-    pub(crate) ice: Vec<IceServer>,
+    pub(crate) ice: Option<Vec<IceServer>>,
     /// The id written into the stored data, so that it is not mistaken for another store's.
     pub(crate) disk: StoreId,
     pub(crate) replica: ReplicaId,
@@ -72,6 +72,7 @@ impl ValidatedOptions {
             error: None,
             clock_ahead_ms: None,
             peer: address.peer,
+            services: None,
         };
         self.relays.iter().map(shown).collect()
     }

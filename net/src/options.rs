@@ -20,10 +20,9 @@ pub struct Options {
     /// The multiaddresses of the relays, each ending in `/p2p/<peer id>`. With an empty list the
     /// store stays on this device. If omitted, the relays of the last opening are used.
     pub relays: Option<Vec<String>>,
-    /// STUN and TURN servers, which help two browsers behind routers to connect directly. None by
-    /// default: direct connections then work within a local network and between reachable hosts,
-    /// and all other data goes through the relay's circuit.
-    pub ice: Vec<IceServer>,
+    /// STUN and TURN servers, which help two browsers behind routers to connect directly. If
+    /// omitted, the STUN servers of the relays are used.
+    pub ice: Option<Vec<IceServer>>,
     /// The last event of an earlier opening of the same storage that was closed, so that this
     /// opening continues as the same author. See
     /// [`Replica::resume_after`](gossipstore_core::replica::Replica::resume_after).
@@ -59,7 +58,7 @@ impl Options {
             name: name.into(),
             secret: None,
             relays: None,
-            ice: Vec::new(),
+            ice: None,
             resume_from: None,
             takes_over: false,
             cache: Limits::default(),
@@ -87,8 +86,8 @@ impl Options {
     }
 
     /// Sets the STUN and TURN servers for direct connections.
-    pub fn ice(mut self, servers: impl IntoIterator<Item = IceServer>) -> Self {
-        self.ice = servers.into_iter().collect();
+    pub fn ice(mut self, servers: Option<Vec<IceServer>>) -> Self {
+        self.ice = servers;
         self
     }
 

@@ -1,7 +1,11 @@
 #!/usr/bin/env node
-// Runs the relay. npm has installed the package with the program for this platform.
+// Runs the relay, or the command line `gossipstore` for a command such as `replicate`. npm has
+// installed the package with both programs for this platform.
 import { spawn } from 'node:child_process';
 import { createRequire } from 'node:module';
+import { dirname, join } from 'node:path';
+
+const EXTENSION = process.platform === 'win32' ? '.exe' : '';
 
 /** Ends the launcher with an error, like the relay itself when it cannot start. */
 function refuse(message) {
@@ -9,12 +13,12 @@ function refuse(message) {
   process.exit(2);
 }
 
-function findProgram() {
+function findRelay() {
   // A program that was built from the sources.
   if (process.env.GOSSIPSTORE_RELAY) return process.env.GOSSIPSTORE_RELAY;
   const name = `@gossipstore/relay-${process.platform}-${process.arch}`;
   try {
-    return createRequire(import.meta.url).resolve(`${name}/gossipstore-relay`);
+    return createRequire(import.meta.url).resolve(`${name}/gossipstore-relay${EXTENSION}`);
   } catch {
     return refuse(
       `the package ${name} is missing. If npm left it out, install again without --omit=optional. There is none for ` +
@@ -23,7 +27,12 @@ function findProgram() {
   }
 }
 
-const relay = spawn(findProgram(), process.argv.slice(2), { stdio: 'inherit' });
+const args = process.argv.slice(2);
+// The relay itself takes only options.
+const isCommand = args.length > 0 && !args[0].startsWith('-');
+const relay = spawn(isCommand ? join(dirname(findRelay()), `gossipstore${EXTENSION}`) : findRelay(), args, {
+  stdio: 'inherit',
+});
 relay.once('error', (error) => refuse(`the program cannot be started: ${error.message}`));
 relay.once('exit', (code, signal) => {
   if (signal === null) process.exit(code);

@@ -2,7 +2,6 @@
 //! derived.
 
 use std::{
-    env,
     error::Error,
     fmt,
     fs::{self, File, TryLockError},
@@ -12,9 +11,6 @@ use std::{
 };
 
 use libp2p::{PeerId, identity::Keypair};
-
-/// Default path of the identity file, below the user's state folder.
-const USUAL_FILE: &str = "gossipstore/relay.key";
 
 /// An Ed25519 key pair. The file contains libp2p's protobuf encoding of the private key, 68 bytes.
 #[derive(Clone, Debug)]
@@ -89,18 +85,6 @@ impl Identity {
             keypair: Keypair::generate_ed25519(),
             _file: None,
         }
-    }
-
-    /// Returns the default path of the identity file: `gossipstore/relay.key` in `$XDG_STATE_HOME`,
-    /// or else in `~/.local/state`. Returns `None` for a user without a home folder.
-    pub fn usual_file() -> Option<PathBuf> {
-        let folder = |variable| {
-            env::var_os(variable)
-                .map(PathBuf::from)
-                .filter(|path| path.is_absolute())
-        };
-        let state = folder("XDG_STATE_HOME").or_else(|| Some(folder("HOME")?.join(".local/state")))?;
-        Some(state.join(USUAL_FILE))
     }
 
     /// Reads the identity from a file. If the file does not exist, creates it with a new identity;

@@ -10,7 +10,8 @@
 //! * ping, and identify for other libp2p clients. Members of a store do not need identify.
 //!
 //! On the same port it answers HTTP requests: it keeps mailboxes, which are encrypted copies of
-//! stores for members who are never online together, and offers metrics and health checks.
+//! stores for members who are never online together, and offers metrics and health checks. It can
+//! also add TLS, answer STUN requests, and form a cluster with other relays.
 //!
 //! The relay's code calls every connected client a *member*, although the relay cannot check
 //! membership.
@@ -20,8 +21,10 @@
 
 mod bucket;
 mod circuits;
+mod cluster;
 mod connections;
 mod entrance;
+mod folder;
 mod http;
 mod identity;
 mod limits;
@@ -33,11 +36,15 @@ mod rendezvous;
 mod server;
 mod shares;
 mod source;
+mod stun;
 mod tasks;
+mod tls;
 
+pub use cluster::ClusterOptions;
 pub use entrance::{AddressRange, InvalidRange};
 pub use identity::{Identity, IdentityError};
 pub use limits::Limits;
 pub use mailboxes::MailboxOptions;
 pub use options::{Options, StartError};
 pub use server::Relay;
+pub use tls::{AcmeOptions, TlsOptions};

@@ -18,6 +18,8 @@ pub(crate) struct Metrics {
     circuits: Gauge,
     registrations: Gauge,
     refusals: Family<RefusalLabels, Counter>,
+    pub(crate) stun_requests: Counter,
+    pub(crate) cluster_peers: Gauge,
     mailboxes: Gauge,
     mailbox_bytes: Gauge,
     mailbox_requests: Family<RequestLabels, Counter>,
@@ -56,6 +58,9 @@ impl Default for Metrics {
         let circuits = gauge("circuits", "Connections between two members through the relay");
         let registrations = gauge("registrations", "Registrations of members under a namespace");
         let mailboxes = gauge("mailboxes", "Mailboxes on the disk");
+        let cluster_peers = gauge("cluster_peers", "Other relays in the routing table of the cluster");
+        let stun_requests = Counter::default();
+        registry.register("stun_requests", "Answered STUN requests", stun_requests.clone());
         let mailbox_bytes = Gauge::default();
         registry.register_with_unit(
             "mailbox",
@@ -74,6 +79,8 @@ impl Default for Metrics {
             circuits,
             registrations,
             refusals,
+            stun_requests,
+            cluster_peers,
             mailboxes,
             mailbox_bytes,
             mailbox_requests,
@@ -107,7 +114,7 @@ impl Metrics {
         self.refusals.get_or_create(&RefusalLabels { kind }).inc();
     }
 
-    /// Counts a request to a mailbox: `list`, `get`, `put`, `erase`, or `unknown` if it was refused
+    /// Counts a request to a mailbox by its kind, such as `list`. It is `unknown` if it was refused
     /// before its kind was known.
     pub(crate) fn count_request(&self, kind: &'static str, status: u16) {
         self.mailbox_requests
@@ -116,6 +123,6 @@ impl Metrics {
     }
 }
 
-fn gauged(count: usize) -> i64 {
+pub(crate) fn gauged(count: usize) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }

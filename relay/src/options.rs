@@ -1,10 +1,13 @@
 //! The options of a relay, and the errors that keep it from starting.
 
-use std::{error::Error, fmt, io, net::SocketAddr, path::PathBuf};
+use std::{error::Error, fmt, io, net::SocketAddr, path::PathBuf, time::Duration};
 
 use libp2p::Multiaddr;
 
-use crate::{entrance::AddressRange, identity::Identity, limits::Limits, mailboxes::MailboxOptions};
+use crate::{
+    cluster::ClusterOptions, entrance::AddressRange, identity::Identity, limits::Limits, mailboxes::MailboxOptions,
+    tls::TlsOptions,
+};
 
 /// The configuration of a relay.
 #[derive(Clone, Debug)]
@@ -29,6 +32,14 @@ pub struct Options {
     pub mailboxes: Option<MailboxOptions>,
     /// Whether `/metrics` answers all clients. If false, it answers only this machine.
     pub public_metrics: bool,
+    /// The source of a certificate. With one, clients on other machines must use TLS.
+    pub tls: Option<TlsOptions>,
+    /// The UDP address of the STUN server. `None` turns it off.
+    pub stun: Option<SocketAddr>,
+    /// The cluster that the relay joins. It needs mailboxes.
+    pub cluster: Option<ClusterOptions>,
+    /// Time for which a stopping relay still serves while `/readyz` fails.
+    pub drain: Duration,
 }
 
 impl Options {
@@ -44,6 +55,10 @@ impl Options {
             limits: Limits::default(),
             mailboxes: None,
             public_metrics: false,
+            tls: None,
+            stun: None,
+            cluster: None,
+            drain: Duration::ZERO,
         }
     }
 }
@@ -69,6 +84,11 @@ pub enum StartError {
         /// The error of the operating system, or that another relay uses the folder.
         error: io::Error,
     },
+    /// The certificate or its key cannot be used.
+    Tls {
+        /// The reason, with the path of the file.
+        error: io::Error,
+    },
     /// The transport could not be set up.
     Transport {
         /// The underlying error.
@@ -85,6 +105,11 @@ impl fmt::Display for StartError {
                     "cannot listen on {address}: the address is in use; stop the other program or choose another port"
                 )
             }
+            Self::Listen { address, error } if error.kind() == io::ErrorKind::PermissionDenied => write!(
+                f,
+                "cannot listen on {address}: ports below 1024 need root or the capability CAP_NET_BIND_SERVICE"
+            ),
+            Self::Tls { error } => write!(f, "cannot set up TLS: {error}"),
             Self::Listen { address, error } => write!(f, "cannot listen on {address}: {error}"),
             Self::NoAddress => write!(f, "no address to listen on; give at least one"),
             Self::Mailboxes { data, error } => write!(

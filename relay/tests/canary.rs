@@ -3,7 +3,7 @@
 //!
 //! Method: two members exchange 1,000 entries that contain a random text, through a relay with full
 //! logging. The test then searches for this text, the store's name and its secret in the log, in
-//! the recorded traffic and in the relay's memory.
+//! the recorded traffic, in the relay's memory and in its mailbox files.
 //!
 //! A second test proves that this search works: two peers exchange unencrypted data through the
 //! same relay, and the search finds it.
@@ -28,7 +28,7 @@ use gossipstore_core::{
     membership::Secret,
     replica::{Value, Write},
 };
-use gossipstore_net::{Handle, Options, open};
+use gossipstore_net::{Handle, Options, mailbox::Http, open};
 use libp2p::{
     Multiaddr, PeerId, Swarm, Transport as _,
     core::{transport::OrTransport, upgrade::Version},
@@ -203,7 +203,8 @@ async fn a_relay_and_the_network_learn_nothing_about_a_store() {
     let mut bytes = [0; 32];
     bytes.copy_from_slice(&canary().as_bytes()[7..]);
     let secret = Secret::new(bytes);
-    let observed = Observed::start(&[]).await;
+    let data = tempfile::tempdir().unwrap();
+    let observed = Observed::start(&["--data", data.path().to_str().unwrap()]).await;
     let [ann, ben] = [(); 2].map(|()| member(&name, &secret, &observed.address));
     let put = |n: usize| Write::Put {
         key: format!("{text}/{n}").as_str().into(),
@@ -236,6 +237,11 @@ async fn a_relay_and_the_network_learn_nothing_about_a_store() {
     tokio::time::timeout(PATIENCE, known)
         .await
         .expect("the presence did not arrive");
+    let mailboxes = ann.mailboxes(Http::default());
+    tokio::spawn(mailboxes.clone().run());
+    mailboxes.flush().await;
+    let disk = contents(data.path());
+    assert!(disk.len() > ENTRIES * text.len(), "the mailbox was not filled");
     let memory = observed.memory();
     ann.close().await;
     ben.close().await;
@@ -251,13 +257,30 @@ async fn a_relay_and_the_network_learn_nothing_about_a_store() {
     assert!(known(&seen.memory), "the memory was not read");
     assert!(holds(&seen.wire, b"HTTP/1.1 101"), "the traffic was not recorded");
     assert!(seen.wire.len() > 2 * ENTRIES * text.len(), "the data took another path");
-    for (what, bytes) in [("log", &seen.log), ("wire", &seen.wire), ("memory", &seen.memory)] {
+    for (what, bytes) in [
+        ("log", &seen.log),
+        ("wire", &seen.wire),
+        ("memory", &seen.memory),
+        ("disk", &disk),
+    ] {
         assert!(
             !holds(bytes, text.as_bytes()),
             "the {what} contains the text of the entries"
         );
         assert!(!holds(bytes, name.as_bytes()), "the {what} contains the store's name");
         assert!(!holds(bytes, secret.bytes()), "the {what} contains the store secret");
+        assert!(
+            !holds(bytes, &*secret.mailbox_key()),
+            "the {what} contains the mailbox key"
+        );
+    }
+}
+
+/// Returns the names and the contents of all files below a folder.
+fn contents(path: &std::path::Path) -> Vec<u8> {
+    match std::fs::read_dir(path) {
+        Ok(entries) => entries.flat_map(|entry| contents(&entry.unwrap().path())).collect(),
+        Err(_) => [path.as_os_str().as_encoded_bytes(), &std::fs::read(path).unwrap()].concat(),
     }
 }
 

@@ -9,7 +9,7 @@ use gossipstore_core::{
     membership::InvitationError,
     replica::{CommandError, StorageFailure},
 };
-use gossipstore_net::{ImportError, OpenError, StoreError, storage::StorageError};
+use gossipstore_net::{ImportError, OpenError, StoreError, mailbox::PostError, storage::StorageError};
 use wasm_bindgen::JsValue;
 
 /// The code and message of a call that has failed, ready to be thrown.
@@ -60,6 +60,15 @@ impl From<CommandError> for Failure {
         Self {
             code,
             message: error.to_string(),
+        }
+    }
+}
+
+impl From<PostError> for Failure {
+    fn from(error: PostError) -> Self {
+        Self {
+            code: "MailboxUnreachable",
+            message: format!("a mailbox cannot be reached: {error}"),
         }
     }
 }

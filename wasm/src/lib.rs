@@ -25,9 +25,9 @@ pub mod limits;
 #[cfg(target_arch = "wasm32")]
 mod listener;
 #[cfg(target_arch = "wasm32")]
-mod opening;
-#[cfg(target_arch = "wasm32")]
 mod mailbox;
+#[cfg(target_arch = "wasm32")]
+mod opening;
 mod options;
 mod page;
 mod panic;

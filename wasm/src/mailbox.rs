@@ -9,7 +9,7 @@ use js_sys::{Array, Error, Function, Promise, Reflect, Uint8Array};
 use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 
-use crate::{error::Failure, wasm_store::WasmStore};
+use crate::{error::Failure, promise::promise, wasm_store::WasmStore};
 
 #[wasm_bindgen]
 impl WasmStore {
@@ -25,7 +25,30 @@ impl WasmStore {
         Ok(())
     }
 
-    /// Returns requests that upload what the copies lack, as pairs of a URL and bytes, for a page
+    /// Uploads at once. Resolves when each copy is complete or has failed.
+    #[wasm_bindgen(js_name = flushMailboxes)]
+    pub fn flush_mailboxes(&self) -> Promise {
+        let mailboxes = self.mailboxes.get().cloned();
+        promise(async move {
+            if let Some(mailboxes) = mailboxes {
+                mailboxes.flush().await;
+            }
+            Ok(JsValue::UNDEFINED)
+        })
+    }
+
+    /// Deletes the copies at the relays, and uploads no new ones.
+    #[wasm_bindgen(js_name = eraseMailboxes)]
+    pub fn erase_mailboxes(&self) -> Promise {
+        let mailboxes = self.mailboxes.get().cloned();
+        promise(async move {
+            let unused = || PostError::unanswered("the store was opened without relays, or with `mailbox: false`");
+            mailboxes.ok_or_else(unused)?.erase().await?;
+            Ok(JsValue::UNDEFINED)
+        })
+    }
+
+    /// Returns requests that upload missing events, as pairs of a URL and bytes, for a page
     /// that is being closed.
     #[wasm_bindgen(js_name = lastRequests)]
     pub fn last_requests(&self) -> Array {
@@ -38,9 +61,9 @@ impl WasmStore {
 struct JsPost(Function);
 
 impl Post for JsPost {
-    fn post(&self, url: &str, body: Vec<u8>) -> Pending<Result<Vec<u8>, PostError>> {
+    fn post(&self, url: &str, body: Vec<u8>, bytes_max: usize) -> Pending<Result<Vec<u8>, PostError>> {
         let body = Uint8Array::from(&body[..]);
-        let answer = self.0.call2(&JsValue::UNDEFINED, &url.into(), &body);
+        let answer = self.0.call3(&JsValue::UNDEFINED, &url.into(), &body, &bytes_max.into());
         async move {
             let answer = JsFuture::from(Promise::from(answer.map_err(refused)?)).await;
             answer.map(|answer| Uint8Array::new(&answer).to_vec()).map_err(refused)
@@ -53,6 +76,10 @@ fn refused(error: JsValue) -> PostError {
     let status = Reflect::get(&error, &"status".into()).ok();
     PostError {
         status: status.and_then(|status| status.as_f64()).map(|status| status as u16),
-        reason: error.dyn_ref::<Error>().map(Error::message).map(String::from).unwrap_or_default(),
+        reason: error
+            .dyn_ref::<Error>()
+            .map(Error::message)
+            .map(String::from)
+            .unwrap_or_default(),
     }
 }

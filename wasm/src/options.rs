@@ -19,8 +19,7 @@ pub(crate) struct OpenOptions {
     /// it, the relays that the store was last opened with.
     relays: Option<Vec<String>>,
     /// STUN and TURN servers, which help browsers to find a direct path.
-    #[serde(default)]
-    ice: Vec<IceServer>,
+    ice: Option<Vec<IceServer>>,
     /// The last event of a previous opening, as its `lastEvent` returned it. This opening continues
     /// under the same author.
     resume_from: Option<String>,

@@ -17,6 +17,7 @@ const CONNECTED: Status = {
   peers: [{ id: 'peer', path: 'relayed', inSync: false, bytesIn: 1, bytesOut: 2 }],
   storage: { kind: 'memory', persisted: false, usedBytes: 7 },
   relays: [{ address: ADDRESS, state: 'connected' }],
+  mailboxes: [],
   pending: 1,
   refused: NOTHING_REFUSED,
 };
@@ -80,7 +81,7 @@ async function openHost() {
   const { LocalHost } = await import('../ts/engine/local-host.js');
   const { reportDefect, loadWasm } = await import('../ts/engine/load.js');
   const host = new LocalHost(() => Promise.resolve(bindings));
-  await host.call({ call: 'open', name: 'x', relays: [], ice: [], storage: 'memory' });
+  await host.call({ call: 'open', name: 'x', relays: [], mailbox: false, storage: 'memory' });
   const events: HostEvent[] = [];
   host.subscribe((event) => events.push(event));
   return { host, events, reportDefect, loadWasm };
@@ -107,7 +108,7 @@ it('treats a trap as a panic, and fails the other stores of the page too', async
   const { host, events } = await openHost();
   const { LocalHost } = await import('../ts/engine/local-host.js');
   const other = new LocalHost(() => Promise.resolve(bindings));
-  await other.call({ call: 'open', name: 'y', relays: [], ice: [], storage: 'memory' });
+  await other.call({ call: 'open', name: 'y', relays: [], mailbox: false, storage: 'memory' });
   const stuck = other.call({ call: 'transact', keys: ['k'], values: [null] });
 
   await expect(host.call({ call: 'get', keys: ['k'] })).rejects.toEqual(internal);

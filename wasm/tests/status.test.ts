@@ -32,6 +32,7 @@ it('reports once that a closed store is offline, and why its relays are not conn
   expect(told.at(-1)).toBe(store.status);
   expect(store.status).toEqual({
     ...before,
+    mailboxes: [],
     network: 'offline',
     peers: [],
     relays: [{ address: NOBODY, state: 'waiting', error: expect.stringContaining('closed') }],

@@ -25,6 +25,7 @@ export type ErrorCode =
   | 'KeyEmpty'
   | 'InvalidKey'
   | 'KeyTooLong'
+  | 'MailboxUnreachable'
   | 'NoRelay'
   | 'NoSuchRow'
   | 'NotACounter'

@@ -103,8 +103,12 @@ export class WasmStore {
    * Reads and updates the encrypted copies at the relays until the store is closed. `post` sends
    * bytes to a URL and resolves to the answer, or rejects with an error that may have a `status`.
    */
-  keepMailboxes(post: (url: string, body: Uint8Array<ArrayBuffer>) => Promise<Uint8Array>): void;
-  /** Requests that upload what the copies lack, for a page that is being closed. */
+  keepMailboxes(post: (url: string, body: Uint8Array<ArrayBuffer>, bytesMax: number) => Promise<Uint8Array>): void;
+  /** Uploads at once. Resolves when each copy is complete or has failed. */
+  flushMailboxes(): Promise<undefined>;
+  /** Deletes the copies at the relays, and uploads no new ones. */
+  eraseMailboxes(): Promise<undefined>;
+  /** Requests that upload missing events, for a page that is being closed. */
   lastRequests(): [url: string, body: Uint8Array<ArrayBuffer>][];
   readonly size: number;
   readonly me: string;

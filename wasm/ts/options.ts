@@ -39,9 +39,9 @@ export interface OpenOptions extends EngineOptions {
   relays?: readonly string[] | undefined;
   /**
    * STUN and TURN servers, in the format of `RTCConfiguration.iceServers`. They help two browsers
-   * behind routers to find a direct path. Default: none, so that no third party learns which
-   * members connect. Without a server, browsers in one local network still connect directly;
-   * elsewhere the data goes through the relay.
+   * behind routers to find a direct path. Default: the STUN servers of the relays, so that no third
+   * party learns which members connect. With an empty list, only browsers in one local network
+   * connect directly; elsewhere the data goes through the relay.
    */
   ice?: readonly IceServer[] | undefined;
   /**

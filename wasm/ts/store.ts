@@ -504,16 +504,21 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   }
 
   /**
-   * Waits until `peers` other replicas (1 by default) hold everything that is here, and this one
-   * holds everything that they have. Before closing a page, for example.
+   * Waits until another member holds everything that is here, and this one holds everything that it
+   * has. While no member is linked, a mailbox counts, unless `peers` asks for a number of members.
    */
   async synced(options?: SyncedOptions): Promise<void> {
-    const { peers, signal } = checkSynced(options);
+    const checked = checkSynced(options);
     await this.#pending.settled();
-    await untilSynced(peers, signal, {
+    await untilSynced(checked, {
       read: () => this.#engine.ask({ call: 'status' }),
       subscribe: (listener) => this.#host.subscribe((event) => event.event === 'status' && listener()),
     });
+  }
+
+  /** Deletes the encrypted copies at the relays. Members upload new ones at their next visit. */
+  async eraseMailbox(): Promise<void> {
+    await this.#engine.ask({ call: 'eraseMailbox' });
   }
 
   /** Deletes the store from this device only; see `GossipStore.forget`. */

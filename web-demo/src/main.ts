@@ -46,7 +46,7 @@ const update = new Update({
     button.addEventListener('click', () => update.accept());
     notice.append(element('div', { class: 'toast' }, element('span', {}, 'A new version is ready'), button));
   },
-  isSaving: () => unanswered > 0 || (opened?.status.pending ?? 0) > 0,
+  isSaving: () => unanswered > 0 || (opened?.status.storage.unsaved ?? 0) > 0,
   reload: () => location.reload(),
 });
 

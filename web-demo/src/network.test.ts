@@ -21,6 +21,7 @@ const status = (facts: Partial<Status>): Status => ({
   peers: [],
   storage: { kind: 'memory', persisted: false, usedBytes: 0 },
   relays: [],
+  mailboxes: [],
   pending: 0,
   refused: {
     connections: 0,

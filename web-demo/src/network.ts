@@ -101,14 +101,17 @@ function relayLine(relay: Status['relays'][number]): HTMLElement {
   return line;
 }
 
-function storageLine({ storage, pending }: Status): string {
+function storageLine({ storage, mailboxes, pending }: Status): string {
   const room = storage.quotaBytes === undefined ? '' : ` of ${bytes(storage.quotaBytes)} allowed`;
   const where =
     storage.kind === 'memory'
       ? 'Not saved: the list is lost when the last tab that has it open is closed.'
       : `Saved on this device (${bytes(storage.usedBytes)}${room}).`;
   if (storage.problem) return `${where} ${storage.problem}.`;
-  return pending > 0 ? `${where} ${pending} ${pending === 1 ? 'change is' : 'changes are'} being saved.` : where;
+  if (pending === 0)
+    return mailboxes.some(({ state }) => state === 'saved') ? `${where} The relay has an encrypted copy.` : where;
+  const changes = `${pending} ${pending === 1 ? 'change is' : 'changes are'}`;
+  return `${where} ${changes} ${storage.unsaved ? 'being saved' : 'not at the relay yet'}.`;
 }
 
 /** Formats a number of bytes for people, in powers of 1,000. */

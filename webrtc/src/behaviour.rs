@@ -24,6 +24,7 @@ use libp2p_swarm::{
 
 use crate::{
     address::{announced, is_circuit},
+    config::{IceServer, SharedConfig},
     error::Error,
     handler::{Handler, Incoming, Open},
     request::{DialRequest, NOTICES_MAX, Notice, Request},
@@ -33,6 +34,7 @@ use crate::{
 /// events of its own: the swarm reports the resulting connections and addresses.
 pub struct Behaviour {
     local: PeerId,
+    config: SharedConfig,
     requests: mpsc::Receiver<Request>,
     /// The open circuits of each peer. Any of them can be used for signalling.
     circuits: HashMap<PeerId, Vec<ConnectionId>>,
@@ -61,9 +63,15 @@ struct Listener {
 }
 
 impl Behaviour {
-    pub(crate) fn new(local: PeerId, requests: mpsc::Receiver<Request>) -> Self {
+    /// Replaces the ICE servers of the configuration, for connections that begin from now on.
+    pub fn set_ice_servers(&mut self, servers: Vec<IceServer>) {
+        self.config.lock().ice_servers = servers;
+    }
+
+    pub(crate) fn new(local: PeerId, config: SharedConfig, requests: mpsc::Receiver<Request>) -> Self {
         Self {
             local,
+            config,
             requests,
             circuits: HashMap::new(),
             dialling: HashMap::new(),

@@ -1,5 +1,6 @@
 //! The configuration of the transport.
 
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// The settings of a transport. The default contains no ICE servers, so it connects peers only
@@ -49,5 +50,19 @@ impl Default for Config {
             ice_servers: Vec::new(),
             handshake_timeout: Duration::from_secs(20),
         }
+    }
+}
+
+/// The configuration that a transport shares with its behaviour.
+#[derive(Clone, Debug)]
+pub(crate) struct SharedConfig(Arc<Mutex<Config>>);
+
+impl SharedConfig {
+    pub(crate) fn new(config: Config) -> Self {
+        Self(Arc::new(Mutex::new(config)))
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Config> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

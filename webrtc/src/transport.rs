@@ -22,7 +22,7 @@ use send_wrapper::SendWrapper;
 use crate::{
     address::{self, Destination},
     behaviour::Behaviour,
-    config::Config,
+    config::{Config, SharedConfig},
     connection::Connection,
     error::Error,
     handshake,
@@ -38,19 +38,20 @@ const INCOMING_MAX: usize = 16;
 /// used in the same swarm.
 pub fn new(local: PeerId, config: Config) -> (Transport, Behaviour) {
     let (requests, received) = mpsc::channel(REQUESTS_MAX);
+    let config = SharedConfig::new(config);
     let transport = Transport {
-        config,
+        config: config.clone(),
         requests,
         pending: None,
         listener: None,
         incoming: Arc::default(),
     };
-    (transport, Behaviour::new(local, received))
+    (transport, Behaviour::new(local, config, received))
 }
 
 /// Dials `<relay>/p2p-circuit/webrtc/p2p/<peer>` and listens on `/webrtc`; see [the crate](crate).
 pub struct Transport {
-    config: Config,
+    config: SharedConfig,
     requests: mpsc::Sender<Request>,
     /// A request that the behaviour has not accepted yet.
     pending: Option<Request>,
@@ -106,7 +107,9 @@ impl libp2p_core::Transport for Transport {
         if !is_supported() {
             return Err(TransportError::Other(Error::Unsupported));
         }
-        let (config, mut requests) = (self.config.clone(), self.requests.clone());
+        let config = self.config.lock().clone();
+        let timeout = config.handshake_timeout;
+        let mut requests = self.requests.clone();
         let peer = to.peer;
         let dial = async move {
             let (answer, answered) = oneshot::channel();
@@ -120,7 +123,7 @@ impl libp2p_core::Transport for Transport {
         };
         // `SendWrapper` is sound here: the browser's objects never leave this thread, the only one
         // in WebAssembly.
-        Ok(SendWrapper::new(handshake::within(self.config.handshake_timeout, dial)).boxed())
+        Ok(SendWrapper::new(handshake::within(timeout, dial)).boxed())
     }
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<TransportEvent<Self::ListenerUpgrade, Error>> {
@@ -159,14 +162,16 @@ impl libp2p_core::Transport for Transport {
                     continue;
                 }
                 Notice::Incoming { from, stream } => {
-                    let (config, place) = (this.config.clone(), this.incoming.clone());
+                    let config = this.config.lock().clone();
+                    let timeout = config.handshake_timeout;
+                    let place = this.incoming.clone();
                     let accept = async move {
                         let _place = place;
                         Ok((from, handshake::accept(stream, &config).await?))
                     };
                     TransportEvent::Incoming {
                         listener_id,
-                        upgrade: SendWrapper::new(handshake::within(this.config.handshake_timeout, accept)).boxed(),
+                        upgrade: SendWrapper::new(handshake::within(timeout, accept)).boxed(),
                         local_addr: address::listen(),
                         send_back_addr: address::send_back(from),
                     }

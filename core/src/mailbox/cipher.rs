@@ -1,10 +1,4 @@
-//! Encrypts packs.
-//!
-//! ```text
-//! pack    = chunks, each: length, sealed text;  the text is frames of a session, each with its length before it
-//! sealed  = ChaCha20-Poly1305 (RFC 8439);  key = BLAKE3, keyed with the mailbox key, of: pack id (16), parent's id (16; zeros: none)
-//! nonce   = number (8) of the chunk from 0 on, 0 | 1 last chunk | 2 summary, 0 (3)
-//! ```
+//! Encrypts packs with ChaCha20-Poly1305 (PROTOCOL.md, section 7).
 //!
 //! Each pack has its own key, so no nonce repeats. The nonces make sure that chunks are read in
 //! order, and that none is missing at the end (Hoang et al. 2015, "Online Authenticated-Encryption

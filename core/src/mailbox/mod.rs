@@ -10,6 +10,6 @@ pub use cipher::PackReader;
 pub use packs::{Pack, Packs, Upload};
 pub use recorder::Recorder;
 pub use request::{
-    AccessKey, Action, Listed, Listing, PACKS_MAX, PART_BYTES_MAX, PackId, Part, REQUEST_BYTES_MAX, Request,
-    SUMMARY_BYTES_MAX, read_list,
+    AccessKey, Action, Listed, Listing, Locator, PACKS_MAX, PART_BYTES_MAX, PackId, Part, REQUEST_BYTES_MAX, Request,
+    STATUS_OUTDATED, SUMMARY_BYTES_MAX, read_list,
 };

@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 use super::{PackId, PackReader, Recorder, SUMMARY_BYTES_MAX, cipher::PackCipher, read_list};
 use crate::{
     causality::VersionVector,
-    id::{AuthorId, Dot},
+    id::AuthorId,
     store::Store,
     wire::{
         WireError,
@@ -25,6 +25,10 @@ const VERSION: u8 = 1;
 /// The estimated size of an event in a pack, in bytes. Only the decision which packs to merge
 /// depends on it.
 const EVENT_BYTES: u64 = 128;
+
+/// The number of packs above which a member merges them although it has nothing to add. Closing
+/// pages add packs without merging.
+const PACKS_UNMERGED_MAX: usize = 32;
 
 /// The packs that a mailbox lists.
 #[derive(Clone, Debug)]
@@ -52,8 +56,9 @@ pub struct Pack {
     pub vector: Arc<VersionVector>,
     /// The pack itself, if it came with the list.
     pub bytes: Option<Vec<u8>>,
+    /// The length of the pack in bytes.
+    pub length: u64,
     parent: Option<PackId>,
-    length: u64,
 }
 
 /// A new pack.
@@ -109,19 +114,38 @@ impl Packs {
         Ok(packs)
     }
 
-    /// Returns the number of events of `vector` that no pack holds.
-    pub fn missing(&self, vector: &VersionVector) -> u64 {
-        vector.events_beyond(&self.held)
+    /// Returns the vector of all events that the mailbox holds.
+    pub fn held(&self) -> &VersionVector {
+        &self.held
     }
 
-    /// Returns whether the mailbox holds an event.
-    pub fn holds(&self, dot: &Dot) -> bool {
-        self.held.covers(dot)
+    /// Returns whether a newer version has written packs that cannot be read here.
+    pub fn is_mixed(&self) -> bool {
+        self.is_mixed
     }
 
-    /// Returns whether the mailbox holds all events of `vector`.
-    pub fn is_saved(&self, vector: &VersionVector) -> bool {
-        self.held.dominates(vector)
+    /// Returns whether a new pack would add entries whose values have yet to arrive in the store.
+    /// The mailbox would then seem to hold them, and nobody would upload the values.
+    pub fn would_lack_values(&self, store: &Store) -> bool {
+        let lacks = |(author, n)| {
+            store
+                .live(author, self.held.get(&author), n)
+                .any(|entry| store.is_deferred(&entry.dot))
+        };
+        store.deferred() > 0 && store.vector().beyond(&self.held).any(lacks)
+    }
+
+    /// Notes that the bytes of a pack cannot be decrypted. Its events count as missing, and so do
+    /// those of the packs that build on it.
+    pub fn mark_damaged(&mut self, id: PackId) {
+        self.held = VersionVector::new();
+        for pack in core::mem::take(&mut self.packs) {
+            if pack.id == id || pack.parent.is_some_and(|parent| self.damaged.contains(&parent)) {
+                self.damaged.push(pack.id);
+            } else {
+                self.push(pack);
+            }
+        }
     }
 
     /// Returns the next pack that a replica with this vector has to read.
@@ -146,18 +170,19 @@ impl Packs {
     }
 
     /// Plans the next pack, with a random id. Returns `None` if the mailbox holds all events of
-    /// `vector`. `is_whole` tells whether the replica has all values: if not, the new pack replaces
-    /// none, because they may have values that are missing here.
+    /// `vector` and needs no repair. `is_whole` tells whether the replica has all values: if not,
+    /// the new pack replaces none, because they may have values that are missing here.
     ///
-    /// Afterwards each pack is larger than all newer ones together; the new pack replaces those that
-    /// are not. So each event is uploaded about as often as the size of the mailbox has digits in
-    /// base 2, and there are as many packs (tiered compaction, as in log-structured merge trees).
+    /// Afterwards each pack is larger than all newer ones together; the new pack replaces those
+    /// that are not. So the number of packs, and of uploads of each event, grows with the logarithm
+    /// of the size (tiered compaction, as in log-structured merge trees).
     pub fn plan(&self, id: PackId, vector: &VersionVector, is_whole: bool) -> Option<Upload> {
-        let missing = self.missing(vector);
-        if missing == 0 {
+        let missing = vector.events_beyond(&self.held);
+        let may_replace = is_whole && !self.is_mixed;
+        let needs_repair = !self.damaged.is_empty() || self.packs.len() > PACKS_UNMERGED_MAX;
+        if missing == 0 && !(may_replace && needs_repair) {
             return None;
         }
-        let may_replace = is_whole && !self.is_mixed;
         let mut newer = missing.saturating_mul(EVENT_BYTES);
         let mut merged = 0;
         for (at, pack) in self.packs.iter().rev().enumerate() {
@@ -170,17 +195,23 @@ impl Packs {
             newer = newer.saturating_add(pack.length);
         }
         let (kept, merged) = self.packs.split_at(self.packs.len() - merged);
-        let parent = kept.iter().rev().find(|pack| vector.dominates(&pack.vector));
         let mut replaces: Vec<_> = merged.iter().map(|pack| pack.id).collect();
         if may_replace {
             replaces.extend(&self.damaged);
         }
-        Some(Upload {
-            id,
-            parent: parent.map(|pack| pack.id),
-            replaces,
-            since: parent.map(|pack| Arc::clone(&pack.vector)).unwrap_or_default(),
-        })
+        Some(Upload::after(kept, id, vector, replaces))
+    }
+
+    /// Plans a pack that gets only one attempt. It replaces none, and repeats up to `repeated_max`
+    /// bytes of the newest packs instead of building on them: another upload may have merged those.
+    pub fn plan_last(&self, id: PackId, vector: &VersionVector, repeated_max: u64) -> Upload {
+        let mut bytes = 0_u64;
+        let repeated = self.packs.iter().rev().take_while(|pack| {
+            bytes = bytes.saturating_add(pack.length);
+            bytes <= repeated_max
+        });
+        let older = &self.packs[..self.packs.len() - repeated.count()];
+        Upload::after(older, id, vector, Vec::new())
     }
 
     /// Starts to record the new pack from a store.
@@ -226,6 +257,19 @@ impl Packs {
 
     fn cipher(&self, id: PackId, parent: Option<PackId>) -> PackCipher {
         PackCipher::new(&self.key, id, parent)
+    }
+}
+
+impl Upload {
+    /// Returns a pack that builds on the newest of `packs` that `vector` covers.
+    fn after(packs: &[Pack], id: PackId, vector: &VersionVector, replaces: Vec<PackId>) -> Self {
+        let parent = packs.iter().rev().find(|pack| vector.dominates(&pack.vector));
+        Self {
+            id,
+            parent: parent.map(|pack| pack.id),
+            replaces,
+            since: parent.map(|pack| Arc::clone(&pack.vector)).unwrap_or_default(),
+        }
     }
 }
 

@@ -2,17 +2,7 @@
 //!
 //! A member sends each request as the body of an HTTP POST, without headers of its own. So browsers
 //! send no preflight request, and can send one more request while a tab closes.
-//!
-//! ```text
-//! request  = version = 1, access key (32), kind, then
-//!            LIST 1
-//!            GET 2, pack id (16), offset
-//!            PUT 3, pack id (16), offset, last (0 or 1), [listing], bytes of the pack to the end
-//!            ERASE 4
-//! listing  = parent's id (16; zeros: none), count, count x id (16), length, summary;  with the last part only
-//! answer   = to LIST: packs to the end, each: id (16), parent's id (16), length, length, summary, included (0 or 1),
-//!            [its bytes];  to GET: the bytes from the offset on;  to PUT: the number of bytes stored;  to ERASE: nothing
-//! ```
+//! PROTOCOL.md, section 7, defines the bytes.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -30,12 +20,17 @@ const LIST: u8 = 1;
 const GET: u8 = 2;
 const PUT: u8 = 3;
 const ERASE: u8 = 4;
+const LOCATE: u8 = 5;
+
+/// The HTTP status of a request that relies on an outdated list: "Reset Content". That is usual
+/// when several members write, and browsers would log each "409 Conflict" as an error.
+pub const STATUS_OUTDATED: u16 = 205;
 
 /// The most packs that a mailbox lists. Members merge packs as they add new ones, so an honest
 /// mailbox has about as many as its size has digits in base 2.
 pub const PACKS_MAX: usize = 256;
 
-/// The most bytes of a pack in one request.
+/// The most bytes of a pack in one request or answer.
 pub const PART_BYTES_MAX: usize = 1024 * 1024;
 
 /// The most bytes of a summary: about 50,000 authors.
@@ -54,6 +49,10 @@ impl fmt::Debug for AccessKey {
         f.write_str("AccessKey(..)")
     }
 }
+
+/// The name of a store in a cluster of relays. It gives no access to a mailbox.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Locator(pub [u8; 32]);
 
 /// The identifier of a pack: 16 random bytes, not all of them 0.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -98,7 +97,7 @@ pub struct Request<'a> {
 pub enum Action<'a> {
     /// Returns the packs, oldest first.
     List,
-    /// Returns a pack.
+    /// Returns up to [`PART_BYTES_MAX`] bytes of a pack.
     Get {
         /// The pack.
         id: PackId,
@@ -109,6 +108,9 @@ pub enum Action<'a> {
     Put(Part<'a>),
     /// Deletes the mailbox.
     Erase,
+    /// Announces to the relay's cluster that this relay serves the store. Returns the
+    /// multiaddresses of the other relays that the member shall use, one in each line.
+    Locate(Locator),
 }
 
 /// A part of a new pack.
@@ -178,6 +180,10 @@ impl<'a> Request<'a> {
                 out.put(part.bytes);
             }
             Action::Erase => out.byte(ERASE),
+            Action::Locate(locator) => {
+                out.byte(LOCATE);
+                out.put(&locator.0);
+            }
         }
         out
     }
@@ -223,6 +229,7 @@ impl<'a> Request<'a> {
                 return Ok(Self { access, action });
             }
             ERASE => Action::Erase,
+            LOCATE => Action::Locate(Locator(from.array()?)),
             other => return Err(WireError::UnknownFrame(other)),
         };
         from.finish()?;

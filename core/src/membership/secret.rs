@@ -12,7 +12,10 @@ use sha2::Sha256;
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
 use super::Prover;
-use crate::{id::StoreId, mailbox::AccessKey};
+use crate::{
+    id::StoreId,
+    mailbox::{AccessKey, Locator},
+};
 
 /// The length of the secret in bytes, which is also the strength of all derived keys.
 pub const SECRET_BYTES: usize = 32;
@@ -68,6 +71,11 @@ impl Secret {
     pub fn mailbox_access(&self, relay: &[u8]) -> AccessKey {
         let info = [b"gossipstore 1 mailbox at ", relay].concat();
         AccessKey(derive(&self.0[..], &info))
+    }
+
+    /// Returns the name of the store in a cluster of relays.
+    pub fn locator(&self) -> Locator {
+        Locator(*self.derive("locator"))
     }
 
     fn derive(&self, purpose: &str) -> Zeroizing<[u8; 32]> {

@@ -26,10 +26,15 @@ impl DurabilityGate {
         self.batch = Some(batch);
     }
 
+    /// Returns the batch that must be durable before anything else may leave, if there is one.
+    pub(super) fn awaited(&self) -> Option<BatchId> {
+        self.batch.filter(|_| self.batch > self.durable)
+    }
+
     /// Returns an output that may leave at once. Queues it and returns `None` otherwise.
     pub(super) fn filter(&mut self, output: Output) -> Option<Output> {
-        match (&output, self.batch) {
-            (Output::Send { .. } | Output::Broadcast { .. }, Some(batch)) if self.batch > self.durable => {
+        match (&output, self.awaited()) {
+            (Output::Send { .. } | Output::Broadcast { .. }, Some(batch)) => {
                 self.waiting.push_back((batch, output));
                 None
             }

@@ -143,19 +143,19 @@ pub enum Input {
         /// The peer that left.
         peer: Peer,
     },
-    /// A guest replays a session that was recorded for a replica with the vector `since`. Its frames
-    /// follow as [`Self::Received`]. Has no effect if events of `since` are missing here.
+    /// A guest replays a session that was recorded for a replica with the vector `since`. Its
+    /// frames follow as [`Self::Received`]. Has no effect if events of `since` are missing here.
     Replay {
         /// The number given in [`Self::GuestUp`].
         peer: Peer,
         /// The vector that the recorded HELLO announced.
         since: Arc<VersionVector>,
     },
-    /// The events that this vector covers are about to leave this device, in a pack for a mailbox.
-    /// So other members may have them from now on.
-    Uploading {
-        /// The vector after the recorded session.
-        vector: Arc<VersionVector>,
+    /// Reports whether a mailbox accepts uploads. While one does, all own events count as sent: a
+    /// page that closes uploads them, and has no time left to record that.
+    Mailbox {
+        /// Whether at least one mailbox accepts uploads.
+        is_reachable: bool,
     },
     /// All frames that [`Output::Send`] produced for this peer have left, so the replica may
     /// produce more (backpressure). Send this input whenever the peer's queue runs empty after a

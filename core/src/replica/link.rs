@@ -48,6 +48,8 @@ pub(super) struct Link {
     pub(super) lacks_values: bool,
     /// When a session was opened or last brought something.
     pub(super) heard_at: Timestamp,
+    /// Whether the peer is a guest that replays a recorded session.
+    pub(super) is_replay: bool,
     /// Whether to open a session as soon as fewer than `SESSIONS_MAX` are receiving.
     pub(super) wanted: bool,
     /// Whether the next session requests full keys, and whether the current one does.
@@ -123,6 +125,7 @@ impl Link {
             fetched: 0,
             lacks_values: false,
             heard_at: now,
+            is_replay: false,
             wanted: true,
             spell: false,
             spelled: false,

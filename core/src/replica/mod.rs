@@ -144,6 +144,8 @@ pub struct Replica {
     inputs: VecDeque<Input>,
     /// The peers that gossip reaches, updated when an input arrives and not when it is processed.
     reached: OrderedSet<Peer>,
+    /// See [`Input::Mailbox`].
+    has_mailbox: bool,
     /// The total size of the frames and gossip messages in `inputs`, in bytes.
     input_bytes: usize,
     /// Peers whose answer can continue in the next free turn.
@@ -217,6 +219,7 @@ impl Replica {
             merge: None,
             inputs: VecDeque::new(),
             reached: OrderedSet::new(),
+            has_mailbox: false,
             input_bytes: 0,
             ready_to_send: VecDeque::new(),
             presences: Presences::new(PresenceHost::of(&config.seed)),
@@ -333,7 +336,7 @@ impl Replica {
                 Input::PeerLeft { peer } => self.peer_down(peer, true, now),
                 Input::Received { peer, frame } => self.received(peer, &frame, now),
                 Input::Replay { peer, since } => self.replay(peer, since, now),
-                Input::Uploading { vector } => self.uploading(&vector),
+                Input::Mailbox { is_reachable } => self.mailbox_changed(is_reachable),
                 Input::Drained { peer } => self.drained(peer),
                 Input::Gossiped { peer, message } => self.gossiped(peer, message, now),
                 Input::Tick => self.tick(now),

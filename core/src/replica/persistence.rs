@@ -100,8 +100,19 @@ impl Replica {
         }
     }
 
-    /// The last batch that was handed to storage.
-    pub(super) fn last_batch(&self) -> Option<BatchId> {
+    /// Returns whether the present state must not leave this device yet: it contains a request that
+    /// is not durable, and would be executed again after a crash.
+    pub fn is_withholding(&self) -> bool {
+        self.held.awaited().is_some()
+    }
+
+    /// Returns whether a batch is durable.
+    pub fn has_persisted(&self, batch: BatchId) -> bool {
+        Some(batch) <= self.durable
+    }
+
+    /// Returns the last batch that was handed to storage.
+    pub fn last_batch(&self) -> Option<BatchId> {
         self.next_batch.checked_sub(1).map(BatchId)
     }
 }

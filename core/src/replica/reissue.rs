@@ -102,6 +102,11 @@ impl Replica {
         self.reissue.take_if(|reissue| reissue.peer == peer);
     }
 
+    /// Returns whether unsent events are being written again.
+    pub fn is_reissuing(&self) -> bool {
+        self.reissue.is_some()
+    }
+
     /// Whether the next step can be done now.
     pub(super) fn can_reissue(&self) -> bool {
         self.reissue.as_ref().is_some_and(|reissue| !reissue.is_reading)
@@ -203,16 +208,13 @@ impl Replica {
         self.note_own(authors.into_iter().map(|author| (author, ALL_SENT)));
     }
 
-    /// Records that own events leave this device in a pack for a mailbox.
-    pub(super) fn uploading(&mut self, vector: &VersionVector) {
-        let unsent = self.store.own_authors().unsent();
-        let leaving = unsent.map(|(author, sent)| (author, sent, vector.get(&author)));
-        let leaving = leaving
-            .filter(|(_, sent, n)| n > sent)
-            .map(|(author, _, n)| (author, n));
-        let leaving: Vec<_> = leaving.collect();
-        if !leaving.is_empty() {
-            self.note_own(leaving);
+    /// Handles [`Input::Mailbox`](super::Input::Mailbox).
+    pub(super) fn mailbox_changed(&mut self, is_reachable: bool) {
+        self.has_mailbox = is_reachable;
+        // Events that are being written again need their protection until that is done.
+        if is_reachable && self.reissue.is_none() {
+            let unsent: Vec<_> = self.store.own_authors().unsent().map(|(author, _)| author).collect();
+            self.note_sent(unsent);
         }
     }
 

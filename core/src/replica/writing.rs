@@ -300,7 +300,7 @@ impl Replica {
         // Gossip reaches every connected peer at once. Events that were only announced, or made
         // without a peer, have not left this device yet.
         let is_heard = !self.reached.is_empty() || self.config.mutated.is_heard();
-        let is_sent = is_heard && self.message.is_whole();
+        let is_sent = is_heard && self.message.is_whole() || self.has_mailbox;
         let sent = edit.store().own_authors().sent(&dot.author);
         if is_sent && sent.is_none() {
             edit.own_author(dot.author, ALL_SENT);

@@ -16,6 +16,7 @@ use rand::rngs::SmallRng;
 use web_time::Instant;
 
 use crate::{
+    options::IceServer,
     runtime::backoff::Backoff,
     status::{RelayState, RelayStatus},
     transport::{address::RelayAddress, known_relays::KnownRelays},
@@ -48,6 +49,9 @@ const SOUND_AFTER: Duration = Duration::from_secs(5);
 /// answered. That relay serves the store already.
 const SAME_RELAY_AFTER: Duration = Duration::from_secs(5 * 60);
 
+/// How many relays serve as STUN servers. Each further one slows down the search for a path.
+const STUN_SERVERS_MAX: usize = 2;
+
 /// A request to the node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum RelayAction {
@@ -74,6 +78,8 @@ pub(crate) enum RelayAction {
 pub(crate) struct Relays {
     /// In the order of `known`, which has their identities.
     relays: Vec<Relay>,
+    /// How many relays the options name. The others follow them; see [`Self::refer`].
+    given: usize,
     known: KnownRelays,
     actions: VecDeque<RelayAction>,
 }
@@ -106,20 +112,61 @@ enum State {
     },
 }
 
-impl Relays {
-    /// Makes the state for these relays. All of them are dialled at once.
-    pub(crate) fn new(addresses: Vec<RelayAddress>, known: KnownRelays, now: Timestamp) -> Self {
-        let relay = |address| Relay {
+impl Relay {
+    fn new(address: RelayAddress, now: Timestamp) -> Self {
+        Self {
             address,
             state: State::Waiting { until: now },
             error: None,
             failures: 0,
-        };
+        }
+    }
+}
+
+impl Relays {
+    /// Makes the state for these relays. All of them are dialled at once.
+    pub(crate) fn new(addresses: Vec<RelayAddress>, known: KnownRelays, now: Timestamp) -> Self {
         Self {
-            relays: addresses.into_iter().map(relay).collect(),
+            given: addresses.len(),
+            relays: addresses.into_iter().map(|address| Relay::new(address, now)).collect(),
             known,
             actions: VecDeque::new(),
         }
+    }
+
+    /// Sets the relays that a cluster has named for this store, beside those of the options.
+    pub(crate) fn refer(&mut self, referred: Vec<RelayAddress>, now: Timestamp, random: &mut SmallRng) {
+        for at in (self.given..self.relays.len()).rev() {
+            if !referred.contains(&self.relays[at].address) {
+                self.fail(at, "it no longer serves this store".into(), now, random);
+                self.relays.remove(at);
+                self.known.remove(at);
+            }
+        }
+        for address in referred {
+            if self.relays.iter().all(|relay| relay.address != address) {
+                self.known.push(&address);
+                self.relays.push(Relay::new(address, now));
+            }
+        }
+    }
+
+    /// Returns the STUN servers of the connected relays.
+    pub(crate) fn stun_servers(&self) -> Vec<IceServer> {
+        let server = |(at, relay): (usize, &Relay)| {
+            let port = u16::try_from(self.known.services(at)?.stun_port).ok()?;
+            let urls = vec![relay.address.stun_url(port.try_into().ok()?)?];
+            matches!(relay.state, State::Reserved { .. }).then(|| IceServer {
+                urls,
+                ..IceServer::default()
+            })
+        };
+        self.relays
+            .iter()
+            .enumerate()
+            .filter_map(server)
+            .take(STUN_SERVERS_MAX)
+            .collect()
     }
 
     /// Returns what is known of the relays.
@@ -309,6 +356,7 @@ impl Relays {
             error: relay.error.clone(),
             clock_ahead_ms: (self.known.peer(nth)).and_then(|peer| self.known.far_ahead(&peer, wall, at)),
             peer: self.known.peer(nth),
+            services: self.known.services(nth),
         };
         self.relays.iter().enumerate().map(status).collect()
     }

@@ -5,6 +5,7 @@
 //! relays differ by more than the reservation lasts, the client refuses the reservation, and no
 //! setting changes that. So the relay's answer is rewritten on its way to the client: the date is
 //! converted to this device's clock. The original date also shows what time it is at the relay.
+//! The same answer lists the relay's further services.
 
 use std::{
     io,
@@ -21,7 +22,7 @@ use libp2p::{
 use prost::Message as _;
 use web_time::Instant;
 
-use crate::{runtime::clock, transport::known_relays::KnownRelays};
+use crate::{runtime::clock, status::Services, transport::known_relays::KnownRelays};
 
 /// For how many seconds relays grant a reservation (PROTOCOL.md, section 6). The client renews it
 /// after three quarters of that time.
@@ -195,6 +196,7 @@ fn rewritten(bytes: &[u8], (peer, relays): &Relay) -> Option<Vec<u8>> {
     // The relay's time now is the date of expiry minus the usual duration.
     let time = Timestamp(expire.saturating_sub(HELD_FOR).saturating_mul(1_000));
     relays.note(peer, time, Instant::now());
+    relays.set_services(peer, answer.services.unwrap_or_default());
     let now = clock::wall().0 / 1_000;
     let left = expire.saturating_sub(now);
     let held_for = if (HELD_FOR_MIN..HELD_FOR).contains(&left) {
@@ -219,6 +221,8 @@ struct Answer {
     limit: Option<Vec<u8>>,
     #[prost(int32, optional, tag = "5")]
     status: Option<i32>,
+    #[prost(message, optional, tag = "1000")]
+    services: Option<Services>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -268,6 +272,7 @@ mod tests {
             }),
             limit: Some(vec![8, 60]),
             status: Some(100),
+            services: None,
             ..Answer::default()
         }
     }

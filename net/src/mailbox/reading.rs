@@ -1,54 +1,58 @@
 //! Reads packs: each is replayed to the replica as a session with a guest.
 
-use std::{future::poll_fn, sync::Arc, time::Duration};
+use std::sync::Arc;
 
+use futures_timer::Delay;
 use gossipstore_core::{
     causality::VersionVector,
     id::Peer,
-    mailbox::{Action, Pack, Packs},
+    mailbox::{Action, PART_BYTES_MAX, Pack, Packs},
     replica::{Input, Replica},
+    wire::WireError,
 };
 
-use super::{Failure, Inner, Relay};
-use crate::{
-    replica::SharedReplica,
-    runtime::{timer::Timer, yield_now::YieldNow},
+use super::{
+    client::{Client, PAUSE},
+    failure::Failure,
 };
+use crate::{replica::SharedReplica, runtime::yield_now::YieldNow};
 
-/// The pause while the replica merges a pack.
-const PAUSE: Duration = Duration::from_millis(5);
-
-impl Inner {
-    /// Reads all packs with events that are missing here.
-    pub(super) async fn read_missing(&self, relay: &Relay, mut packs: Packs) -> Result<Packs, Failure> {
-        loop {
-            let next = self.store.read(|replica| packs.next_to_read(replica.vector()).cloned());
-            let Some(pack) = next else {
-                packs.forget_bytes();
-                return Ok(packs);
-            };
-            match self.read(relay, &packs, &pack).await {
-                Ok(()) => {}
-                // Another member has replaced the pack.
-                Err(error) if error.status() == Some(404) => packs = self.list(relay).await?,
-                Err(error) => return Err(error),
+impl Client {
+    /// Asks for the list, and reads all packs with events that are missing here.
+    pub(super) async fn read_missing(&self) -> Result<Packs, Failure> {
+        let mut packs = self.list().await?;
+        while let Some(pack) = self.store.read(|replica| packs.next_to_read(replica.vector()).cloned()) {
+            match self.read(&packs, &pack).await {
+                Err(Failure::Invalid(_)) => packs.mark_damaged(pack.id),
+                read => read?,
             }
         }
+        packs.forget_bytes();
+        Ok(packs)
     }
 
-    async fn read(&self, relay: &Relay, packs: &Packs, pack: &Pack) -> Result<(), Failure> {
+    async fn read(&self, packs: &Packs, pack: &Pack) -> Result<(), Failure> {
         let replay = Replay::begin(&self.store, &pack.since)?;
         let mut reader = packs.reader(pack);
         let mut yield_now = YieldNow::default();
         let mut offset = 0;
         let mut given = pack.bytes.clone();
         while !reader.is_complete() {
+            // A session with a member needs less memory than a long pack, and can be resumed.
+            let is_here = || self.store.read(|replica| replica.vector().dominates(&pack.vector));
+            if offset > 0 && (self.store.is_receiving() || is_here()) {
+                return Err(Failure::Postponed);
+            }
             let bytes = match given.take() {
                 Some(bytes) => bytes,
-                None => self.request(relay, Action::Get { id: pack.id, offset }).await?,
+                None => self.request(Action::Get { id: pack.id, offset }).await?,
             };
+            // Only the pack's own bytes can show that it is damaged, not the page of a proxy.
+            if bytes.len() as u64 != (pack.length - offset).min(PART_BYTES_MAX as u64) {
+                return Err(Failure::WrongLength);
+            }
             if bytes.is_empty() {
-                return Err(Failure::Refused);
+                return Err(WireError::Truncated.into());
             }
             offset += bytes.len() as u64;
             let mut frames = Vec::new();
@@ -79,19 +83,20 @@ impl<'a> Replay<'a> {
 
     /// Waits until the replica has merged the pack.
     async fn finish(self, vector: &VersionVector) -> Result<(), Failure> {
-        let mut timer = Timer::default();
         loop {
             // Answers to the guest, which does not need them.
             self.store.import_frames(self.peer)?;
-            let has_merged = |replica: &Replica| (replica.vector().dominates(vector), replica.has_work());
+            let has_merged = |replica: &Replica| {
+                (
+                    replica.vector().dominates(vector),
+                    replica.has_work() || replica.is_reissuing(),
+                )
+            };
             match self.store.read(has_merged) {
                 (true, _) => return Ok(()),
                 (false, false) => return Err(Failure::Refused),
-                (false, true) => {}
+                (false, true) => Delay::new(PAUSE).await,
             }
-            let now = self.store.now();
-            timer.set(Some(now + PAUSE), now);
-            poll_fn(|cx| timer.poll(cx)).await;
         }
     }
 }

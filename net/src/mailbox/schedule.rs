@@ -1,11 +1,11 @@
-//! Decides when to visit a mailbox.
+//! Decides when to send which request to a mailbox.
 
 use std::time::Duration;
 
 use gossipstore_core::time::Timestamp;
-use rand::{RngExt as _, rngs::SmallRng};
+use rand::rngs::SmallRng;
 
-use super::{Failure, Relay};
+use crate::runtime::backoff::{Backoff, jitter};
 
 /// Own writes are uploaded after a second without another one, and at the latest after five. The
 /// upload of each single letter would cost more than the letters.
@@ -14,95 +14,170 @@ const REST_MAX: Duration = Duration::from_secs(5);
 
 /// The writes of others are uploaded after 10 to 20 seconds, because usually their authors have
 /// done so by then.
-const OTHERS_AFTER: Duration = Duration::from_secs(10);
+const OTHERS_AFTER: Duration = Duration::from_secs(15);
 
-/// How often to ask for new packs. Members who are online exchange data directly, so this matters
-/// only if two of them cannot connect.
-const LIST_EVERY: Duration = Duration::from_secs(5 * 60);
+/// How often to ask for new packs, and for the relays of a cluster. Members who are online exchange
+/// data directly, so this matters only if one has left before it was linked.
+const READ_EVERY: Duration = Duration::from_secs(60);
+const LOCATE_EVERY: Duration = Duration::from_secs(10 * 60);
 
-/// The pause after a failed visit. It doubles with each further failure.
-const RETRY_AFTER: Duration = Duration::from_secs(2);
-const RETRY_AFTER_MAX: Duration = Duration::from_secs(5 * 60);
+/// The pause after a failed step.
+const BACKOFF: Backoff = Backoff {
+    base: Duration::from_secs(2),
+    cap: Duration::from_secs(5 * 60),
+};
 
-/// The pause before a relay without mailboxes is asked again.
-const UNSUPPORTED_FOR: Duration = Duration::from_secs(60 * 60);
+/// How often in a row a step is repeated at once because another member was faster.
+const CONFLICTS_MAX: u32 = 5;
 
-/// The times of the visits to one mailbox.
+/// A step of a visit. Each needs the ones before it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Step {
+    Locate,
+    Read,
+    Upload,
+}
+
+/// The times of the next steps. A new schedule has all of them due.
+#[derive(Debug, Default)]
 pub(super) struct Schedule {
-    random: SmallRng,
-    next: Timestamp,
+    locate_at: Timestamp,
+    read_at: Timestamp,
+    upload_at: Option<Timestamp>,
     /// When the first own write was made that is not uploaded.
     unsaved_since: Option<Timestamp>,
-    /// When to ask for the list again.
-    list_at: Timestamp,
-    relay: Option<Relay>,
+    /// The end of the pause after a failure.
+    not_before: Timestamp,
     failures: u32,
+    conflicts: u32,
 }
 
 impl Schedule {
-    pub(super) fn new(random: SmallRng, now: Timestamp) -> Self {
-        Self {
-            random,
-            next: now,
-            unsaved_since: None,
-            list_at: now,
-            relay: None,
-            failures: 0,
-        }
-    }
-
-    /// Returns whether to visit the mailbox now.
-    pub(super) fn is_due(&self, relay: Option<&Relay>, now: Timestamp) -> bool {
-        relay.is_some() && (self.next <= now || self.relay.as_ref() != relay)
-    }
-
-    /// Returns whether to ask for the list at this visit.
-    pub(super) fn lists(&self, now: Timestamp) -> bool {
-        self.list_at <= now
-    }
-
-    pub(super) fn next(&self) -> Option<Timestamp> {
-        Some(self.next)
-    }
-
-    /// Handles writes that the mailbox lacks.
-    pub(super) fn changed(&mut self, is_own: bool, now: Timestamp) {
-        if self.failures > 0 {
-            return;
-        }
-        if is_own {
-            let since = *self.unsaved_since.get_or_insert(now);
-            // A later write postpones the upload, but never the list.
-            let at = (now + REST).min(since + REST_MAX);
-            self.next = at.min(self.list_at);
+    /// Returns the step that is due, and counts it as begun.
+    pub(super) fn take_due(&mut self, now: Timestamp) -> Option<Step> {
+        if now < self.timeout() {
+            None
+        } else if self.locate_at <= now {
+            self.locate_at = now + LOCATE_EVERY;
+            Some(Step::Locate)
+        } else if self.read_at <= now {
+            self.read_at = now + READ_EVERY;
+            self.upload_at = Some(now);
+            Some(Step::Read)
         } else {
-            let pause = self.random.random_range(1.0..2.0);
-            let at = now + OTHERS_AFTER.mul_f64(pause);
-            if at < self.list_at {
-                (self.next, self.list_at) = (self.next.min(at), at);
-            }
+            self.upload_at = None;
+            self.unsaved_since = None;
+            Some(Step::Upload)
         }
     }
 
-    pub(super) fn visited(&mut self, relay: Relay, outcome: &Result<(), Failure>, now: Timestamp) {
-        self.relay = Some(relay);
-        self.unsaved_since = None;
-        let pause = match outcome {
-            Ok(()) => {
-                self.failures = 0;
-                LIST_EVERY
-            }
-            Err(error) if error.status() == Some(404) => UNSUPPORTED_FOR,
-            Err(_) => {
-                self.failures += 1;
-                RETRY_AFTER
-                    .saturating_mul(1 << self.failures.min(16))
-                    .min(RETRY_AFTER_MAX)
-            }
+    /// Returns when the next step is due.
+    pub(super) fn timeout(&self) -> Timestamp {
+        let next = self.locate_at.min(self.read_at);
+        self.upload_at.map_or(next, |at| at.min(next)).max(self.not_before)
+    }
+
+    /// Handles an own write.
+    pub(super) fn written(&mut self, now: Timestamp) {
+        let since = *self.unsaved_since.get_or_insert(now);
+        self.upload_at = Some((now + REST).min(since + REST_MAX));
+    }
+
+    /// Handles events of other members that the mailbox is not known to hold. If this member is
+    /// alone, nobody else will upload them.
+    pub(super) fn received(&mut self, is_alone: bool, now: Timestamp, random: &mut SmallRng) {
+        let pause = if is_alone {
+            REST
+        } else {
+            jitter(OTHERS_AFTER, 1.0 / 3.0, random)
         };
-        if outcome.is_err() || self.list_at <= now {
-            self.list_at = now + pause;
+        self.request(Step::Read, now + pause);
+    }
+
+    /// Makes a step due by a time.
+    pub(super) fn request(&mut self, step: Step, at: Timestamp) {
+        let due = match step {
+            Step::Locate => &mut self.locate_at,
+            Step::Read => &mut self.read_at,
+            Step::Upload => self.upload_at.get_or_insert(at),
+        };
+        *due = at.min(*due);
+    }
+
+    /// Handles the successful end of a visit.
+    pub(super) fn succeeded(&mut self) {
+        self.failures = 0;
+        self.conflicts = 0;
+    }
+
+    /// Handles an outdated list. Returns false if that happens too often, and so is a failure.
+    pub(super) fn conflicted(&mut self, now: Timestamp) -> bool {
+        self.request(Step::Read, now);
+        self.conflicts = self.conflicts.saturating_add(1);
+        self.conflicts <= CONFLICTS_MAX
+    }
+
+    /// Starts the visit again after a short pause.
+    pub(super) fn postponed(&mut self, now: Timestamp) {
+        self.request(Step::Read, now);
+        self.not_before = now + BACKOFF.base;
+    }
+
+    /// Starts the visit again after a pause that grows with each failure.
+    pub(super) fn failed(&mut self, now: Timestamp, random: &mut SmallRng) {
+        self.request(Step::Read, now);
+        self.failures = self.failures.saturating_add(1);
+        self.not_before = now + BACKOFF.delay(self.failures, random);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::SeedableRng as _;
+
+    use super::*;
+
+    const START: Timestamp = Timestamp(1_000_000);
+
+    fn steps(schedule: &mut Schedule, now: Timestamp) -> Vec<Step> {
+        std::iter::from_fn(|| schedule.take_due(now)).take(9).collect()
+    }
+
+    fn visited() -> Schedule {
+        let mut schedule = Schedule::default();
+        assert_eq!(steps(&mut schedule, START), [Step::Locate, Step::Read, Step::Upload]);
+        schedule
+    }
+
+    #[test]
+    fn uploads_after_a_rest_and_at_the_latest_after_five_seconds() {
+        let mut schedule = visited();
+        schedule.written(START);
+        assert_eq!(schedule.timeout(), START + REST);
+        for half in 1..10 {
+            let now = START + REST / 2 * half;
+            assert_eq!(steps(&mut schedule, now), []);
+            schedule.written(now);
         }
-        self.next = self.list_at;
+        assert_eq!(steps(&mut schedule, START + REST_MAX), [Step::Upload]);
+    }
+
+    #[test]
+    fn reads_the_list_before_it_uploads_the_writes_of_others() {
+        let mut schedule = visited();
+        schedule.received(false, START, &mut SmallRng::seed_from_u64(1));
+        assert_eq!(steps(&mut schedule, START + Duration::from_secs(9)), []);
+        assert_eq!(
+            steps(&mut schedule, START + Duration::from_secs(20)),
+            [Step::Read, Step::Upload]
+        );
+    }
+
+    #[test]
+    fn writes_do_not_shorten_the_pause_after_failures() {
+        let mut schedule = visited();
+        (0..9).for_each(|_| schedule.failed(START, &mut SmallRng::seed_from_u64(1)));
+        schedule.written(START);
+        assert!(schedule.timeout() >= START + BACKOFF.cap / 2);
     }
 }

@@ -1,13 +1,17 @@
 //! Uploads packs with the events that a mailbox lacks.
 
+use futures_timer::Delay;
 use gossipstore_core::{
     budget::Budget,
     causality::VersionVector,
-    mailbox::{Action, Listing, PART_BYTES_MAX, PackId, Packs, Part, Recorder, Request, Upload},
+    mailbox::{Action, Listing, PART_BYTES_MAX, PackId, Packs, Part, Recorder, Upload},
     replica::{Input, Replica},
 };
 
-use super::{Failure, Inner, Relay};
+use super::{
+    client::{Client, PAUSE},
+    failure::Failure,
+};
 use crate::runtime::{random::random_bytes, yield_now::YieldNow};
 
 /// How many events are recorded before yielding: a few milliseconds of work.
@@ -17,12 +21,24 @@ const EVENTS_PER_STEP: usize = 4_000;
 /// together.
 const LAST_BYTES_MAX: usize = 60_000;
 
-impl Inner {
-    /// Uploads one pack, if the mailbox lacks events.
-    pub(super) async fn upload_missing(&self, relay: &Relay, packs: &mut Packs) -> Result<(), Failure> {
+/// How many bytes of the newest packs such a request repeats; see [`Packs::plan_last`].
+const REPEATED_BYTES_MAX: u64 = 8 * 1024;
+
+impl Client {
+    /// Uploads one pack, if the mailbox lacks events. Returns the new list.
+    pub(super) async fn upload_missing(&self, mut packs: Packs) -> Result<Packs, Failure> {
+        let mut is_whole = self.store.read(|replica| replica.store().deferred() == 0);
+        loop {
+            match self.upload(&mut packs, is_whole).await {
+                Err(Failure::ValueLost) if is_whole => is_whole = false,
+                uploaded => return uploaded.map(|()| packs),
+            }
+        }
+    }
+
+    async fn upload(&self, packs: &mut Packs, is_whole: bool) -> Result<(), Failure> {
         let id = pack_id()?;
-        let is_whole = |replica: &Replica| replica.store().deferred() == 0;
-        let plan = |replica: &Replica| packs.plan(id, replica.vector(), is_whole(replica));
+        let plan = |replica: &Replica| packs.plan(id, replica.vector(), is_whole);
         let Some(upload) = self.store.read(plan) else {
             return Ok(());
         };
@@ -30,42 +46,68 @@ impl Inner {
         let mut yield_now = YieldNow::default();
         let mut offset = 0;
         let vector = loop {
-            let mut budget = Budget::of(EVENTS_PER_STEP);
-            if let Some(vector) = self.store.read(|replica| recorder.step(replica.store(), &mut budget)) {
+            let step = |replica: &Replica| match replica.store() {
+                store if packs.would_lack_values(store) && replica.is_fetching() => Err(Failure::Postponed),
+                store if packs.would_lack_values(store) => Err(Failure::ValuesMissing),
+                store => Ok(recorder.step(store, &mut Budget::of(EVENTS_PER_STEP))),
+            };
+            if let Some(vector) = self.store.read(step)? {
                 break vector;
             }
             let lacking = recorder.lacks();
             if !lacking.is_empty() {
-                let loaded = self.store.load(lacking).await?.into_iter();
+                let loaded = self.store.load(lacking).await.map_err(Failure::Storage)?.into_iter();
                 let values: Vec<_> = loaded.map(|(absent, value)| (absent.dot, value)).collect();
                 if !upload.replaces.is_empty() && values.iter().any(|(_, value)| value.is_none()) {
-                    // The packs to replace may have the value.
-                    return Err(Failure::Refused);
+                    return Err(Failure::ValueLost);
                 }
                 recorder.supply(values);
             }
             while recorder.recorded() >= PART_BYTES_MAX {
-                self.put(relay, &upload, &mut offset, recorder.take(), None).await?;
+                self.put(&upload, &mut offset, recorder.take(), None).await?;
             }
             yield_now.take().await;
         };
         let summary = packs.summary(&upload, &vector).ok_or(Failure::TooManyAuthors)?;
+        self.until_may_leave().await?;
         let bytes = recorder.take();
-        self.put(relay, &upload, &mut offset, bytes, Some(&summary)).await?;
+        self.put(&upload, &mut offset, bytes, Some(&summary)).await?;
         packs.uploaded(upload, vector, offset);
+        Ok(())
+    }
+
+    /// Waits until the storage knows that the own events count as sent. Otherwise the replica would
+    /// write them again after a crash, even if another member has deleted them since.
+    async fn until_may_leave(&self) -> Result<(), Failure> {
+        while self
+            .store
+            .read(|replica| replica.store().own_authors().unsent().next().is_some())
+        {
+            self.store.tell(Input::Mailbox { is_reachable: true })?;
+            Delay::new(PAUSE).await;
+        }
+        let Some(batch) = self.store.read(Replica::last_batch) else {
+            return Ok(());
+        };
+        while !self.store.read(|replica| replica.has_persisted(batch)) {
+            match self.store.check_storage() {
+                Ok(()) => Delay::new(PAUSE).await,
+                Err(error) if self.store.read(Replica::is_withholding) => return Err(error.into()),
+                // With a full disk, the mailbox is the only safe place for the writes.
+                Err(_) => break,
+            }
+        }
         Ok(())
     }
 
     /// Uploads the next bytes of a pack. With its summary, the pack is complete.
     async fn put(
         &self,
-        relay: &Relay,
         upload: &Upload,
         offset: &mut u64,
         bytes: Vec<u8>,
         summary: Option<&[u8]>,
     ) -> Result<(), Failure> {
-        self.note_uploading();
         let parts = bytes.chunks(PART_BYTES_MAX);
         let last = parts.len().saturating_sub(1);
         for (at, bytes) in parts.enumerate() {
@@ -76,45 +118,30 @@ impl Inner {
                 listing,
                 bytes,
             };
-            self.request(relay, Action::Put(part)).await?;
+            self.request(Action::Put(part)).await?;
             *offset += bytes.len() as u64;
         }
         Ok(())
     }
 
-    /// Returns the request that uploads everything that the nth mailbox lacks, if it fits one.
-    pub(super) fn last_request(&self, nth: usize) -> Option<(String, Vec<u8>)> {
-        let packs = self.packs(nth);
-        let (relay, packs) = packs.as_ref()?;
-        let id = pack_id().ok()?;
-        let (upload, mut recorder, vector) = self.store.read(|replica| {
-            // Replacing packs would make the request longer.
-            let upload = packs.plan(id, replica.vector(), false)?;
-            let mut recorder = packs.record(&upload, replica.store());
-            let vector = record_at_once(&mut recorder, replica)?;
-            Some((upload, recorder, vector))
-        })?;
-        let summary = packs.summary(&upload, &vector)?;
-        let part = Part {
-            id,
-            offset: 0,
-            listing: Some(listing(&upload, &summary)),
-            bytes: &recorder.take(),
-        };
-        let access = self.secret.mailbox_access(&relay.id);
-        let action = Action::Put(part);
-        let request = Request { access, action }.encode();
-        if request.len() > LAST_BYTES_MAX {
+    /// Returns the request that uploads all missing events, if they fit one.
+    pub(super) fn last_request(&self, packs: &Packs, replica: &Replica) -> Option<Vec<u8>> {
+        // A withheld write is of another tab, which takes over, and uploads everything.
+        if replica.is_withholding() || packs.would_lack_values(replica.store()) {
             return None;
         }
-        self.note_uploading();
-        Some((relay.url.clone(), request))
-    }
-
-    /// Other members may have the present events from now on, even if the answer gets lost.
-    fn note_uploading(&self) {
-        let vector = self.store.read(|replica| replica.vector().clone()).into();
-        self.store.feed(Input::Uploading { vector });
+        [REPEATED_BYTES_MAX, 0].into_iter().find_map(|repeated_max| {
+            let upload = packs.plan_last(pack_id().ok()?, replica.vector(), repeated_max);
+            let mut recorder = packs.record(&upload, replica.store());
+            let summary = packs.summary(&upload, &record_at_once(&mut recorder, replica)?)?;
+            let request = self.encode(Action::Put(Part {
+                id: upload.id,
+                offset: 0,
+                listing: Some(listing(&upload, &summary)),
+                bytes: &recorder.take(),
+            }));
+            (request.len() <= LAST_BYTES_MAX).then_some(request)
+        })
     }
 }
 

@@ -20,6 +20,7 @@ use crate::{
     transport::{
         address,
         dial_error::{explain_attempt, explain_dial, root_cause},
+        direct,
     },
 };
 
@@ -53,10 +54,12 @@ impl Node {
                 let _ = self.swarm.disconnect_peer_id(peer);
             }
             RelayAction::Reached(peer) => {
+                self.update_ice_servers();
                 self.registrations.relay_reached(peer, now);
                 self.members.relay_reached(peer, now);
             }
             RelayAction::Ready(peer) => {
+                self.update_ice_servers();
                 self.registrations.relay_ready(&peer, now);
                 self.members.relay_is_back(&peer, now);
             }
@@ -66,6 +69,11 @@ impl Node {
                 self.members.relay_gone(&peer);
             }
         }
+    }
+
+    fn update_ice_servers(&mut self) {
+        let servers = self.ice.clone().unwrap_or_else(|| self.relays.stun_servers());
+        direct::set_ice_servers(&mut self.swarm.behaviour_mut().direct, servers);
     }
 
     pub(super) fn act_on_registration(&mut self, action: RegistrationAction, now: Timestamp) {

@@ -40,6 +40,7 @@ use crate::{
         behaviour::{Behaviour, BehaviourEvent},
         out_of_line::Apart,
     },
+    options::IceServer,
     replica::{SharedReplica, StorageAccess},
     runtime::{
         attempts::Attempts, clock, clock::Clock, random::random_bytes, timer::Timer, wake_gate::WakeGated,
@@ -81,8 +82,7 @@ pub(crate) fn start(
     let secret = &invitation.secret;
     let mut random = StdRng::from_seed(random_bytes().map_err(|error| refused(&error))?);
     let known_relays = KnownRelays::new(&addresses);
-    let mut swarm =
-        swarm::build(secret, &mut random, known_relays.clone(), options.ice).map_err(|error| refused(&error))?;
+    let mut swarm = swarm::build(secret, &mut random, known_relays.clone()).map_err(|error| refused(&error))?;
     let unable = direct::listen(&mut swarm).err();
     let storage = writer.as_mut().map(|writer| StorageAccess::to(writer.storage()));
     let replica = Arc::new(SharedReplica::new(replica, clock, storage, shown_relays));
@@ -96,6 +96,7 @@ pub(crate) fn start(
         introductions: Introductions::default(),
         liveness: Liveness::default(),
         relays: Relays::new(addresses, known_relays, now),
+        ice: options.ice,
         writer,
         loads: Loads::default(),
         replica: replica.clone(),
@@ -119,6 +120,8 @@ pub struct Node {
     swarm: WakeGated<Swarm<Apart<Behaviour>>>,
     namespaces: Namespaces,
     relays: Relays,
+    /// The STUN and TURN servers of the options. Without them, the relays serve as STUN servers.
+    ice: Option<Vec<IceServer>>,
     registrations: Registrations,
     members: Members,
     upgrades: Upgrades,
@@ -234,6 +237,10 @@ impl Node {
             self.liveness.woke(now);
             self.relays.retry_now(now);
             self.members.retry_now(now);
+        }
+        if let Some(referred) = self.replica.take_referred() {
+            self.attend = true;
+            self.relays.refer(referred, now, &mut self.random);
         }
         let due = |at: Option<Timestamp>| at.is_some_and(|at| at <= now);
         // Discovery and connections are checked only when one of their deadlines has passed or an

@@ -16,7 +16,6 @@ use super::BROADCASTS_PER_TURN;
 use crate::{
     discovery::reservation_expiry::Connection,
     node::{behaviour::Behaviour, out_of_line::Apart},
-    options::IceServer,
     transport,
     transport::{direct, known_relays::KnownRelays},
 };
@@ -26,18 +25,13 @@ use crate::{
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Builds the swarm of a node. It does not listen or dial yet.
-pub(crate) fn build(
-    secret: &Secret,
-    random: &mut StdRng,
-    relays: KnownRelays,
-    ice: Vec<IceServer>,
-) -> io::Result<Swarm<Apart<Behaviour>>> {
+pub(crate) fn build(secret: &Secret, random: &mut StdRng, relays: KnownRelays) -> io::Result<Swarm<Apart<Behaviour>>> {
     // Each opening gets a new identity. Nobody can track a person from one opening to the next, and
     // two copies of a browser profile do not share an identity.
     let keypair = Keypair::generate_ed25519();
     let peer = keypair.public().to_peer_id();
     let (circuits, relay) = relay::client::new(peer);
-    let (transport, direct) = direct::with_webrtc(transport::build(&keypair, circuits)?, peer, ice);
+    let (transport, direct) = direct::with_webrtc(transport::build(&keypair, circuits)?, peer);
     let known = relays.clone();
     let transport = transport
         .map(move |(peer, connection), endpoint| {

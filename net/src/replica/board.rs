@@ -9,9 +9,7 @@ use super::{SharedReplica, State};
 use crate::{
     replica::events::NodeEvent,
     status,
-    status::{
-        MailboxStatus, Path, PeerStatus, Refusals, RelayState, RelayStatus, Role, Status, StorageKind, StorageStatus,
-    },
+    status::{Path, PeerStatus, Refusals, RelayStatus, Role, Status, StorageKind, StorageStatus},
 };
 
 /// A linked peer, with the details that the status shows.
@@ -80,25 +78,6 @@ impl SharedReplica {
         }
     }
 
-    /// Updates the status of the copy at the nth relay. `None` if the relay keeps no copies.
-    pub(crate) fn show_mailbox(&self, nth: usize, mailbox: Option<MailboxStatus>) {
-        let mut state = self.lock();
-        if state.mailboxes.get(&nth) != mailbox.as_ref() {
-            match mailbox {
-                Some(mailbox) => state.mailboxes.insert(nth, mailbox),
-                None => state.mailboxes.remove(&nth),
-            };
-            state.subscribers.tell(&NodeEvent::StatusChanged);
-        }
-    }
-
-    /// Returns the nth relay if it is connected.
-    pub(crate) fn connected_relay(&self, nth: usize) -> Option<RelayStatus> {
-        let state = self.lock();
-        let relay = state.relays.get(nth)?;
-        (relay.state == RelayState::Connected).then(|| relay.clone())
-    }
-
     /// Updates the reason why a peer is connected through a relay. `None` if the connection is
     /// direct.
     pub(crate) fn show_relayed(&self, peer: Peer, why: Option<&str>) {
@@ -139,12 +118,13 @@ impl State {
                 persisted: false,
                 used_bytes: self.replica.store().totals().bytes,
                 missing: self.replica.store().deferred(),
+                unsaved: self.replica.pending(),
                 quota_bytes: None,
                 problem: self.storage_problem.as_ref().map(|failure| failure.reason.to_string()),
             },
             relays: self.relays.clone(),
-            mailboxes: self.mailboxes.values().cloned().collect(),
-            pending: self.replica.pending(),
+            mailboxes: self.mailbox_status(),
+            pending: self.replica.pending().max(self.not_uploaded()),
             refused: Refusals {
                 transactions: self.replica.early_dropped(),
                 presences: self.replica.presences().refused(),

@@ -9,6 +9,7 @@ pub(crate) mod events;
 pub(crate) mod import;
 pub(crate) mod loads;
 pub(crate) mod local_peers;
+pub(crate) mod mailboxes;
 mod outgoing;
 mod persistence;
 
@@ -31,14 +32,15 @@ use gossipstore_core::{
 use web_time::Instant;
 
 pub(crate) use self::{board::Linked, outgoing::Outgoing};
-use self::{loads::Lacking, local_peers::LocalPeer, outgoing::OutgoingQueue};
+use self::{loads::Lacking, local_peers::LocalPeer, mailboxes::MailboxReport, outgoing::OutgoingQueue};
 use crate::{
     error::StoreError,
     link::rate_limit::Cost,
     replica::events::{Events, NodeEvent, Subscribers, WatchedPrefixes},
     runtime::clock::Clock,
-    status::{MailboxStatus, Refusals, RelayStatus, Status, StorageKind},
+    status::{Refusals, RelayStatus, Status, StorageKind},
     storage::{Storage, StorageReader, reads::Load},
+    transport::address::RelayAddress,
 };
 
 /// The life cycle of an open store.
@@ -104,8 +106,9 @@ struct State {
     locals: OrderedMap<Peer, LocalPeer>,
     last_local: Peer,
     relays: Vec<RelayStatus>,
-    /// The copies at relays, by the relay's position.
-    mailboxes: OrderedMap<usize, MailboxStatus>,
+    mailboxes: Vec<MailboxReport>,
+    /// The relays that a cluster has named, until the node takes them.
+    referred: Option<Vec<RelayAddress>>,
     refused: Refusals,
     /// The senders of refused frames, until the node takes them with
     /// [`SharedReplica::take_faults`]. At most one entry for each frame received between two calls.
@@ -146,7 +149,8 @@ impl SharedReplica {
                 refused: Refusals::default(),
                 faults: Vec::new(),
                 relays,
-                mailboxes: OrderedMap::new(),
+                mailboxes: Vec::new(),
+                referred: None,
                 network_changed: false,
                 awaited: None,
             }),
@@ -339,7 +343,8 @@ impl SharedReplica {
         self.node.register(cx.waker());
         let state = self.lock();
         // While the node is leaving the network, the replica gets no ticks.
-        state.has_work() || !knows_of_closing && (state.needs_earlier_tick() || state.phase != Phase::Open)
+        let needs_tick = || state.needs_earlier_tick() || state.referred.is_some() || state.phase != Phase::Open;
+        state.has_work() || !knows_of_closing && needs_tick()
     }
 
     /// Adds a peer to the status. The replica opens a session with it.
@@ -367,6 +372,7 @@ impl SharedReplica {
         state.phase = Phase::Closed;
         state.peers.clear();
         state.relays.clear();
+        state.mailboxes.clear();
         state.outgoing.clear();
         state.replies.clear();
         state.readers.clear();

@@ -20,11 +20,12 @@ pub struct Status {
     pub peers: Vec<PeerStatus>,
     /// Where the data is stored.
     pub storage: StorageStatus,
-    /// The relays, in the order in which they were given.
+    /// The relays, in the order in which they were given, then those that their cluster named.
     pub relays: Vec<RelayStatus>,
-    /// The encrypted copies at relays. Empty while no relay keeps one.
+    /// The encrypted copies at relays. Relays that are known to keep none are left out.
     pub mailboxes: Vec<MailboxStatus>,
-    /// The number of writes that are visible but not durable yet.
+    /// The number of this device's writes that are not durable yet, or that no mailbox holds. The
+    /// latter count only if there are mailboxes.
     pub pending: usize,
     /// What the limits against misbehaving peers have refused.
     pub refused: Refusals,
@@ -99,6 +100,9 @@ pub struct StorageStatus {
     /// The number of values that still have to be fetched from other members. Their keys are here.
     #[serde(skip_serializing_if = "is_none")]
     pub missing: usize,
+    /// The number of writes that are visible but not durable yet.
+    #[serde(skip_serializing_if = "is_none")]
+    pub unsaved: usize,
     /// The storage quota in bytes, if the system reports one.
     pub quota_bytes: Option<u64>,
     /// Why nothing can be stored at present, or why the data is in memory only.
@@ -139,6 +143,21 @@ pub struct RelayStatus {
     /// The relay's peer id, if it is known.
     #[serde(skip)]
     pub(crate) peer: Option<PeerId>,
+    /// The services that the relay announced with its last reservation.
+    #[serde(skip)]
+    pub(crate) services: Option<Services>,
+}
+
+/// The services that a relay offers beside circuits and rendezvous (PROTOCOL.md, section 7).
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub(crate) struct Services {
+    /// The UDP port of its STUN server, or 0.
+    #[prost(uint32, tag = "1")]
+    pub(crate) stun_port: u32,
+    #[prost(bool, tag = "2")]
+    pub(crate) has_mailboxes: bool,
+    #[prost(bool, tag = "3")]
+    pub(crate) is_in_cluster: bool,
 }
 
 /// The copy of the store at a relay.
@@ -157,11 +176,13 @@ pub struct MailboxStatus {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum MailboxState {
+    /// The copy has not been read yet.
+    Reading,
     /// It contains everything that is here.
     Saved,
     /// Some writes are not uploaded yet.
     Saving,
-    /// The last upload failed. The node tries again.
+    /// The relay cannot be reached, or has refused a request. The node tries again.
     Waiting,
 }
 
@@ -208,6 +229,7 @@ mod tests {
             error: error.map(Into::into),
             clock_ahead_ms: None,
             peer: None,
+            services: None,
         }
     }
 
@@ -265,10 +287,12 @@ mod tests {
                 persisted: false,
                 used_bytes: 3,
                 missing: 0,
+                unsaved: 0,
                 quota_bytes: None,
                 problem: None,
             },
             relays: vec![relay(RelayState::Waiting, Some("refused"))],
+            mailboxes: Vec::new(),
             pending: 0,
             refused: Refusals {
                 unauthenticated: 4,
@@ -283,6 +307,7 @@ mod tests {
                 "peers": [{ "id": "p", "path": "direct", "relayedBecause": null, "rttMs": null, "inSync": true, "bytesIn": 1, "bytesOut": 2 }],
                 "storage": { "kind": "memory", "persisted": false, "usedBytes": 3, "problem": null, "quotaBytes": null },
                 "relays": [{ "address": "a", "state": "waiting", "error": "refused", "clockAheadMs": null }],
+                "mailboxes": [],
                 "pending": 0,
                 "refused": {
                     "connections": 0, "unauthenticated": 4, "streams": 0, "frames": 0,

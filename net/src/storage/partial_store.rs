@@ -75,6 +75,7 @@ impl PartialStore {
                 persisted: false,
                 used_bytes: self.totals.bytes,
                 missing: 0,
+                unsaved: 0,
                 quota_bytes: None,
                 problem: None,
             },

@@ -1,6 +1,8 @@
 //! Addresses of relays and members. Relay addresses are parsed once, into a type that is always
 //! valid.
 
+use std::num::NonZeroU16;
+
 use gossipstore_core::membership::relay_url;
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 
@@ -30,6 +32,19 @@ impl RelayAddress {
             .clone()
             .with(Protocol::P2p(peer))
             .with(Protocol::P2pCircuit)
+    }
+
+    /// Returns the URL of a STUN server on the relay's host. `None` for a relay on this machine,
+    /// which sees no public address.
+    pub(crate) fn stun_url(&self, port: NonZeroU16) -> Option<String> {
+        let host = match self.address.iter().next()? {
+            Protocol::Ip4(ip) if !ip.is_loopback() => ip.to_string(),
+            Protocol::Ip6(ip) if !ip.is_loopback() => format!("[{ip}]"),
+            Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name) => name.into_owned(),
+            _ => return None,
+        };
+        // Browsers make no direct connection at all if one URL is invalid.
+        (host != "localhost" && host.is_ascii()).then(|| format!("stun:{host}:{port}"))
     }
 
     fn is_same(&self, other: &Self) -> bool {
@@ -104,7 +119,8 @@ pub(crate) fn direct_to(member: PeerId) -> Multiaddr {
     Multiaddr::from_iter([Protocol::WebRTC, Protocol::P2p(member)])
 }
 
-fn parse_one(text: &str) -> Result<RelayAddress, String> {
+/// Parses a URL or a multiaddress. An error says what is wrong.
+pub(crate) fn parse_one(text: &str) -> Result<RelayAddress, String> {
     let (address, peer) = match relay_url::to_multiaddress(text.trim()) {
         Some(address) => (
             address?.parse().map_err(|error| format!("it is invalid: {error}"))?,

@@ -6,7 +6,7 @@ use libp2p::{
     PeerId, Swarm,
     core::{muxing::StreamMuxerBox, transport::Boxed},
 };
-pub(crate) use platform::{Behaviour, listen, reservation_event, with_webrtc};
+pub(crate) use platform::{Behaviour, listen, reservation_event, set_ice_servers, with_webrtc};
 
 use crate::options::IceServer;
 
@@ -99,15 +99,19 @@ mod platform {
             .circuit_src_per_peer(BURST, REFILL)
     }
 
-    /// Adds WebRTC to the other transports.
-    pub(crate) fn with_webrtc(circuits: Transport, local: PeerId, ice: Vec<IceServer>) -> (Transport, Behaviour) {
+    /// Sets the STUN and TURN servers for new connections.
+    pub(crate) fn set_ice_servers(behaviour: &mut Behaviour, ice: Vec<IceServer>) {
         let servers = ice.into_iter().map(|server| webrtc::IceServer {
             urls: server.urls,
             username: server.username,
             credential: server.credential,
         });
-        let config = webrtc::Config::default().with_ice_servers(servers.collect());
-        let (direct, arranging) = webrtc::new(local, config);
+        behaviour.arranging.set_ice_servers(servers.collect());
+    }
+
+    /// Adds WebRTC to the other transports.
+    pub(crate) fn with_webrtc(circuits: Transport, local: PeerId) -> (Transport, Behaviour) {
+        let (direct, arranging) = webrtc::new(local, webrtc::Config::default());
         let behaviour = Behaviour {
             arranging,
             // Members with a reservation here reach this node, and others through it, by WebRTC
@@ -145,7 +149,9 @@ mod platform {
 
     pub(crate) type Behaviour = dummy::Behaviour;
 
-    pub(crate) fn with_webrtc(circuits: Transport, _: PeerId, _: Vec<IceServer>) -> (Transport, Behaviour) {
+    pub(crate) fn set_ice_servers(_: &mut Behaviour, _: Vec<IceServer>) {}
+
+    pub(crate) fn with_webrtc(circuits: Transport, _: PeerId) -> (Transport, Behaviour) {
         (circuits, dummy::Behaviour)
     }
 

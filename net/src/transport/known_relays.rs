@@ -1,4 +1,4 @@
-//! The identities and the clocks of a node's relays, shared by all parts of the node.
+//! The identities, clocks and services of a node's relays, shared by all parts of the node.
 //!
 //! A relay that is given by a URL has no identity until it is connected for the first time.
 //! Members that meet at a relay derive the namespace of the day from the relay's clock, so none of
@@ -13,7 +13,7 @@ use gossipstore_core::time::Timestamp;
 use libp2p::{Multiaddr, PeerId};
 use web_time::Instant;
 
-use crate::transport::address::RelayAddress;
+use crate::{status::Services, transport::address::RelayAddress};
 
 /// The difference from which a relay's clock is reported as wrong. Relays of other vendors may
 /// grant reservations for two hours instead of one, which looks like a clock that is one hour
@@ -35,6 +35,8 @@ struct Relay {
     /// The identity from the options, or that of the last connection.
     peer: Option<PeerId>,
     clock: Clock,
+    /// `None` before the first reservation.
+    services: Option<Services>,
 }
 
 #[derive(Default, Debug)]
@@ -47,12 +49,37 @@ struct Clock {
 
 impl KnownRelays {
     pub(crate) fn new(addresses: &[RelayAddress]) -> Self {
-        let relay = |given: &RelayAddress| Relay {
+        let relays = Self::default();
+        addresses.iter().for_each(|address| relays.push(address));
+        relays
+    }
+
+    /// Appends a relay.
+    pub(crate) fn push(&self, given: &RelayAddress) {
+        self.lock().push(Relay {
             address: given.address.clone(),
             peer: given.peer,
             clock: Clock::default(),
-        };
-        Self(Arc::new(Mutex::new(addresses.iter().map(relay).collect())))
+            services: None,
+        });
+    }
+
+    /// Removes the relay at this position.
+    pub(crate) fn remove(&self, at: usize) {
+        self.lock().remove(at);
+    }
+
+    /// Stores the services that a relay has announced.
+    pub(crate) fn set_services(&self, peer: &PeerId, services: Services) {
+        let mut relays = self.lock();
+        if let Some(relay) = relays.iter_mut().find(|relay| relay.peer == Some(*peer)) {
+            relay.services = Some(services);
+        }
+    }
+
+    /// Returns the services of the relay at this position, if they are known.
+    pub(crate) fn services(&self, at: usize) -> Option<Services> {
+        self.lock().get(at)?.services
     }
 
     /// Returns whether a peer is one of the relays.

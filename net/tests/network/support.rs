@@ -8,7 +8,9 @@ use gossipstore_core::{
     id::Digest,
     replica::{Change, Write},
 };
-use gossipstore_net::{Handle, NodeEvent, Options, RelayState, Secret, Status, open};
+use gossipstore_net::{
+    Handle, NodeEvent, Options, RelayState, Secret, Status, open, open_stored, storage::RedbStorage,
+};
 use gossipstore_relay::{Identity, Limits, MailboxOptions, Relay};
 use tempfile::TempDir;
 use tokio::{
@@ -31,8 +33,8 @@ pub(crate) struct RunningRelay {
     pub(crate) socket: SocketAddr,
     stop: oneshot::Sender<()>,
     task: JoinHandle<()>,
-    /// Deletes the folder of the relay.
-    _data: Option<TempDir>,
+    /// The folder of a relay with mailboxes.
+    pub(crate) data: Option<TempDir>,
 }
 
 impl RunningRelay {
@@ -58,16 +60,14 @@ impl RunningRelay {
     }
 
     /// Starts a relay that keeps mailboxes, until the end of the test.
-    pub(crate) async fn start_with_mailboxes() -> Self {
+    pub(crate) async fn start_with_mailboxes(change: impl FnOnce(&mut gossipstore_relay::Options)) -> Self {
         let data = tempfile::tempdir().unwrap();
-        let mailboxes = MailboxOptions::new(data.path().into());
-        let relay = Self::start_with(gossipstore_relay::Options {
-            mailboxes: Some(mailboxes),
-            ..gossipstore_relay::Options::new("127.0.0.1:0".parse().unwrap(), Identity::fresh())
-        });
+        let mut options = gossipstore_relay::Options::new("127.0.0.1:0".parse().unwrap(), Identity::fresh());
+        options.mailboxes = Some(MailboxOptions::new(data.path().into()));
+        change(&mut options);
         Self {
-            _data: Some(data),
-            ..relay.await
+            data: Some(data),
+            ..Self::start_with(options).await
         }
     }
 
@@ -87,7 +87,7 @@ impl RunningRelay {
             socket: SocketAddr::new(socket.ip(), port),
             stop,
             task,
-            _data: None,
+            data: None,
         }
     }
 
@@ -198,6 +198,18 @@ impl Member {
         let events = handle.events();
         let task = tokio::spawn(node.run());
         (Self { handle, task }, events)
+    }
+
+    /// Opens a member whose data is in a file.
+    pub(crate) async fn stored(store: &str, relay: &RunningRelay, file: &std::path::Path) -> Self {
+        let options = Options::new(store)
+            .secret(Secret::of_name(store))
+            .relays([&relay.address]);
+        let (node, handle) = open_stored(options, RedbStorage::open(file).unwrap()).await.unwrap();
+        Self {
+            handle,
+            task: tokio::spawn(node.run()),
+        }
     }
 
     pub(crate) async fn put(&self, key: &str, value: &str) {

@@ -30,7 +30,7 @@ use libp2p::{
     },
 };
 
-pub(crate) use self::wire::Status;
+pub(crate) use self::wire::{Services, Status};
 use self::{
     carry::{End, carry},
     handler::{Handler, ToHandler},
@@ -71,6 +71,7 @@ impl Asked {
 /// The libp2p behaviour: all reservations and circuits.
 pub(crate) struct Circuits {
     limits: Limits,
+    services: Services,
     connections: HashMap<ConnectionId, Source>,
     members: HashMap<PeerId, Member>,
     places: Shares<PeerId>,
@@ -104,7 +105,7 @@ impl Traffic {
 }
 
 impl Circuits {
-    pub(crate) fn new(limits: Limits) -> Self {
+    pub(crate) fn new(limits: Limits, services: Services) -> Self {
         Self {
             connections: HashMap::new(),
             members: HashMap::new(),
@@ -113,6 +114,7 @@ impl Circuits {
             running: Tasks::new(limits.circuits, limits.circuits_per_address()),
             events: VecDeque::new(),
             limits,
+            services,
         }
     }
 
@@ -158,6 +160,7 @@ impl Circuits {
             asked,
             HopMessage {
                 reservation: Some(reservation),
+                services: Some(self.services),
                 limit: Some(self.limit()),
                 ..HopMessage::answer(Status::Ok)
             },

@@ -46,6 +46,21 @@ pub(super) struct HopMessage {
     pub(super) limit: Option<Limit>,
     #[prost(int32, optional, tag = "5")]
     pub(super) status: Option<i32>,
+    /// An extension that other clients skip (PROTOCOL.md, section 7).
+    #[prost(message, optional, tag = "1000")]
+    pub(super) services: Option<Services>,
+}
+
+/// The relay's further services. Members learn of them with their reservation.
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub(crate) struct Services {
+    /// The UDP port of the STUN server, or 0.
+    #[prost(uint32, tag = "1")]
+    pub(crate) stun_port: u32,
+    #[prost(bool, tag = "2")]
+    pub(crate) has_mailboxes: bool,
+    #[prost(bool, tag = "3")]
+    pub(crate) is_in_cluster: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

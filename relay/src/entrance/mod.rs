@@ -1,10 +1,10 @@
 //! The relay's transport: WebSockets over TCP, secured with Noise and multiplexed with yamux. The
 //! same port answers ordinary HTTP requests.
 //!
-//! The transport consists of libp2p's parts, except for libp2p's WebSocket transport, which has two problems.
-//! It reports a connection to the swarm before it reads the first byte, so that the client's
-//! address behind a proxy would arrive too late for any limit. And it allocates memory for a
-//! message as soon as its header announces the length.
+//! The transport consists of libp2p's parts, except for libp2p's WebSocket transport, which has two
+//! problems. It reports a connection to the swarm before it reads the first byte, so that the
+//! client's address behind a proxy would arrive too late for any limit. And it allocates memory for
+//! a message as soon as its header announces the length.
 //!
 //! Here, each new connection is a task until its handshakes are complete, and only then reported to
 //! the swarm. [`Tasks`] limits the number of these tasks. A connection whose first request does not
@@ -40,6 +40,7 @@ use libp2p::{
     multiaddr::Protocol,
     noise, tcp,
 };
+use tokio_rustls::TlsAcceptor;
 
 pub use self::proxies::{AddressRange, InvalidRange};
 use self::{
@@ -78,11 +79,17 @@ struct Origin {
 type Event = TransportEvent<Ready<io::Result<(PeerId, StreamMuxerBox)>>, io::Error>;
 
 impl Entrance {
-    pub(crate) fn new(noise: noise::Config, trusted: Vec<AddressRange>, limits: &Limits, http: Arc<Http>) -> Self {
+    pub(crate) fn new(
+        noise: noise::Config,
+        tls: Option<TlsAcceptor>,
+        trusted: Vec<AddressRange>,
+        limits: &Limits,
+        http: Arc<Http>,
+    ) -> Self {
         let clients = Clients::new(TrustedProxies::new(trusted));
         Self {
             sockets: tcp::tokio::Transport::new(tcp::Config::default().nodelay(true)),
-            upgrade: Arc::new(Upgrade::new(noise, clients, http)),
+            upgrade: Arc::new(Upgrade::new(noise, tls, clients, http)),
             handshakes: Tasks::new(HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS),
             requests: Tasks::new(limits.connections(), limits.connections_per_address),
         }

@@ -48,8 +48,11 @@ const PROXY_PATIENCE: Duration = Duration::from_secs(150);
 /// Maximum size of a request without its body, and of the buffers of a connection, in bytes.
 const HEAD_BYTES_MAX: usize = 8 * 1024;
 
-/// The socket below HTTP. The buffer serves to read a PROXY protocol header.
-pub(super) type Socket = Patient<BufReader<TcpStream>>;
+/// The socket below HTTP, with or without TLS.
+pub(super) type Socket = tokio_util::either::Either<Plain, Box<tokio_rustls::server::TlsStream<Plain>>>;
+
+/// The buffer serves to read a PROXY protocol header, and to recognise TLS.
+type Plain = Patient<BufReader<TcpStream>>;
 
 /// A connection that serves HTTP requests.
 pub(super) struct Connection {

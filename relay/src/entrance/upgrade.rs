@@ -1,4 +1,5 @@
-//! Upgrades a TCP connection to an authenticated peer: client address, WebSocket, Noise and yamux.
+//! Upgrades a TCP connection to an authenticated peer: client address, TLS, WebSocket, Noise and
+//! yamux.
 
 use std::{io, net::IpAddr, sync::Arc, time::Duration};
 
@@ -13,7 +14,8 @@ use libp2p::{
     noise, yamux,
 };
 use multistream_select::listener_select_proto;
-use tokio::net::TcpStream;
+use tokio::{io::AsyncBufReadExt as _, net::TcpStream, time::timeout};
+use tokio_rustls::TlsAcceptor;
 use tokio_util::compat::TokioAsyncReadCompatExt as _;
 
 use super::{
@@ -21,7 +23,7 @@ use super::{
     closing::Closing,
     patient::Patient,
     proxy_protocol,
-    requests::{Asked, Connection, First},
+    requests::{Asked, Connection, First, Socket},
     unproven::Unproven,
     websocket::WebSocket,
 };
@@ -30,7 +32,10 @@ use crate::{http::Http, source::Source, tasks::Seat};
 /// Time in which a client must send its first request. Browsers and proxies send it at once.
 const REQUEST_PATIENCE: Duration = Duration::from_secs(3);
 
-/// Time from the request for a WebSocket until the connection is secured and multiplexed.
+/// The first byte of a TLS connection (RFC 8446, section 5.1).
+const TLS_HANDSHAKE: u8 = 22;
+
+/// Time for the handshake of TLS, and for those of Noise and yamux.
 const HANDSHAKE_PATIENCE: Duration = Duration::from_secs(12);
 
 /// Size of the read buffer of a WebSocket, in bytes.
@@ -48,6 +53,7 @@ const STREAMS_MAX: usize = 4_096;
 /// The configuration for the upgrade of all connections.
 pub(super) struct Upgrade {
     noise: noise::Config,
+    tls: Option<TlsAcceptor>,
     clients: Arc<Clients>,
     http: Arc<Http>,
 }
@@ -68,9 +74,10 @@ pub(super) struct Arrival {
 }
 
 impl Upgrade {
-    pub(super) fn new(noise: noise::Config, clients: Clients, http: Arc<Http>) -> Self {
+    pub(super) fn new(noise: noise::Config, tls: Option<TlsAcceptor>, clients: Clients, http: Arc<Http>) -> Self {
         Self {
             noise,
+            tls,
             clients: Arc::new(clients),
             http,
         }
@@ -83,16 +90,12 @@ impl Upgrade {
 
     /// Reads the first request. If it asks for a WebSocket, runs all further steps of the upgrade.
     pub(super) async fn greet(&self, socket: TcpStream, from: IpAddr, seat: Seat) -> io::Result<Greeted> {
-        let first = async {
-            let mut socket = tokio::io::BufReader::with_capacity(HEADER_BUFFER_BYTES, socket);
-            let named = self.named(&mut socket, from, &seat).await?;
-            let remote = Remote { socket: from, named };
-            let (clients, http) = (Arc::clone(&self.clients), Arc::clone(&self.http));
-            Connection::new(Patient::new(socket), remote, clients, http)
-                .first()
-                .await
-        };
-        match tokio::time::timeout(REQUEST_PATIENCE, first).await?? {
+        let mut socket = tokio::io::BufReader::with_capacity(HEADER_BUFFER_BYTES, socket);
+        let named = timeout(REQUEST_PATIENCE, self.named(&mut socket, from, &seat)).await??;
+        let socket = timeout(HANDSHAKE_PATIENCE, self.accept_tls(socket, named)).await??;
+        let remote = Remote { socket: from, named };
+        let connection = Connection::new(socket, remote, Arc::clone(&self.clients), Arc::clone(&self.http));
+        match timeout(REQUEST_PATIENCE, connection.first()).await?? {
             First::Http(connection) => Ok(Greeted::Http(connection)),
             First::WebSocket(asked) => {
                 if asked.client != from {
@@ -107,12 +110,23 @@ impl Upgrade {
     pub(super) async fn secure(&self, Asked { socket, client }: Asked) -> io::Result<Arrival> {
         let socket = BufReader::with_capacity(BUFFER_BYTES, TokioIo::new(socket).compat());
         let secured = self.multiplex(WebSocket::new(socket));
-        let (peer, muxer) = tokio::time::timeout(HANDSHAKE_PATIENCE, secured).await??;
+        let (peer, muxer) = timeout(HANDSHAKE_PATIENCE, secured).await??;
         Ok(Arrival {
             peer,
             address: client,
             muxer,
         })
+    }
+
+    /// Runs the handshake of TLS, if the relay has a certificate. Health checks and members on this
+    /// machine may do without.
+    async fn accept_tls(&self, mut socket: tokio::io::BufReader<TcpStream>, client: IpAddr) -> io::Result<Socket> {
+        match &self.tls {
+            Some(tls) if !client.is_loopback() || socket.fill_buf().await?.starts_with(&[TLS_HANDSHAKE]) => {
+                Ok(Socket::Right(Box::new(tls.accept(Patient::new(socket)).await?)))
+            }
+            _ => Ok(Socket::Left(Patient::new(socket))),
+        }
     }
 
     /// Returns the client's address from the PROXY protocol header, or `from` if there is none. As

@@ -110,6 +110,10 @@ impl Http {
         let answered = self.answer_mailbox(mailboxes, request, client, &mut kind).await;
         let response = match answered {
             Ok(answer) => response::stream(answer),
+            Err(refusal) if refusal.status().is_success() => {
+                tracing::debug!(%refusal, "a member has an outdated list");
+                response::empty(refusal.status())
+            }
             Err(refusal) => {
                 if let Refusal::Disk(error) = &refusal {
                     tracing::warn!(%error, "cannot use a mailbox");
@@ -136,6 +140,7 @@ impl Http {
             Action::Get { .. } => "get",
             Action::Put(_) => "put",
             Action::Erase => "erase",
+            Action::Locate(_) => "locate",
         };
         mailboxes.answer(bytes, client.source).await
     }

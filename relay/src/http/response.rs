@@ -32,6 +32,10 @@ pub(super) fn text(status: StatusCode, text: &str) -> Response<Body> {
     respond(status, TEXT, whole(format!("{}\n", text.trim_end()).into()))
 }
 
+pub(super) fn empty(status: StatusCode) -> Response<Body> {
+    respond(status, TEXT, Body::default())
+}
+
 /// Refuses a request for a WebSocket whose headers are invalid.
 pub(crate) fn invalid_websocket(error: &dyn fmt::Display) -> Response<Body> {
     let mut response = text(
@@ -45,7 +49,7 @@ pub(crate) fn invalid_websocket(error: &dyn fmt::Display) -> Response<Body> {
 
 /// Answers the question of a browser whether a page may send a request.
 pub(super) fn preflight() -> Response<Body> {
-    let mut response = respond(StatusCode::NO_CONTENT, TEXT, Body::default());
+    let mut response = empty(StatusCode::NO_CONTENT);
     let headers = response.headers_mut();
     headers.remove(CONTENT_TYPE);
     for (name, value) in [

@@ -3,7 +3,7 @@
 use std::{io, path::PathBuf, vec};
 
 use bytes::Bytes;
-use gossipstore_core::mailbox::Listed;
+use gossipstore_core::mailbox::{Listed, PART_BYTES_MAX};
 
 use super::pack::{Opened, Pack};
 
@@ -43,11 +43,12 @@ pub(crate) struct List {
     room: u64,
 }
 
-/// The end of a pack that has not been read yet.
+/// The requested bytes of a pack that have not been read yet.
 #[derive(Debug)]
 pub(crate) struct Tail {
     pack: Opened,
     offset: u64,
+    end: u64,
 }
 
 impl Answer {
@@ -70,10 +71,11 @@ impl Answer {
         Self::begin(rest, None)
     }
 
-    /// Returns the bytes of a pack from an offset, which is not beyond its end.
+    /// Returns a part of a pack from an offset, which is not beyond its end.
     pub(super) fn pack(pack: Opened, offset: u64) -> io::Result<Self> {
-        let length = pack.length - offset;
-        Self::begin(Rest::Pack(Tail { pack, offset }), Some(length))
+        let length = (pack.length - offset).min(PART_BYTES_MAX as u64);
+        let end = offset + length;
+        Self::begin(Rest::Pack(Tail { pack, offset, end }), Some(length))
     }
 
     fn begin(mut rest: Rest, length: Option<u64>) -> io::Result<Self> {
@@ -92,7 +94,7 @@ impl Rest {
     pub(crate) fn is_empty(&self) -> bool {
         match self {
             Self::List(list) => list.packs.len() == 0,
-            Self::Pack(tail) => tail.offset == tail.pack.length,
+            Self::Pack(tail) => tail.offset == tail.end,
         }
     }
 
@@ -135,7 +137,7 @@ impl List {
 
 impl Tail {
     fn next(&mut self) -> io::Result<Bytes> {
-        let left = self.pack.length - self.offset;
+        let left = self.end - self.offset;
         let count = usize::try_from(left).unwrap_or(usize::MAX).min(CHUNK_BYTES);
         let chunk = self.pack.read(self.offset, count)?;
         self.offset += count as u64;

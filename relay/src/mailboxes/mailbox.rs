@@ -12,13 +12,14 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use gossipstore_core::mailbox::{Listing, PACKS_MAX, PackId, Part};
+use gossipstore_core::mailbox::{Listing, Locator, PACKS_MAX, PackId, Part};
 
 use super::{
     pack::{self, Opened, Pack},
     refusal::Refusal,
     sizes::{BLOCK_BYTES, on_disk},
 };
+use crate::folder;
 
 /// Time for which a replaced pack can still be read, by members that have just read the list.
 const REPLACED_KEPT: Duration = Duration::from_secs(10 * 60);
@@ -32,6 +33,13 @@ const UPLOADS_MAX: usize = 16;
 
 /// Ends the name of a file that contains the first parts of a pack.
 const UPLOAD: &str = ".upload";
+
+/// The file with the name of the store in the cluster.
+const LOCATOR: &str = "locator";
+
+/// A new locator counts as so many bytes of its address's quota: about 2,000 stores a day. It takes
+/// memory at several relays.
+const LOCATOR_COST: u64 = 1024 * 1024;
 
 /// Identifies the process that began an upload. After a crash of the machine, such a file may have
 /// lost data, so the next process does not continue it.
@@ -49,6 +57,7 @@ pub(super) struct Mailbox {
     replaced: Vec<Pack>,
     /// The unfinished uploads, the one with the latest part last.
     uploads: Vec<Upload>,
+    locator: Option<Locator>,
 }
 
 #[derive(Debug)]
@@ -68,6 +77,7 @@ impl Mailbox {
             packs: Vec::new(),
             replaced: Vec::new(),
             uploads: Vec::new(),
+            locator: None,
         };
         let files = match fs::read_dir(&mailbox.folder) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(mailbox),
@@ -86,6 +96,8 @@ impl Mailbox {
                     true if age < REPLACED_KEPT => mailbox.replaced.push(pack),
                     true => fs::remove_file(file.path())?,
                 }
+            } else if name == LOCATOR {
+                mailbox.locator = fs::read(file.path())?.try_into().ok().map(Locator);
             } else if name.ends_with(UPLOAD) {
                 match upload_id(name, run) {
                     Some(id) if age < UPLOAD_KEPT => mailbox.uploads.push(Upload {
@@ -107,6 +119,26 @@ impl Mailbox {
         &self.folder
     }
 
+    /// Returns the name of the store in the cluster, if a member has sent it.
+    pub(super) fn locator(&self) -> Option<Locator> {
+        self.locator
+    }
+
+    /// Stores the name of the store in the cluster. `admit` is the same as for [`Self::put`].
+    pub(super) fn set_locator(
+        &mut self,
+        locator: Locator,
+        admit: impl FnOnce(u64, u64) -> Result<(), Refusal>,
+    ) -> Result<(), Refusal> {
+        if self.locator != Some(locator) {
+            admit(BLOCK_BYTES, LOCATOR_COST)?;
+            folder::create(&self.folder)?;
+            fs::write(self.folder.join(LOCATOR), locator.0)?;
+            self.locator = Some(locator);
+        }
+        Ok(())
+    }
+
     /// Returns the listed packs, oldest first.
     pub(super) fn packs(&self) -> &[Pack] {
         &self.packs
@@ -114,19 +146,17 @@ impl Mailbox {
 
     /// Returns the room that the mailbox takes on the disk, in bytes. 0 for an empty mailbox.
     pub(super) fn size(&self) -> u64 {
-        let replaced = self.replaced.iter().map(|pack| on_disk(pack.length));
-        match self.used() + replaced.sum::<u64>() {
-            0 => 0,
+        let packs = self.packs.iter().chain(&self.replaced).map(|pack| pack.length);
+        let uploads = self.uploads.iter().map(|upload| upload.length);
+        match packs
+            .chain(uploads)
+            .chain(self.locator.map(|_| BLOCK_BYTES))
+            .map(on_disk)
+            .sum()
+        {
+            0_u64 => 0,
             files => files + BLOCK_BYTES,
         }
-    }
-
-    /// Returns the part of [`Self::size`] that counts towards the limit of a mailbox: all but the
-    /// replaced packs, which disappear by themselves.
-    fn used(&self) -> u64 {
-        let packs = self.packs.iter().map(|pack| pack.length);
-        let uploads = self.uploads.iter().map(|upload| upload.length);
-        packs.chain(uploads).map(on_disk).sum()
     }
 
     /// Opens a pack that is listed, or was until a few minutes ago.
@@ -164,7 +194,27 @@ impl Mailbox {
             None => end,
         };
         let added = on_disk(length) - on_disk(stored);
-        admit(self.used() + added, added)?;
+        // Uploads and listed packs are limited separately, so that a full mailbox can be merged.
+        let others: u64 = if part.listing.is_some() {
+            self.packs
+                .iter()
+                .filter(|pack| !replaced.contains(&pack.id))
+                .map(|pack| on_disk(pack.length))
+                .sum()
+        } else {
+            self.uploads
+                .iter()
+                .filter(|upload| upload.id != part.id)
+                .map(|upload| on_disk(upload.length))
+                .sum()
+        };
+        if let Err(refusal) = admit(others + on_disk(length), added) {
+            // Members start again under a new id.
+            if let Some(at) = self.uploads.iter().position(|upload| upload.id == part.id) {
+                self.remove_upload(at)?;
+            }
+            return Err(refusal);
+        }
         self.append(part, new, length)?;
         self.replace(&replaced);
         Ok(end)
@@ -178,7 +228,7 @@ impl Mailbox {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             renamed => renamed?,
         }
-        sync_folder(erased.parent())?;
+        erased.parent().map_or(Ok(()), folder::sync)?;
         fs::remove_dir_all(erased)
     }
 
@@ -228,7 +278,7 @@ impl Mailbox {
         let path = pack.as_ref().map(|pack| self.folder.join(pack.file_name()));
         let written = (|| {
             self.make_room_for(part.id)?;
-            create_folder(&self.folder)?;
+            folder::create(&self.folder)?;
             let mut file = OpenOptions::new().create(true).append(true).open(&upload)?;
             file.write_all(new)?;
             if let (Some(listing), Some(path)) = (&part.listing, &path) {
@@ -260,20 +310,20 @@ impl Mailbox {
     /// Deletes the oldest upload if there are too many.
     fn make_room_for(&mut self, id: PackId) -> io::Result<()> {
         if self.upload(id).is_none() && self.uploads.len() >= UPLOADS_MAX {
-            let oldest = self.uploads.remove(0);
-            fs::remove_file(self.folder.join(upload_name(oldest.id, self.run)))?;
+            self.remove_upload(0)?;
         }
         Ok(())
+    }
+
+    fn remove_upload(&mut self, at: usize) -> io::Result<()> {
+        fs::remove_file(self.folder.join(upload_name(self.uploads.remove(at).id, self.run)))
     }
 
     /// Makes a new file survive a crash of the machine. Its folder may be new as well, and so may
     /// be the folders above.
     fn sync(&self) -> io::Result<()> {
         let folders = if self.packs.is_empty() { 4 } else { 1 };
-        self.folder
-            .ancestors()
-            .take(folders)
-            .try_for_each(|folder| sync_folder(Some(folder)))
+        self.folder.ancestors().take(folders).try_for_each(folder::sync)
     }
 
     /// Takes packs off the list. The newest go first, so that the parent of a listed pack is always
@@ -290,7 +340,9 @@ impl Mailbox {
                 ..pack
             };
             let now = FileTimes::new().set_modified(pack.modified);
-            let renamed = File::open(&before)
+            let renamed = File::options()
+                .write(true)
+                .open(&before)
                 .and_then(|file| file.set_times(now))
                 .and_then(|()| fs::rename(before, self.folder.join(pack.file_name())));
             if let Err(error) = renamed {
@@ -300,7 +352,7 @@ impl Mailbox {
             self.replaced.push(pack);
         }
         self.replaced.sort_by_key(|pack| pack.position);
-        // Whoever replaces packs quickly keeps only the latest ones.
+        // If packs are replaced quickly, only the latest ones are kept.
         let surplus = self.replaced.len().saturating_sub(PACKS_MAX);
         for pack in self.replaced.drain(..surplus) {
             // If this fails, the file is deleted when it is old enough.
@@ -321,16 +373,4 @@ fn upload_id(name: &str, run: Run) -> Option<PackId> {
     let id = u128::from_str_radix(name.get(..32)?, 16).ok()?;
     let id = PackId(id.to_be_bytes());
     (upload_name(id, run) == name).then_some(id)
-}
-
-/// Creates a folder that only its owner can read, and those above it.
-pub(super) fn create_folder(path: &Path) -> io::Result<()> {
-    let mut builder = fs::DirBuilder::new();
-    #[cfg(unix)]
-    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-    builder.recursive(true).create(path)
-}
-
-fn sync_folder(folder: Option<&Path>) -> io::Result<()> {
-    folder.map_or(Ok(()), |folder| File::open(folder)?.sync_all())
 }

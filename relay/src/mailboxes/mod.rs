@@ -5,7 +5,7 @@
 //! members can read everything that the relay has acknowledged.
 //!
 //! All mailboxes lie in one folder: `mailbox` is a folder inside it, `pack` a file in that, and
-//! `sweep` deletes what has expired. `sizes` and `quota` limit how much is stored.
+//! `sweep` deletes expired data. `sizes` and `quota` limit how much is stored.
 
 mod answer;
 mod locks;
@@ -40,7 +40,7 @@ use self::{
     quota::Quota,
     sizes::Sizes,
 };
-use crate::{metrics::Metrics, source::Source};
+use crate::{cluster::Cluster, folder, metrics::Metrics, source::Source};
 
 /// Maximum number of requests that use the disk at the same time. More threads do not make a disk
 /// faster.
@@ -52,7 +52,7 @@ const VISITS_RECORDED_EVERY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The part of the disk that stays free for other programs, and the most that this can be.
 const FREE_SHARE: u64 = 10;
-const FREE_BYTES_MAX: u64 = 10 * 1024 * 1024 * 1024;
+const FREE_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 
 /// The options for the mailboxes of a relay.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -74,7 +74,7 @@ impl MailboxOptions {
         const MIB: u64 = 1024 * 1024;
         Self {
             data,
-            // While a store of 140 MB is merged, its mailbox grows to about this size.
+            // Enough for a store of half this size whose entries are all overwritten.
             mailbox_bytes: 512 * MIB,
             total_bytes: 16 * 1024 * MIB,
             kept: Duration::from_secs(90 * 24 * 60 * 60),
@@ -91,6 +91,7 @@ pub(crate) struct Mailboxes(Arc<Shelf>);
 struct Shelf {
     root: PathBuf,
     options: MailboxOptions,
+    cluster: Option<Cluster>,
     run: Run,
     locks: Locks,
     sizes: Sizes,
@@ -98,7 +99,7 @@ struct Shelf {
     metrics: Arc<Metrics>,
     /// Closed when the relay stops.
     disk: Arc<Semaphore>,
-    /// The data folder, locked against other relays.
+    /// Locked against other relays.
     lock: File,
 }
 
@@ -107,14 +108,14 @@ impl Mailboxes {
     ///
     /// # Errors
     /// Returns an error if the folder cannot be written, or if another relay uses it.
-    pub(crate) fn open(options: MailboxOptions, metrics: Arc<Metrics>) -> io::Result<Self> {
-        mailbox::create_folder(&options.data)?;
-        // The folder for mailboxes is created with the first one, so this finds out now whether that
-        // is possible.
-        let probe = options.data.join(format!("probe.{}", std::process::id()));
-        File::create(&probe)?;
-        fs::remove_file(probe)?;
-        let lock = File::open(&options.data)?;
+    pub(crate) fn open(options: MailboxOptions, cluster: Option<Cluster>, metrics: Arc<Metrics>) -> io::Result<Self> {
+        let root = options.data.join("mailboxes");
+        folder::create(&root)?;
+        let lock = File::options()
+            .create(true)
+            .write(true)
+            .truncate(false)
+            .open(root.join("lock"))?;
         // Some file systems do not support locks. The relay starts nevertheless.
         if let Err(TryLockError::WouldBlock) = lock.try_lock() {
             return Err(io::Error::new(
@@ -123,7 +124,8 @@ impl Mailboxes {
             ));
         }
         let shelf = Arc::new(Shelf {
-            root: options.data.join("mailboxes"),
+            root,
+            cluster,
             options,
             run: Run(RandomState::new().build_hasher().finish()),
             locks: Locks::default(),
@@ -139,7 +141,24 @@ impl Mailboxes {
 
     /// Answers a request. Requests to one mailbox run one after the other.
     pub(crate) async fn answer(&self, request: Vec<u8>, source: Source) -> Result<Answer, Refusal> {
-        let name = Name::of(&Request::decode(&request)?.access);
+        let Request { access, action } = Request::decode(&request)?;
+        let name = Name::of(&access);
+        let Action::Locate(locator) = action else {
+            return self.answer_from_disk(name, request, source).await;
+        };
+        let cluster = self.0.cluster.as_ref().ok_or(Refusal::NoCluster)?;
+        // A full relay takes no further store, but still tells members where to go.
+        let serves = self.answer_from_disk(name, request, source).await.is_ok();
+        let relays = cluster.locate(locator, serves).await.ok_or(Refusal::ClusterBusy)?;
+        Ok(Answer::short(
+            relays
+                .iter()
+                .flat_map(|relay| format!("{relay}\n").into_bytes())
+                .collect(),
+        ))
+    }
+
+    async fn answer_from_disk(&self, name: Name, request: Vec<u8>, source: Source) -> Result<Answer, Refusal> {
         let shelf = Arc::clone(&self.0);
         let lock = shelf.locks.lock(name).await;
         let permit = Arc::clone(&shelf.disk).acquire_owned().await;
@@ -189,6 +208,11 @@ impl Shelf {
                 prost::encoding::encode_varint(stored?, &mut answer);
                 Ok(Answer::short(answer))
             }
+            Action::Locate(locator) => {
+                mailbox.set_locator(*locator, |size, new| self.admit(size, new, source))?;
+                self.sizes.set(name, mailbox.size(), &self.metrics);
+                Ok(Answer::short(Vec::new()))
+            }
             Action::Erase => {
                 mailbox.erase()?;
                 self.sizes.set(name, 0, &self.metrics);
@@ -215,28 +239,20 @@ impl Shelf {
 }
 
 /// Records a visit: the time at which the folder was modified. Each new pack changes it, too.
-fn record_visit(folder: &Path, now: SystemTime) -> io::Result<()> {
-    let opened = match File::open(folder) {
+fn record_visit(path: &Path, now: SystemTime) -> io::Result<()> {
+    let metadata = match fs::metadata(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        opened => opened?,
+        metadata => metadata?,
     };
-    let age = now.duration_since(opened.metadata()?.modified()?).unwrap_or_default();
-    if age >= VISITS_RECORDED_EVERY {
-        opened.set_modified(now)?;
+    if now.duration_since(metadata.modified()?).unwrap_or_default() >= VISITS_RECORDED_EVERY {
+        folder::touch(path)?;
     }
     Ok(())
 }
 
 /// Returns whether enough of the disk stays free after new bytes are stored.
-#[cfg(unix)]
 fn has_room(folder: &Path, new: u64) -> io::Result<bool> {
-    let disk = rustix::fs::statvfs(folder)?;
-    let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
-    let kept = (bytes(disk.f_blocks) / FREE_SHARE).min(FREE_BYTES_MAX);
-    Ok(bytes(disk.f_bavail) >= kept.saturating_add(new))
-}
-
-#[cfg(not(unix))]
-fn has_room(_: &Path, _: u64) -> io::Result<bool> {
-    Ok(true)
+    let disk = fs4::statvfs(folder)?;
+    let kept = (disk.total_space() / FREE_SHARE).min(FREE_BYTES_MAX);
+    Ok(disk.available_space() >= kept.saturating_add(new))
 }

@@ -1,7 +1,8 @@
 //! The file of a pack.
 //!
 //! ```text
-//! name     = position (16 digits), "-", id (32 digits), "-", parent's id (32 digits; zeros: none), [".replaced"]
+//! name     = position (16 digits), "-", id (32 digits), "-",
+//!            parent's id (32 digits; zeros: none), [".replaced"]
 //! content  = the pack, its summary, length of the summary (4 bytes), "gsm1"
 //! ```
 //!
@@ -103,23 +104,23 @@ pub(super) fn file_length(pack: u64, summary: usize) -> u64 {
 }
 
 impl Opened {
+    /// A damaged file counts as an empty pack without a summary. Members replace such a pack.
     fn new(mut file: File) -> io::Result<Self> {
-        let damaged = || io::Error::new(io::ErrorKind::InvalidData, "the file of a pack is damaged");
-        let end = file.metadata()?.len();
-        let footer = end.checked_sub(FOOTER_BYTES as u64).ok_or_else(damaged)?;
-        file.seek(SeekFrom::Start(footer))?;
+        let footer = file.metadata()?.len().saturating_sub(FOOTER_BYTES as u64);
         let mut bytes = [0; FOOTER_BYTES];
-        file.read_exact(&mut bytes)?;
-        let [a, b, c, d, magic @ ..] = bytes;
-        let summary = u32::from_be_bytes([a, b, c, d]);
-        let length = footer.checked_sub(u64::from(summary)).ok_or_else(damaged)?;
-        if magic != *MAGIC || summary as usize > SUMMARY_BYTES_MAX {
-            return Err(damaged());
+        if footer > 0 {
+            file.seek(SeekFrom::Start(footer))?;
+            file.read_exact(&mut bytes)?;
         }
-        Ok(Self {
-            file,
-            length,
-            summary: summary as usize,
+        let [a, b, c, d, magic @ ..] = bytes;
+        let summary = u32::from_be_bytes([a, b, c, d]) as usize;
+        Ok(match footer.checked_sub(summary as u64) {
+            Some(length) if magic == *MAGIC && summary <= SUMMARY_BYTES_MAX => Self { file, length, summary },
+            _ => Self {
+                file,
+                length: 0,
+                summary: 0,
+            },
         })
     }
 
@@ -162,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_files_are_errors() {
+    fn damaged_files_count_as_empty_packs() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("pack");
         let open = |bytes: &[u8]| {
@@ -177,7 +178,8 @@ mod tests {
             b"pack\0\0\0\x07gsm1",
             b"\xff\xff\xff\xffgsm1",
         ] {
-            assert!(open(wrong).is_err(), "{}", wrong.escape_ascii());
+            let Opened { length, summary, .. } = open(wrong).unwrap();
+            assert_eq!((length, summary), (0, 0), "{}", wrong.escape_ascii());
         }
     }
 }

@@ -34,6 +34,10 @@ pub(crate) enum Refusal {
     OverQuota,
     /// The relay has no room for more data.
     RelayFull,
+    /// The request is for a relay in a cluster.
+    NoCluster,
+    /// Too many lookups are in progress, or this one took too long.
+    ClusterBusy,
     /// The relay is stopping.
     Stopping,
     /// The relay's disk failed.
@@ -45,12 +49,13 @@ impl Refusal {
         match self {
             Self::Invalid(_) | Self::Incomplete | Self::BeyondEnd { .. } => StatusCode::BAD_REQUEST,
             Self::TooSlow => StatusCode::REQUEST_TIMEOUT,
-            Self::NoSuchPack => StatusCode::NOT_FOUND,
-            Self::Gap { .. } | Self::Conflict(_) => StatusCode::CONFLICT,
+            Self::NoCluster => StatusCode::NOT_FOUND,
+            // See `STATUS_OUTDATED`.
+            Self::NoSuchPack | Self::Gap { .. } | Self::Conflict(_) => StatusCode::RESET_CONTENT,
             Self::TooLong | Self::MailboxFull { .. } | Self::TooManyPacks => StatusCode::PAYLOAD_TOO_LARGE,
             Self::Busy | Self::OverQuota => StatusCode::TOO_MANY_REQUESTS,
             Self::RelayFull => StatusCode::INSUFFICIENT_STORAGE,
-            Self::Stopping => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Stopping | Self::ClusterBusy => StatusCode::SERVICE_UNAVAILABLE,
             Self::Disk(_) => StatusCode::INTERNAL_SERVER_ERROR,
         }
     }
@@ -72,6 +77,8 @@ impl fmt::Display for Refusal {
             Self::Busy => write!(f, "too many requests from your address at the same time"),
             Self::OverQuota => write!(f, "your address has stored too much data today"),
             Self::RelayFull => write!(f, "the relay has no room for more data"),
+            Self::NoCluster => write!(f, "the relay is not part of a cluster"),
+            Self::ClusterBusy => write!(f, "the cluster did not answer in time"),
             Self::Stopping => write!(f, "the relay is stopping"),
             // The client must not learn paths of the relay's machine.
             Self::Disk(_) => write!(f, "the relay's disk failed"),

@@ -1,4 +1,5 @@
-//! Measures all mailboxes after the start, and deletes expired data once an hour.
+//! Visits all mailboxes after the start and once an hour: measures them, deletes expired data, and
+//! announces them to the cluster.
 
 use std::{
     fs, io,
@@ -68,6 +69,8 @@ fn sweep_one(shelf: &Shelf, folder: &Path, now: SystemTime) -> io::Result<()> {
     let size = if is_expired { 0 } else { mailbox.size() };
     if size == 0 {
         mailbox.erase()?;
+    } else if let (Some(cluster), Some(locator)) = (&shelf.cluster, mailbox.locator()) {
+        cluster.announce(locator);
     }
     shelf.sizes.set(name, size, &shelf.metrics);
     Ok(())

@@ -43,6 +43,7 @@ pub struct WasmStore {
     /// If the stored data was gone when the store was opened: the cause and the consequences.
     lost: Option<String>,
     /// The copies at relays, if they are kept.
+    #[cfg_attr(not(target_arch = "wasm32"), expect(dead_code, reason = "only pages send requests"))]
     pub(crate) mailboxes: OnceCell<Mailboxes>,
 }
 

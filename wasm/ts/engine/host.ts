@@ -26,14 +26,17 @@ export interface Status {
   /** The members that are connected and exchange data. */
   readonly peers: readonly PeerStatus[];
   readonly storage: StorageStatus;
-  /** The relays, in the order in which they were given. */
+  /** The relays, in the order in which they were given, then those that their cluster named. */
   readonly relays: readonly RelayStatus[];
   /**
    * The encrypted copies at relays. They bring members up to date who are never online together.
-   * Empty while no relay keeps one.
+   * Relays that are known to keep none are left out.
    */
   readonly mailboxes: readonly MailboxStatus[];
-  /** Writes that are visible but not durable yet. */
+  /**
+   * This device's writes that are not durable yet, or that no mailbox holds. At 0, the device may
+   * be switched off, and others still get everything. Without mailboxes, only durability counts.
+   */
   readonly pending: number;
   /** How often each protective limit was reached since the leading tab opened the store. */
   readonly refused: Refusals;
@@ -117,6 +120,8 @@ export interface StorageStatus {
    * keys are here, and reads of them wait.
    */
   readonly missing?: number;
+  /** Writes that are visible but not durable yet. Absent if there are none. */
+  readonly unsaved?: number;
   /** The site's storage quota in bytes, if the browser reports it. */
   readonly quotaBytes?: number;
 }
@@ -141,11 +146,11 @@ export interface MailboxStatus {
   /** The relay's address, as it was given. */
   readonly relay: string;
   /**
-   * `saved`: the copy contains everything that is here, so the device may be switched off.
-   * `saving`: some writes are on the way. `waiting`: the last upload failed, and another one
-   * follows after a pause.
+   * `reading`: the copy has not been read yet. `saved`: it contains everything that is here.
+   * `saving`: some writes are on the way. `waiting`: the relay cannot be reached or has refused a
+   * request; another attempt follows after a pause.
    */
-  readonly state: 'saved' | 'saving' | 'waiting';
+  readonly state: 'reading' | 'saved' | 'saving' | 'waiting';
   /** Why the relay does not accept data at present. */
   readonly error?: string;
 }
@@ -309,6 +314,8 @@ export interface Calls {
   scan: { request: ScanRequest; reply: Page };
   /** Makes an invitation; `expires` is in seconds since 1970. */
   invite: { request: { expires?: number | undefined }; reply: string };
+  /** Deletes the copies at the relays. */
+  eraseMailbox: { request: object; reply: undefined };
   /** Exports the whole replica as the bytes of a file. */
   export: { request: object; reply: Uint8Array<ArrayBuffer> };
   /** Merges an exported file, as if a peer had sent it. The reply comes when that is durable. */

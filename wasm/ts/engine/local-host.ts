@@ -149,6 +149,8 @@ export class LocalHost implements StoreHost {
         return this.#tellPresence();
       case 'invite':
         return store.invite(request.expires);
+      case 'eraseMailbox':
+        return store.eraseMailboxes();
       case 'close':
         return this.#close(store);
       default:
@@ -164,8 +166,8 @@ export class LocalHost implements StoreHost {
     // Also if the store should be stored and cannot be: the recovery invitation makes it the same
     // store.
     const recoveryInvitation = isKept || request.problem !== undefined ? recoveryInvitationOf(request.name) : undefined;
-    const { ice = [], cache = {} } = request;
-    const options = { ...request, ice, cache, recoveryInvitation };
+    const { cache = {} } = request;
+    const options = { ...request, cache, recoveryInvitation };
     const { storage, takesOver = false } = request;
     let store: WasmStore;
     if (storage === 'memory') store = WasmStore.open(options, hear);
@@ -341,10 +343,9 @@ export class LocalHost implements StoreHost {
   readonly #online = (): void => this.#store?.networkChanged();
 
   async #close(store: WasmStore): Promise<string | undefined> {
-    const uploaded = this.#lastWrites?.upload();
+    const lastWrites = this.#lastWrites;
     this.#leave({ code: 'Closed', message: 'the store is closed; open it again' });
-    await store.close();
-    await uploaded;
+    await (lastWrites ? lastWrites.closeStore() : store.close());
     this.#tellLeft('the store is closed');
     this.#forgetDefects();
     const last = store.lastEvent();

@@ -2,36 +2,50 @@
 
 import type { WasmStore } from '../gossipstore.js';
 
-/** Browsers allow 64 KiB for all requests that may outlast their page. */
-const KEPT_ALIVE_BYTES_MAX = 60_000;
-
 /** How long a closing store waits for the relays, in milliseconds. */
 const PATIENCE_MS = 2_000;
 
-let keptAlive = 0;
+/** Without headers of its own, so that the browser need not ask the relay for permission first. */
+const REQUEST = { method: 'POST', credentials: 'omit', referrerPolicy: 'no-referrer', redirect: 'error' } as const;
 
 /**
  * Sends bytes to a URL, and resolves to the answer. Rejects with an error that has the HTTP
  * `status`, if there was an answer.
  */
-export async function post(url: string, body: Uint8Array<ArrayBuffer>): Promise<Uint8Array> {
-  const keepalive = keptAlive + body.length <= KEPT_ALIVE_BYTES_MAX;
-  if (keepalive) keptAlive += body.length;
-  try {
-    // Without headers of its own, so that the browser need not ask the relay for permission first.
-    const response = await fetch(url, {
-      method: 'POST',
-      body,
-      keepalive,
-      credentials: 'omit',
-      referrerPolicy: 'no-referrer',
-    });
-    if (response.ok) return new Uint8Array(await response.arrayBuffer());
-    const reason = (await response.text()).trim() || `the relay answered with status ${response.status}`;
-    throw Object.assign(new Error(reason), { status: response.status });
-  } finally {
-    if (keepalive) keptAlive -= body.length;
+export async function post(url: string, body: Uint8Array<ArrayBuffer>, bytesMax: number): Promise<Uint8Array> {
+  const response = await fetch(url, { ...REQUEST, body }).catch((error) => {
+    throw new Error(`the request to ${url} failed (${error}); a Content Security Policy must allow it in connect-src`);
+  });
+  const answer = await readBody(response, bytesMax);
+  if (response.status === 200) return answer;
+  // A proxy answers with a whole page.
+  const isText = response.headers.get('content-type')?.startsWith('text/plain');
+  const reason = isText ? new TextDecoder().decode(answer).trim() : `${url} answered with status ${response.status}`;
+  throw Object.assign(new Error(reason), { status: response.status });
+}
+
+async function readBody({ body }: Response, bytesMax: number): Promise<Uint8Array> {
+  const reader = body?.getReader();
+  const chunks: [chunk: Uint8Array, offset: number][] = [];
+  let length = 0;
+  for (let next = await reader?.read(); next?.value; next = await reader?.read()) {
+    chunks.push([next.value, length]);
+    length += next.value.length;
+    if (length > bytesMax) {
+      await reader?.cancel();
+      throw new Error('the answer of the relay is too long');
+    }
   }
+  const bytes = new Uint8Array(length);
+  for (const [chunk, offset] of chunks) bytes.set(chunk, offset);
+  return bytes;
+}
+
+/** Waits until uploads have ended, or take too long. The next opening repeats failed ones. */
+async function waitBriefly(uploads: Promise<unknown>): Promise<void> {
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  await Promise.race([uploads, new Promise((resolve) => (timer = setTimeout(resolve, PATIENCE_MS)))]);
+  clearTimeout(timer);
 }
 
 /** A page's events. Other environments may have no event target here. */
@@ -43,62 +57,71 @@ const page: Partial<Pick<EventTarget, 'addEventListener' | 'removeEventListener'
  */
 export class LastWrites {
   readonly #store: WasmStore;
-  #isHidden = false;
-  #isScheduled = false;
+  /** Whether the browser ends this page, or has put it into the back/forward cache. */
+  #isLeft = false;
+  /** Whether the present event may be the last. The page's own listeners may still write. */
+  #mayEnd = false;
 
   constructor(store: WasmStore) {
     this.#store = store;
-    page.addEventListener?.('pagehide', this.#hide);
-    page.addEventListener?.('pageshow', this.#show);
-    globalThis.document?.addEventListener('visibilitychange', this.#hideOrShow);
+    page.addEventListener?.('beforeunload', this.#prepare);
+    page.addEventListener?.('pagehide', this.#leave);
+    page.addEventListener?.('pageshow', this.#return);
+    globalThis.document?.addEventListener('visibilitychange', this.#hide);
   }
 
   /** Handles a write. A page may write while it is being closed. */
   written(): void {
-    if (this.#isHidden) this.#send();
+    if (this.#isLeft || this.#mayEnd) this.#send();
   }
 
-  /** Uploads what the copies lack. Resolves when that is done, has failed or takes too long. */
-  async upload(): Promise<void> {
-    const requests = this.#store.lastRequests();
-    if (requests.length === 0) return;
-    let timer: ReturnType<typeof setTimeout> | undefined;
-    const timeout = new Promise((resolve) => {
-      timer = setTimeout(resolve, PATIENCE_MS);
-    });
-    // A request that fails is no loss: the next opening uploads the writes.
-    await Promise.race([timeout, Promise.allSettled(requests.map(([url, body]) => post(url, body)))]);
-    clearTimeout(timer);
+  /** Uploads the last writes, and closes the store. */
+  async closeStore(): Promise<void> {
+    // The page may close the store because it is being closed itself.
+    this.#send();
+    const { pending, mailboxes } = this.#store.status();
+    const isUnsaved = pending > 0 || mailboxes.some(({ state }) => state === 'saving');
+    if (isUnsaved && !this.#isLeft) await waitBriefly(this.#store.flushMailboxes());
+    await this.#store.close();
   }
 
   /** Stops listening to the page. */
   stop(): void {
-    page.removeEventListener?.('pagehide', this.#hide);
-    page.removeEventListener?.('pageshow', this.#show);
-    globalThis.document?.removeEventListener('visibilitychange', this.#hideOrShow);
+    page.removeEventListener?.('beforeunload', this.#prepare);
+    page.removeEventListener?.('pagehide', this.#leave);
+    page.removeEventListener?.('pageshow', this.#return);
+    globalThis.document?.removeEventListener('visibilitychange', this.#hide);
   }
 
-  readonly #hideOrShow = (): void => {
-    if (document.visibilityState === 'hidden') this.#hide();
-    else this.#show();
+  /** A page is hidden before it is closed. A phone may end it without another event. */
+  readonly #hide = (): void => {
+    if (document.visibilityState === 'hidden') this.#prepare();
   };
 
-  readonly #hide = (): void => {
-    this.#isHidden = true;
+  /** Firefox may abort any script of a closing tab after `beforeunload`. */
+  readonly #prepare = (): void => {
+    this.#mayEnd = true;
+    setTimeout(() => (this.#mayEnd = false));
     this.#send();
   };
 
-  readonly #show = (): void => {
-    this.#isHidden = false;
+  readonly #leave = (): void => {
+    this.#isLeft = true;
+    this.#send();
   };
 
-  /** Uploads all writes of the present turn together, before the browser ends the page. */
+  readonly #return = (): void => {
+    this.#isLeft = false;
+  };
+
+  /** Hands the missing writes to the browser, which sends them even if the page ends. */
   #send(): void {
-    if (this.#isScheduled) return;
-    this.#isScheduled = true;
-    queueMicrotask(() => {
-      this.#isScheduled = false;
-      this.upload();
-    });
+    if (!globalThis.document) return;
+    for (const [url, body] of this.#store.lastRequests()) {
+      // Not `sendBeacon`, which Firefox loses in a page with a service worker.
+      fetch(url, { ...REQUEST, body, keepalive: true })
+        .then((response) => response.body?.cancel())
+        .catch(() => {});
+    }
   }
 }

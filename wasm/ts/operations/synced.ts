@@ -3,15 +3,16 @@ import { checkOptions, checkSignal, invalidOptions } from '../check.js';
 import type { Status } from '../engine/host.js';
 
 export interface SyncedOptions {
-  /** How many other replicas must hold the same data. Default: 1. */
+  /** How many other members must hold the same data. Default: one member, or else a mailbox. */
   peers?: number | undefined;
   /** Aborting it ends the wait, which throws the signal's reason. */
   signal?: AbortSignal | undefined;
 }
 
-export function checkSynced(options: SyncedOptions | undefined): { peers: number; signal: AbortSignal | undefined } {
-  const { peers = 1, signal } = checkOptions('synced', options, ['peers', 'signal']);
-  if (!Number.isInteger(peers) || peers < 1) throw invalidOptions('synced', '`peers` must be a whole number from 1');
+export function checkSynced(options: SyncedOptions | undefined): SyncedOptions {
+  const { peers, signal } = checkOptions('synced', options, ['peers', 'signal']);
+  if (peers !== undefined && (!Number.isInteger(peers) || peers < 1))
+    throw invalidOptions('synced', '`peers` must be a whole number from 1');
   return { peers, signal: checkSignal('synced', signal) };
 }
 
@@ -22,8 +23,8 @@ interface Source {
   subscribe(listener: () => void): () => void;
 }
 
-/** Resolves when so many peers are in sync. Rejects if the store is closed or the signal aborts. */
-export async function untilSynced(peers: number, signal: AbortSignal | undefined, source: Source): Promise<void> {
+/** Resolves when others hold the same data. Rejects if the store is closed or the signal aborts. */
+export async function untilSynced({ peers, signal }: SyncedOptions, source: Source): Promise<void> {
   for (;;) {
     signal?.throwIfAborted();
     // Subscribed before reading, so that no change is missed in between.
@@ -34,12 +35,19 @@ export async function untilSynced(peers: number, signal: AbortSignal | undefined
     const unsubscribe = source.subscribe(wake);
     signal?.addEventListener('abort', wake);
     try {
-      const status = await source.read();
-      if (status.peers.filter(({ inSync }) => inSync).length >= peers) return;
+      if (isSynced(await source.read(), peers)) return;
       await changed;
     } finally {
       unsubscribe();
       signal?.removeEventListener('abort', wake);
     }
   }
+}
+
+function isSynced({ peers, mailboxes }: Status, wanted: number | undefined): boolean {
+  if (peers.filter(({ inSync }) => inSync).length >= (wanted ?? 1)) return true;
+  // A linked member may have newer data than a mailbox, and so may a mailbox that is not read yet.
+  if (wanted !== undefined || peers.length > 0) return false;
+  const states = mailboxes.map(({ state }) => state);
+  return states.includes('saved') && !states.includes('reading');
 }

@@ -213,6 +213,8 @@ impl Replica {
     pub(super) fn silent_at(&self, link: &Link) -> Option<Timestamp> {
         link.incoming
             .as_ref()
+            // The driver ends a replay itself. It may wait long for the next part of a download.
+            .filter(|_| !link.is_replay)
             .map(|_| link.heard_at + self.config.session_timeout)
     }
 

@@ -107,6 +107,7 @@ impl Replica {
                 link.value_bytes_max,
                 rate,
             ));
+            link.is_replay = true;
             link.heard_at = now;
         }
     }

@@ -1,45 +1,31 @@
 //! The relay itself: the libp2p swarm and its event loop.
 
+mod start;
+
 use std::{
-    error::Error,
     fmt, io,
-    net::SocketAddr,
     sync::Arc,
     time::{Duration, Instant},
 };
 
-use futures::{FutureExt as _, StreamExt as _};
+use futures::StreamExt as _;
 use libp2p::{
-    Multiaddr, PeerId, Swarm, Transport as _, TransportError, connection_limits, identify,
-    multiaddr::Protocol,
-    noise, ping, request_response,
-    swarm::{Config, ListenError, NetworkBehaviour, SwarmEvent},
+    Multiaddr, PeerId, Swarm, TransportError, connection_limits, identify, ping, request_response,
+    swarm::{ListenError, NetworkBehaviour, SwarmEvent},
 };
+use tokio::task::JoinSet;
 
 use crate::{
     circuits::{self, Circuits},
     connections::Connections,
-    entrance::Entrance,
     http::Http,
     identity::Identity,
-    limits::Limits,
-    mailboxes::{MailboxOptions, Mailboxes},
     metrics::{Counts, Metrics},
-    options::{Options, StartError},
     refusals::{Refusals, Refused, TOLD_EVERY},
     rendezvous::{self, Rendezvous},
     shares::Full,
     source::Source,
 };
-
-/// Interval and timeout of pings. A member that disappears without closing its connection keeps its
-/// reservation until two pings in a row are unanswered. Until then circuits to it fail, even if it
-/// has reconnected.
-const PING_EVERY: Duration = Duration::from_secs(5);
-const PING_PATIENCE: Duration = Duration::from_secs(5);
-
-/// Time after which a connection without reservation, circuit or request is closed.
-const IDLE_PATIENCE: Duration = Duration::from_secs(60);
 
 /// Time that a stopping relay waits for its connections to close.
 const CLOSE_PATIENCE: Duration = Duration::from_secs(1);
@@ -63,7 +49,7 @@ pub struct Relay {
     /// Whether members learn the addresses on which the relay listens. False if there are external
     /// ones.
     announces_own: bool,
-    /// Same as [`Options::carries_any`].
+    /// Same as [`crate::Options::carries_any`].
     carries_any: bool,
     /// Holds the lock on the identity file, so that no second relay uses the same identity.
     _identity: Identity,
@@ -71,6 +57,12 @@ pub struct Relay {
     refused: Refusals,
     metrics: Arc<Metrics>,
     http: Arc<Http>,
+    /// The address that most members can reach, without the peer id.
+    public: Multiaddr,
+    cluster_port: Option<u16>,
+    drain: Duration,
+    /// The tasks for STUN, the certificate and the cluster.
+    tasks: JoinSet<()>,
 }
 
 impl fmt::Debug for Relay {
@@ -82,68 +74,6 @@ impl fmt::Debug for Relay {
 }
 
 impl Relay {
-    /// Starts to listen. Members can connect from then on; [`Self::run`] answers them.
-    ///
-    /// # Errors
-    /// Returns an error if there is no address to listen on, if one of them cannot be used, or if
-    /// the transport cannot be set up.
-    pub async fn start(options: Options) -> Result<Self, StartError> {
-        let metrics = Arc::<Metrics>::default();
-        let mailboxes = match &options.mailboxes {
-            Some(mailboxes) => Some(open(mailboxes, &metrics)?),
-            None => None,
-        };
-        let http = Arc::new(Http::new(mailboxes, Arc::clone(&metrics), options.public_metrics));
-        let mut swarm = build(&options, Arc::clone(&http)).map_err(|error| StartError::Transport { error })?;
-        for &address in &options.listen_ws {
-            swarm
-                .listen_on(websocket_address(address))
-                .map_err(|error| StartError::Listen {
-                    address,
-                    error: match error {
-                        TransportError::Other(error) => error_beneath(error),
-                        other => io::Error::other(other),
-                    },
-                })?;
-        }
-        let first = *options.listen_ws.first().ok_or(StartError::NoAddress)?;
-        let mut relay = Self {
-            swarm,
-            addresses: Vec::new(),
-            announces_own: options.external.is_empty(),
-            carries_any: options.carries_any,
-            _identity: options.identity,
-            rendezvous: Rendezvous::new(
-                options.limits.registrations(),
-                options.limits.registrations_per_address(),
-            ),
-            refused: Refusals::default(),
-            metrics,
-            http,
-        };
-        // A reservation tells the member these addresses; without any, the member could not use it.
-        options
-            .external
-            .into_iter()
-            .for_each(|address| relay.swarm.add_external_address(address));
-
-        // Wait for the first address. A wildcard address such as 0.0.0.0 is reported as one address
-        // for each network interface; all of them are available by then.
-        while relay.addresses.is_empty() {
-            match relay.swarm.next().await {
-                Some(SwarmEvent::ListenerClosed { reason: Err(error), .. }) => {
-                    return Err(StartError::Listen { address: first, error });
-                }
-                Some(event) => relay.on_event(event),
-                None => unreachable!("a swarm never ends"),
-            }
-        }
-        while let Some(Some(event)) = relay.swarm.next().now_or_never() {
-            relay.on_event(event);
-        }
-        Ok(relay)
-    }
-
     /// Returns the peer id of the relay.
     pub fn peer_id(&self) -> PeerId {
         *self.swarm.local_peer_id()
@@ -154,10 +84,27 @@ impl Relay {
         &self.addresses
     }
 
-    /// Serves members until `stop` completes, then closes all connections, so that members notice
-    /// at once.
+    /// Returns the address that most members can reach, without the peer id: an external one, or
+    /// else one of this machine in its network.
+    pub fn public_address(&self) -> &Multiaddr {
+        &self.public
+    }
+
+    /// Returns the port for other relays, if this one is part of a cluster.
+    pub fn cluster_port(&self) -> Option<u16> {
+        self.cluster_port
+    }
+
+    /// Serves members until `stop` completes and the time to drain is over. Then closes all
+    /// connections, so that members move to their other relays at once.
     pub async fn run(mut self, stop: impl Future<Output = ()>) {
-        let mut stop = std::pin::pin!(stop);
+        let http = Arc::clone(&self.http);
+        let drain = self.drain;
+        let mut stop = std::pin::pin!(async move {
+            stop.await;
+            http.stop();
+            tokio::time::sleep(drain).await;
+        });
         let mut told = tokio::time::interval(TOLD_EVERY);
         loop {
             tokio::select! {
@@ -173,7 +120,8 @@ impl Relay {
                 () = &mut stop => break,
             }
         }
-        self.http.stop();
+        // Leave the cluster first, because members now ask it for a replacement.
+        self.tasks.shutdown().await;
         for peer in self.swarm.connected_peers().copied().collect::<Vec<_>>() {
             // This cannot fail: the peer is in the list of connected peers.
             let _ = self.swarm.disconnect_peer_id(peer);
@@ -281,38 +229,6 @@ impl Relay {
     }
 }
 
-fn open(options: &MailboxOptions, metrics: &Arc<Metrics>) -> Result<Mailboxes, StartError> {
-    Mailboxes::open(options.clone(), Arc::clone(metrics)).map_err(|error| StartError::Mailboxes {
-        data: options.data.clone(),
-        error,
-    })
-}
-
-fn build(options: &Options, http: Arc<Http>) -> io::Result<Swarm<Behaviour>> {
-    let Options { identity, limits, .. } = options;
-    let keypair = identity.keypair();
-    let peer = identity.peer_id();
-    let noise = noise::Config::new(keypair).map_err(io::Error::other)?;
-    let transport = Entrance::new(noise, options.trusted_proxies.clone(), limits, http).boxed();
-    let identify = identify::Config::new("/gossipstore/1".into(), keypair.public())
-        .with_agent_version(concat!("gossipstore-relay/", env!("CARGO_PKG_VERSION")).into())
-        .with_hide_listen_addrs(!options.external.is_empty());
-    let behaviour = Behaviour {
-        limits: connection_limits::Behaviour::new(Limits::connections_per_peer()),
-        connections: Connections::new(limits.connections(), limits.connections_per_address),
-        circuits: Circuits::new(limits.clone()),
-        rendezvous: rendezvous::behaviour(),
-        identify: identify::Behaviour::new(identify),
-        ping: ping::Behaviour::new(
-            ping::Config::new()
-                .with_interval(PING_EVERY)
-                .with_timeout(PING_PATIENCE),
-        ),
-    };
-    let config = Config::with_tokio_executor().with_idle_connection_timeout(IDLE_PATIENCE);
-    Ok(Swarm::new(transport, behaviour, peer, config))
-}
-
 /// Returns whether a connection was refused because of a limit.
 fn is_refusal(error: &ListenError) -> bool {
     match error {
@@ -329,29 +245,6 @@ fn is_full(error: &io::Error) -> bool {
         .is_some_and(|inner| inner.is::<Full>() || inner.downcast_ref().is_some_and(is_full))
 }
 
-fn websocket_address(address: SocketAddr) -> Multiaddr {
-    Multiaddr::from(address.ip())
-        .with(Protocol::Tcp(address.port()))
-        .with(Protocol::Ws("/".into()))
-}
-
 fn with_identity(address: Multiaddr, peer: PeerId) -> Multiaddr {
     address.with_p2p(peer).unwrap_or_else(|address| address)
-}
-
-/// Returns the error of the operating system inside a transport error. Each transport layer wraps
-/// the errors below it, but the user needs the original one to fix the problem.
-fn error_beneath(error: io::Error) -> io::Error {
-    let mut cause: Option<&(dyn Error + 'static)> = error.get_ref().map(|inner| inner as _);
-    while let Some(inner) = cause {
-        if let Some(system) = inner.downcast_ref::<io::Error>() {
-            match system.raw_os_error() {
-                Some(code) => return io::Error::from_raw_os_error(code),
-                None => cause = system.get_ref().map(|inner| inner as _),
-            }
-        } else {
-            cause = inner.source();
-        }
-    }
-    error
 }

@@ -3,6 +3,10 @@
 
 #![cfg(unix)]
 
+mod cluster;
+mod mailboxes;
+mod operations;
+
 use std::{
     fs,
     io::{BufRead as _, BufReader, Read as _, Write as _},
@@ -66,6 +70,40 @@ impl Running {
         self.address.split('/').nth(4).unwrap().parse().unwrap()
     }
 
+    /// Starts a relay with a data folder.
+    fn with_data(data: &Path, arguments: &[&str]) -> Self {
+        Self::spawn(command(&ANY_PORT).arg("--data").arg(data).args(arguments))
+    }
+
+    /// Returns the whole answer to a GET request. Each of the `headers` ends with a line break.
+    fn get(&self, path: &str, headers: &str) -> String {
+        let mut socket = TcpStream::connect(("127.0.0.1", self.port())).unwrap();
+        write!(
+            socket,
+            "GET {path} HTTP/1.1\r\nHost: relay\r\nConnection: close\r\n{headers}\r\n"
+        )
+        .unwrap();
+        std::io::read_to_string(socket).unwrap()
+    }
+
+    /// Repeats a GET request until its answer contains a text.
+    fn until(&self, path: &str, text: &str) {
+        for _ in 0..3_000 {
+            if self.get(path, "").contains(text) {
+                return;
+            }
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        panic!("no `{text}` in {}", self.get(path, ""));
+    }
+
+    fn signal(&self, signal: &str) {
+        let kill = Command::new("kill")
+            .args([signal, &self.child.id().to_string()])
+            .status();
+        assert!(kill.unwrap().success());
+    }
+
     /// Sends a signal and waits until the process ends. Returns its exit code and its output on
     /// standard error.
     fn stop(self, signal: &str) -> (Option<i32>, String) {
@@ -75,11 +113,7 @@ impl Running {
 
     /// Like [`Self::stop`], but also returns the output that follows the first address.
     fn stop_and_read(mut self, signal: &str) -> (Option<i32>, String, String) {
-        let kill = Command::new("kill")
-            .args([signal, &self.child.id().to_string()])
-            .status()
-            .unwrap();
-        assert!(kill.success());
+        self.signal(signal);
         let status = self.child.wait().unwrap();
         let mut said = String::new();
         self.child.stderr.take().unwrap().read_to_string(&mut said).unwrap();
@@ -91,7 +125,7 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // The process is still running only if the test failed.
+        // This fails if the process has ended.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -181,8 +215,8 @@ fn stores_the_identity_in_a_private_file() {
     assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
     assert_eq!(
         fs::read_dir(folder.path()).unwrap().count(),
-        1,
-        "a temporary file was left behind"
+        2,
+        "only the key and the folder for mailboxes, and no temporary file"
     );
     assert_eq!(first.stop("-TERM").0, Some(0));
 

@@ -2,10 +2,11 @@
 
 use std::{net::SocketAddr, path::PathBuf};
 
-use clap::{ArgAction, Parser, builder::RangedU64ValueParser};
+use clap::{ArgAction, Parser, ValueEnum, builder::RangedU64ValueParser};
 use gossipstore_core::membership::relay_url;
 use gossipstore_relay::{AddressRange, Limits, MailboxOptions};
 use libp2p::{Multiaddr, multiaddr::Protocol};
+use rustls_acme::acme::LETS_ENCRYPT_PRODUCTION_DIRECTORY;
 
 /// Upper limit of every option that counts something. No machine serves so many; the limit catches
 /// typing errors.
@@ -17,18 +18,26 @@ const COUNT_MAX: u64 = 1_000_000;
 /// When it has started, the relay prints an address and the code that passes it to a store. For
 /// scripts, there is also a line `listening on <multiaddress>` for each address. The relay cannot
 /// read the data that it forwards and stores.
+///
+/// Each option can also be set in the environment, such as GOSSIPSTORE_RELAY_MAX_CIRCUITS=100, with
+/// commas between repeated values, or in the file of --config. Flags override the environment, and
+/// both override the file.
 #[derive(Parser, Debug)]
 #[command(version)]
 pub(crate) struct Arguments {
+    /// A TOML file with options under the names of their flags, such as `max-circuits = 100`.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: Option<PathBuf>,
+
     /// The address on which to accept WebSocket connections, as <IP>:<PORT>. 0.0.0.0 accepts them
     /// from all networks, 127.0.0.1 from this machine only. Port 0 selects a free port. May be
-    /// repeated.
-    #[arg(long, value_name = "ADDRESS", default_value = "0.0.0.0:9091")]
+    /// repeated. [default: 0.0.0.0:9091; with --domain, port 443 of all networks]
+    #[arg(long, value_name = "ADDRESS")]
     pub(crate) listen_ws: Vec<SocketAddr>,
 
-    /// The folder with everything that the relay keeps: its private key in `relay.key`, and mailboxes
-    /// in `mailboxes`. Each relay needs a folder of its own. [default: the folder of --identity, or
-    /// else gossipstore in $XDG_STATE_HOME or ~/.local/state]
+    /// The folder with everything that the relay keeps: its key, mailboxes and certificate. Each
+    /// relay needs its own. [default: the folder of --identity, or else gossipstore in
+    /// $XDG_STATE_HOME, ~/.local/state, ~/Library/Application Support or %LOCALAPPDATA%]
     #[arg(long, value_name = "DIR")]
     pub(crate) data: Option<PathBuf>,
 
@@ -67,6 +76,62 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) trusted_proxy: Vec<AddressRange>,
 
+    /// The UDP address of the STUN server, which lets browsers behind routers connect directly.
+    /// [default: port 3478 of all networks, unless the relay serves only this machine]
+    #[arg(long, value_name = "ADDRESS")]
+    pub(crate) listen_stun: Option<SocketAddr>,
+
+    /// Run no STUN server.
+    #[arg(long, conflicts_with = "listen_stun")]
+    pub(crate) no_stun: bool,
+
+    /// The relay's name in DNS, such as relay.example.org. The relay then speaks TLS.
+    ///
+    /// Without --tls-cert, it gets and renews a certificate from Let's Encrypt, whose terms of
+    /// service you accept by that. Port 443 of the name must lead to the relay.
+    #[arg(long, value_name = "NAME", value_parser = domain, help_heading = "TLS")]
+    pub(crate) domain: Option<String>,
+
+    /// A PEM file with the certificate chain. The relay reads it again when it changes.
+    #[arg(long, value_name = "FILE", requires_all = ["tls_key", "domain"], help_heading = "TLS")]
+    pub(crate) tls_cert: Option<PathBuf>,
+
+    /// A PEM file with the private key of --tls-cert.
+    #[arg(long, value_name = "FILE", requires = "tls_cert", help_heading = "TLS")]
+    pub(crate) tls_key: Option<PathBuf>,
+
+    /// An address for notices of the certificate authority.
+    #[arg(long, value_name = "EMAIL", requires = "domain", help_heading = "TLS")]
+    pub(crate) acme_email: Option<String>,
+
+    /// The ACME directory of the certificate authority.
+    #[arg(long, value_name = "URL", default_value = LETS_ENCRYPT_PRODUCTION_DIRECTORY, help_heading = "TLS")]
+    pub(crate) acme_directory: String,
+
+    /// A PEM file with the root certificates for --acme-directory, if the authority is private.
+    #[arg(long, value_name = "FILE", requires = "domain", help_heading = "TLS")]
+    pub(crate) acme_roots: Option<PathBuf>,
+
+    /// The secret that all relays of a cluster share. Members of a store find each other through
+    /// any of them, and at least two keep its mailbox.
+    ///
+    /// Set it in the environment or the file: other users of this machine can see flags.
+    #[arg(long, value_name = "TEXT", conflicts_with_all = ["no_mailboxes", "ephemeral_identity"], help_heading = "Cluster")]
+    pub(crate) cluster_secret: Option<String>,
+
+    /// Another relay of the cluster, as <HOST>:<PORT> of its --listen-cluster. May be repeated.
+    #[arg(long, value_name = "ADDRESS", value_parser = peer, requires = "cluster_secret", help_heading = "Cluster")]
+    pub(crate) peer: Vec<String>,
+
+    /// The TCP address for the other relays of the cluster.
+    #[arg(
+        long,
+        value_name = "ADDRESS",
+        default_value = "0.0.0.0:9092",
+        help_heading = "Cluster"
+    )]
+    pub(crate) listen_cluster: SocketAddr,
+
     /// Forward data between any two peers. By default, the relay connects two peers only if both
     /// have registered or searched under the same namespace, as members of one store do.
     #[arg(long)]
@@ -78,7 +143,7 @@ pub(crate) struct Arguments {
     /// When all are taken, the relay refuses further requests, unless one address holds at least
     /// two more than the newcomer's: that address then loses its newest reservation. The relay
     /// accepts twice as many connections.
-    #[arg(long, value_name = "COUNT", default_value_t = Limits::default().reservations, value_parser = count())]
+    #[arg(long, value_name = "COUNT", default_value_t = Limits::default().reservations, value_parser = count(), help_heading = "Limits")]
     pub(crate) max_reservations: usize,
 
     /// Maximum number of circuits at the same time. A circuit connects two members through the
@@ -88,12 +153,12 @@ pub(crate) struct Arguments {
     /// two more than the newcomer's: the newest circuit of that address is then closed. Each
     /// circuit needs 16 KiB of memory, and up to 512 KiB more while its members do not read the
     /// data.
-    #[arg(long, value_name = "COUNT", default_value_t = Limits::default().circuits, value_parser = count())]
+    #[arg(long, value_name = "COUNT", default_value_t = Limits::default().circuits, value_parser = count(), help_heading = "Limits")]
     pub(crate) max_circuits: usize,
 
     /// Maximum number of circuits of one member, including those that others open to it. Further
     /// circuits are refused.
-    #[arg(long, value_name = "COUNT", default_value_t = Limits::default().circuits_per_peer, value_parser = count())]
+    #[arg(long, value_name = "COUNT", default_value_t = Limits::default().circuits_per_peer, value_parser = count(), help_heading = "Limits")]
     pub(crate) max_circuits_per_peer: usize,
 
     /// Maximum number of connections from one IPv4 address or one IPv6 /64 network. Further
@@ -102,7 +167,7 @@ pub(crate) struct Arguments {
     /// Other limits per address follow from this one: the same number of reservations, and four
     /// times as many circuits and registrations. An IPv6 /48 network may use four times as much
     /// as a /64 network.
-    #[arg(long, value_name = "COUNT", default_value_t = Limits::default().connections_per_address, value_parser = count())]
+    #[arg(long, value_name = "COUNT", default_value_t = Limits::default().connections_per_address, value_parser = count(), help_heading = "Limits")]
     pub(crate) max_connections_per_address: usize,
 
     /// Maximum duration of a circuit, in minutes. The relay then closes it, and the members open a
@@ -111,7 +176,8 @@ pub(crate) struct Arguments {
         long,
         value_name = "MINUTES",
         default_value_t = (Limits::default().circuit_duration.as_secs() / 60) as u32,
-        value_parser = clap::value_parser!(u32).range(1..=60 * 24 * 365)
+        value_parser = clap::value_parser!(u32).range(1..=60 * 24 * 365),
+        help_heading = "Limits"
     )]
     pub(crate) max_circuit_minutes: u32,
 
@@ -121,7 +187,8 @@ pub(crate) struct Arguments {
         long,
         value_name = "MIB",
         default_value_t = (Limits::default().circuit_bytes / (1024 * 1024)) as u32,
-        value_parser = clap::value_parser!(u32).range(1..)
+        value_parser = clap::value_parser!(u32).range(1..),
+        help_heading = "Limits"
     )]
     pub(crate) max_circuit_mib: u32,
 
@@ -133,7 +200,8 @@ pub(crate) struct Arguments {
         long,
         value_name = "KIB",
         default_value_t = (Limits::default().circuit_bytes_per_second / 1024) as u32,
-        value_parser = clap::value_parser!(u32).range(1..)
+        value_parser = clap::value_parser!(u32).range(1..),
+        help_heading = "Limits"
     )]
     pub(crate) max_circuit_kib_per_second: u32,
 
@@ -145,51 +213,65 @@ pub(crate) struct Arguments {
         long,
         value_name = "KIB",
         default_value_t = (Limits::default().address_bytes_per_second / 1024) as u32,
-        value_parser = clap::value_parser!(u32).range(1..)
+        value_parser = clap::value_parser!(u32).range(1..),
+        help_heading = "Limits"
     )]
     pub(crate) max_address_kib_per_second: u32,
 
     /// Keep no mailboxes. By default, the relay keeps an encrypted copy of each store for members
     /// who are never online at the same time.
-    #[arg(long)]
+    #[arg(long, help_heading = "Mailboxes")]
     pub(crate) no_mailboxes: bool,
 
     /// Maximum size of one mailbox on the disk, in MiB. Further uploads are refused.
     ///
-    /// While members merge old data, a mailbox is up to three times as large as its store.
+    /// A mailbox is up to twice as large as its store. Unfinished uploads may take as much again.
     #[arg(
         long,
         value_name = "MIB",
         default_value_t = (mailboxes().mailbox_bytes / (1024 * 1024)) as u32,
-        value_parser = clap::value_parser!(u32).range(1..)
+        value_parser = clap::value_parser!(u32).range(1..),
+        help_heading = "Mailboxes"
     )]
     pub(crate) max_mailbox_mib: u32,
 
     /// Maximum size of all mailboxes on the disk, in MiB. Further uploads are refused.
     ///
-    /// The relay also refuses uploads that would leave less than 10 GiB of the disk free, or less
+    /// The relay also refuses uploads that would leave less than 1 GiB of the disk free, or less
     /// than a tenth of a smaller disk.
     #[arg(
         long,
         value_name = "MIB",
         default_value_t = (mailboxes().total_bytes / (1024 * 1024)) as u32,
-        value_parser = clap::value_parser!(u32).range(1..)
+        value_parser = clap::value_parser!(u32).range(1..),
+        help_heading = "Mailboxes"
     )]
     pub(crate) max_mailboxes_mib: u32,
 
-    /// Time after which a mailbox that no member has read is deleted, in days. Members who come back
-    /// later upload their data again. The minimum is 2, because the relay records visits once a day.
+    /// Time after which a mailbox that no member has read is deleted, in days. Members who come
+    /// back later upload their data again. The minimum is 2, because the relay records visits once
+    /// a day.
     #[arg(
         long,
         value_name = "DAYS",
         default_value_t = (mailboxes().kept.as_secs() / (24 * 60 * 60)) as u32,
-        value_parser = clap::value_parser!(u32).range(2..=36_500)
+        value_parser = clap::value_parser!(u32).range(2..=36_500),
+        help_heading = "Mailboxes"
     )]
     pub(crate) mailbox_days: u32,
 
     /// Show the metrics at /metrics to everyone. By default, only this machine can read them.
     #[arg(long)]
     pub(crate) public_metrics: bool,
+
+    /// Time for which the relay goes on after SIGTERM while /readyz fails, in seconds. A load
+    /// balancer needs it to notice.
+    #[arg(long, value_name = "SECONDS", default_value_t = 0)]
+    pub(crate) drain_seconds: u16,
+
+    /// The format of the log on standard error.
+    #[arg(long, value_name = "FORMAT", default_value = "text")]
+    pub(crate) log_format: LogFormat,
 
     /// Log more: -v adds requests and their results, -vv adds network events. The variable
     /// RUST_LOG, if set, overrides -v and -q.
@@ -201,6 +283,13 @@ pub(crate) struct Arguments {
     pub(crate) quiet: bool,
 }
 
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(crate) enum LogFormat {
+    Text,
+    /// One object in each line.
+    Json,
+}
+
 /// Returns the default limits for mailboxes.
 fn mailboxes() -> MailboxOptions {
     MailboxOptions::new(PathBuf::new())
@@ -210,7 +299,24 @@ fn count() -> RangedU64ValueParser<usize> {
     RangedU64ValueParser::new().range(1..=COUNT_MAX)
 }
 
-fn external_address(text: &str) -> Result<Multiaddr, String> {
+fn domain(text: &str) -> Result<String, &'static str> {
+    let is_name = !text.is_empty()
+        && text
+            .chars()
+            .all(|char| char.is_ascii_alphanumeric() || "-.".contains(char));
+    is_name
+        .then(|| text.to_ascii_lowercase())
+        .ok_or("give only the name, such as relay.example.org")
+}
+
+fn peer(text: &str) -> Result<String, &'static str> {
+    match text.rsplit_once(':') {
+        Some((host, port)) if !host.contains('/') && port.parse::<u16>().is_ok() => Ok(text.into()),
+        _ => Err("give the host and the port of its --listen-cluster, such as relay.example.org:9092"),
+    }
+}
+
+pub(super) fn external_address(text: &str) -> Result<Multiaddr, String> {
     let address = relay_url::to_multiaddress(text).unwrap_or_else(|| Ok(text.to_owned()))?;
     let address: Multiaddr = address
         .parse()

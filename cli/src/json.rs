@@ -1,0 +1,74 @@
+//! Converts between JSON and the values of the npm package, which are canonical CBOR (see
+//! `wasm/ts/codec/codec.ts`).
+
+use ciborium::Value as Cbor;
+use data_encoding::BASE64;
+use serde_json::{Value as Json, json};
+
+/// JavaScript's `Number.MAX_SAFE_INTEGER`.
+const INTEGER_MAX: f64 = 9_007_199_254_740_991.0;
+
+/// Returns the bytes that the package stores for `JSON.parse(text)`.
+pub(crate) fn encode(text: &str) -> Result<Vec<u8>, serde_json::Error> {
+    let mut bytes = Vec::new();
+    ciborium::into_writer(&to_cbor(serde_json::from_str(text)?), &mut bytes).expect("a vector accepts all bytes");
+    Ok(bytes)
+}
+
+/// Returns a value as JSON. Types that JSON lacks become `{"$tag":…,"value":…}` with their CBOR
+/// tag. Bytes, and values that are not CBOR, become `{"$bytes":…}` in base64.
+pub(crate) fn decode(bytes: &[u8]) -> Json {
+    to_json(ciborium::from_reader(bytes).unwrap_or_else(|_| Cbor::Bytes(bytes.into())))
+}
+
+fn to_cbor(value: Json) -> Cbor {
+    match value {
+        Json::Null => Cbor::Null,
+        Json::Bool(value) => value.into(),
+        Json::String(text) => text.into(),
+        Json::Number(number) => {
+            let number = number.as_f64().unwrap_or(f64::NAN);
+            // The comparison of bits keeps -0 a float.
+            let is_integer = number.abs() <= INTEGER_MAX && (number as i64 as f64).to_bits() == number.to_bits();
+            if is_integer {
+                (number as i64).into()
+            } else {
+                number.into()
+            }
+        }
+        Json::Array(items) => Cbor::Array(items.into_iter().map(to_cbor).collect()),
+        Json::Object(fields) => {
+            let mut fields = Vec::from_iter(fields);
+            fields.sort_by(|(a, _), (b, _)| (a.len(), a).cmp(&(b.len(), b)));
+            Cbor::Map(
+                fields
+                    .into_iter()
+                    .map(|(key, value)| (key.into(), to_cbor(value)))
+                    .collect(),
+            )
+        }
+    }
+}
+
+fn to_json(value: Cbor) -> Json {
+    match value {
+        Cbor::Bool(value) => value.into(),
+        Cbor::Text(text) => text.into(),
+        Cbor::Integer(number) => {
+            i64::try_from(number).map_or_else(|_| i128::from(number).to_string().into(), Json::from)
+        }
+        Cbor::Float(number) => number.into(),
+        Cbor::Bytes(bytes) => json!({ "$bytes": BASE64.encode(&bytes) }),
+        Cbor::Tag(tag, value) => json!({ "$tag": tag, "value": to_json(*value) }),
+        Cbor::Array(items) => items.into_iter().map(to_json).collect(),
+        Cbor::Map(pairs) if pairs.iter().all(|(key, _)| key.is_text()) => pairs
+            .into_iter()
+            .map(|(key, value)| (key.into_text().unwrap_or_default(), to_json(value)))
+            .collect(),
+        Cbor::Map(pairs) => pairs
+            .into_iter()
+            .map(|(key, value)| Json::Array(vec![to_json(key), to_json(value)]))
+            .collect(),
+        _ => Json::Null,
+    }
+}

@@ -1,0 +1,217 @@
+//! The command `gossipstore`: a member of a store for servers and scripts (`docs/command-line.md`).
+
+mod arguments;
+mod json;
+mod member;
+
+use std::{
+    error::Error,
+    fs,
+    io::{self, Write as _},
+    path::Path,
+    process::ExitCode,
+};
+
+use clap::Parser as _;
+use futures::StreamExt as _;
+use gossipstore_core::replica::{Key, Scan, Write};
+use gossipstore_net::{Handle, NodeEvent};
+
+use crate::{
+    arguments::{Arguments, Command},
+    member::{Member, private_file, summary},
+};
+
+type Result<T> = std::result::Result<T, Box<dyn Error>>;
+
+const EXIT_NO_VALUE: u8 = 1;
+const EXIT_FAILED: u8 = 2;
+
+fn main() -> ExitCode {
+    let outcome = tokio::runtime::Runtime::new().map_err(Into::into).and_then(|runtime| {
+        let outcome = runtime.block_on(run(Arguments::parse()));
+        // A request to a relay that does not answer must not delay the exit.
+        runtime.shutdown_background();
+        outcome
+    });
+    outcome.unwrap_or_else(|error| match error.downcast_ref::<io::Error>() {
+        // The reader of the output has seen enough, as in `gossipstore watch | head`.
+        Some(error) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
+        _ => {
+            eprintln!("gossipstore: {error}");
+            EXIT_FAILED.into()
+        }
+    })
+}
+
+async fn run(mut arguments: Arguments) -> Result<ExitCode> {
+    match &mut arguments.command {
+        Command::Replicate { link } => {
+            arguments.invitation = link.take().or(arguments.invitation);
+            arguments.file.get_or_insert("gossipstore.redb".into());
+        }
+        Command::Set { json, .. } if json == "-" => *json = io::read_to_string(io::stdin())?,
+        _ => {}
+    }
+    let member = Member::open(&arguments).await?;
+    let is_endless = matches!(arguments.command, Command::Replicate { .. } | Command::Watch { .. });
+    let outcome = tokio::select! {
+        biased;
+        Ok(()) = stop_signal() => if is_endless { Ok(ExitCode::SUCCESS) } else { Err("interrupted".into()) },
+        outcome = execute(arguments.command, &member) => outcome,
+    };
+    member.close().await;
+    outcome
+}
+
+async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
+    let store = &member.store;
+    match command {
+        Command::Replicate { .. } => report_status(store).await,
+        Command::Get { key } => {
+            member.sync().await?;
+            let Some(value) = store.get(&key).await? else {
+                return Ok(EXIT_NO_VALUE.into());
+            };
+            writeln!(io::stdout(), "{}", json::decode(&value))?;
+        }
+        Command::Set { key, json } => {
+            let value = json::encode(&json)
+                .map_err(|error| format!("the value is not JSON ({error}); write a text as '\"milk\"'"))?;
+            write(
+                member,
+                Write::Put {
+                    key: key.as_str().into(),
+                    value: value.into(),
+                    context: None,
+                },
+            )
+            .await?;
+        }
+        Command::Delete { key } => {
+            write(
+                member,
+                Write::Delete {
+                    key: key.as_str().into(),
+                    context: None,
+                },
+            )
+            .await?
+        }
+        Command::List { prefix } => {
+            member.sync().await?;
+            print_entries(store, keys_under(store, &prefix)).await?;
+        }
+        Command::Watch { prefix } => {
+            member.sync().await?;
+            watch(store, &prefix).await?;
+        }
+        Command::Export { backup } => {
+            member.sync().await?;
+            if member.is_blank() {
+                return Err("no mailbox and no member has data of this store; no backup was written".into());
+            }
+            replace_file(&backup, &store.export().await?)
+                .map_err(|error| format!("cannot write {}: {error}", backup.display()))?;
+        }
+        Command::Import { backup } => {
+            let bytes = fs::read(&backup).map_err(|error| format!("cannot read {}: {error}", backup.display()))?;
+            store.import(bytes).await?;
+            member.sync().await?;
+        }
+        Command::Status => {
+            let synced = member.sync().await;
+            writeln!(io::stdout(), "{}", serde_json::to_string_pretty(&store.status())?)?;
+            synced?;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn write(member: &Member, write: Write) -> Result<()> {
+    // A write replaces only the values that this replica has seen.
+    member
+        .sync()
+        .await
+        .map_err(|error| format!("nothing was written; {error}"))?;
+    member.store.transact(vec![write]).await?;
+    Ok(member
+        .sync()
+        .await
+        .map_err(|error| format!("the write may not have reached others; {error}"))?)
+}
+
+async fn watch(store: &Handle, prefix: &str) -> Result<()> {
+    let mut events = store.events();
+    print_entries(store, keys_under(store, prefix)).await?;
+    while let Some(event) = events.next().await {
+        if let NodeEvent::Changed { changes, .. } = event {
+            let keys = changes.into_iter().map(|change| change.key);
+            print_entries(store, keys.filter(|key| key.starts_with(prefix)).collect()).await?;
+        }
+    }
+    Ok(())
+}
+
+fn keys_under(store: &Handle, prefix: &str) -> Vec<Key> {
+    let scan = Scan {
+        prefix,
+        ..Scan::default()
+    };
+    store.read(|replica| replica.scan(&scan).map(|item| item.key.clone()).collect())
+}
+
+async fn print_entries(store: &Handle, keys: Vec<Key>) -> Result<()> {
+    for key in keys {
+        let mut line = serde_json::json!({ "key": &*key });
+        if let Some(value) = store.get(&key).await? {
+            line["value"] = json::decode(&value);
+        }
+        writeln!(io::stdout(), "{line}")?;
+    }
+    Ok(())
+}
+
+/// Prints a line whenever connections or problems change.
+async fn report_status(store: &Handle) {
+    let mut events = store.events();
+    let mut last = String::new();
+    loop {
+        let line = summary(&store.status());
+        if line != last {
+            eprintln!("{} keys; {line}", store.read(|replica| replica.len()));
+            last = line;
+        }
+        if events.next().await.is_none() {
+            return;
+        }
+    }
+}
+
+/// Writes a file so that a failure leaves the previous one intact.
+fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    // A device or a link, such as /dev/stdout, must not be replaced.
+    if path.symlink_metadata().is_ok_and(|found| !found.is_file()) {
+        return fs::write(path, bytes);
+    }
+    let mut beside = path.as_os_str().to_owned();
+    beside.push(".new");
+    let mut file = private_file(beside.as_ref())?;
+    file.set_len(0)?;
+    file.write_all(bytes)?;
+    file.sync_all()?;
+    fs::rename(beside, path)
+}
+
+async fn stop_signal() -> io::Result<()> {
+    #[cfg(unix)]
+    {
+        let mut terminate = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
+        tokio::select! {
+            interrupted = tokio::signal::ctrl_c() => interrupted,
+            _ = terminate.recv() => Ok(()),
+        }
+    }
+    #[cfg(not(unix))]
+    tokio::signal::ctrl_c().await
+}

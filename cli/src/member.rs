@@ -1,0 +1,183 @@
+//! Opens the store, and waits until others hold the same data.
+
+use std::{
+    fs::File,
+    io,
+    path::Path,
+    time::{Duration, SystemTime},
+};
+
+use futures::StreamExt as _;
+use gossipstore_net::{
+    Handle, Invitation, MailboxState, OpenError, Options, Status,
+    mailbox::{Http, Mailboxes},
+    storage::RedbStorage,
+};
+
+use crate::{Result, arguments::Arguments};
+
+/// The store's name in its file. It is always the same, so that the file alone opens the store.
+const NAME: &str = "store";
+
+/// The time in which members who are online are usually linked.
+const MEMBERS_LINKED_AFTER: Duration = Duration::from_secs(2);
+
+/// The longest wait for the last upload.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// An open store whose node is running.
+pub(crate) struct Member {
+    pub(crate) store: Handle,
+    mailboxes: Option<Mailboxes>,
+    /// `None` if commands do not wait for others.
+    timeout: Option<Duration>,
+}
+
+impl Member {
+    pub(crate) async fn open(arguments: &Arguments) -> Result<Self> {
+        let file = arguments.file.as_deref();
+        let has_joined = file.is_some_and(Path::exists);
+        let mut options = match &arguments.invitation {
+            Some(link) => Options {
+                name: NAME.into(),
+                ..Options::join(invitation_in(link, has_joined)?)
+            },
+            None if has_joined => Options::new(NAME),
+            None => return Err("no store is named; set GOSSIPSTORE_INVITATION to an invitation or link".into()),
+        };
+        if !arguments.relay.is_empty() {
+            options = options.relays(&arguments.relay);
+        }
+        let (node, store) = match file {
+            Some(file) => {
+                private_file(file).map_err(|error| format!("cannot open {}: {error}", file.display()))?;
+                let opened = gossipstore_net::open_stored(options, RedbStorage::open(file)?).await;
+                if opened.is_err() && !has_joined {
+                    // The next start would take the empty file for a new store.
+                    std::fs::remove_file(file)?;
+                }
+                opened.map_err(|error| match error {
+                    OpenError::NameTaken { .. } => {
+                        format!("{} holds another store; choose another --file", file.display())
+                    }
+                    error => error.to_string(),
+                })?
+            }
+            None if arguments.no_wait => return Err("--no-wait needs a --file with the data".into()),
+            None => gossipstore_net::open(options)?,
+        };
+        tokio::spawn(node.run());
+        let mailboxes = (!arguments.no_mailbox).then(|| store.mailboxes(Http::default()));
+        if let Some(mailboxes) = mailboxes.clone() {
+            tokio::spawn(mailboxes.run());
+        }
+        let timeout = (!arguments.no_wait).then(|| Duration::from_secs(arguments.timeout.into()));
+        Ok(Self {
+            store,
+            mailboxes,
+            timeout,
+        })
+    }
+
+    /// Returns whether this replica knows of no write at all.
+    pub(crate) fn is_blank(&self) -> bool {
+        self.store.read(|replica| replica.vector().is_empty())
+    }
+
+    /// Closes the store. Uploads first, because the member who has the writes may leave soon.
+    pub(crate) async fn close(self) {
+        if let Some(mailboxes) = self
+            .mailboxes
+            .filter(|_| self.timeout.is_some() && self.store.status().pending > 0)
+        {
+            let _ = tokio::time::timeout(CLOSE_TIMEOUT, mailboxes.flush()).await;
+        }
+        self.store.close().await;
+    }
+
+    async fn until(&self, is_so: impl Fn(&Status) -> bool) {
+        let mut events = self.store.events();
+        while !is_so(&self.store.status()) && events.next().await.is_some() {}
+    }
+
+    /// Waits until another member holds the same data, or a mailbox if no member is linked.
+    pub(crate) async fn sync(&self) -> Result<()> {
+        let Some(timeout) = self.timeout else { return Ok(()) };
+        if self.store.status().relays.is_empty() {
+            return Err("the invitation names no relay; give one with --relay".into());
+        }
+        let with_mailbox = async {
+            if let Some(mailboxes) = &self.mailboxes {
+                mailboxes.flush().await;
+            }
+            // An empty mailbox may be new, while a member who has the data is being dialled.
+            if self.is_blank() {
+                tokio::time::sleep(MEMBERS_LINKED_AFTER.min(timeout / 2)).await;
+            }
+            self.until(is_saved).await;
+        };
+        let synced = async {
+            tokio::select! {
+                () = with_mailbox => {}
+                () = self.until(|status| status.peers.iter().any(|peer| peer.in_sync)) => {}
+            }
+        };
+        tokio::time::timeout(timeout, synced).await.map_err(|_| {
+            format!(
+                "not in sync after {} s (--timeout): {}",
+                timeout.as_secs(),
+                summary(&self.store.status())
+            )
+            .into()
+        })
+    }
+}
+
+/// Describes the connections and all problems in one line.
+pub(crate) fn summary(status: &Status) -> String {
+    let relays = status.relays.iter().map(|relay| {
+        let mailbox = status.mailboxes.iter().find(|mailbox| mailbox.relay == relay.address);
+        let error = relay.error.clone().or_else(|| mailbox?.error.clone());
+        format!(
+            "{}: {}",
+            relay.address,
+            error.unwrap_or_else(|| format!("{:?}", relay.state).to_lowercase())
+        )
+    });
+    let members = format!("other members online: {}", status.peers.len());
+    Vec::from_iter(
+        [members]
+            .into_iter()
+            .chain(relays)
+            .chain(status.storage.problem.clone()),
+    )
+    .join("; ")
+}
+
+/// Opens a file for writing. If it is new, only its owner can read it.
+pub(crate) fn private_file(path: &Path) -> io::Result<File> {
+    let mut options = File::options();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    options.create(true).write(true).truncate(false).open(path)
+}
+
+fn is_saved(status: &Status) -> bool {
+    status.peers.is_empty()
+        && status
+            .mailboxes
+            .iter()
+            .any(|mailbox| mailbox.state == MailboxState::Saved)
+}
+
+fn invitation_in(link: &str, has_joined: bool) -> Result<Invitation> {
+    let fragment = link.split_once('#').map_or(link, |(_, fragment)| fragment);
+    let text = fragment.split(['&', '?']).find_map(|part| part.strip_prefix("join="));
+    // A service keeps its arguments, and must start again after the invitation has expired.
+    let now = if has_joined {
+        0
+    } else {
+        SystemTime::UNIX_EPOCH.elapsed()?.as_secs()
+    };
+    Ok(Invitation::decode(text.unwrap_or(fragment), now)?)
+}

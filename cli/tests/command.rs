@@ -1,0 +1,130 @@
+//! Tests of the command `gossipstore`, with a real relay. `e2e/tests/relay.spec.ts` tests it
+//! together with a browser.
+
+use std::process::Stdio;
+
+use gossipstore_net::{Invitation, Secret};
+use gossipstore_relay::{Identity, MailboxOptions, Options, Relay};
+use tempfile::TempDir;
+use tokio::{
+    io::{AsyncBufReadExt as _, BufReader},
+    process::Command,
+};
+
+/// A folder in which commands run, and a store at a relay of its own.
+struct Shell {
+    folder: TempDir,
+    link: String,
+}
+
+impl Shell {
+    async fn new() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let options = Options {
+            mailboxes: Some(MailboxOptions::new(folder.path().join("relay"))),
+            ..Options::new("127.0.0.1:0".parse().unwrap(), Identity::fresh())
+        };
+        let relay = Relay::start(options).await.unwrap();
+        let invitation = Invitation {
+            name: "list".into(),
+            secret: Secret::of_name(&relay.peer_id().to_string()),
+            relays: vec![relay.addresses()[0].to_string()],
+            expires: None,
+        };
+        tokio::spawn(relay.run(std::future::pending()));
+        Self {
+            folder,
+            link: format!("https://example.org/#join={}", invitation.encode().unwrap()),
+        }
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_gossipstore"));
+        command
+            .args(line.split(' '))
+            .env("GOSSIPSTORE_INVITATION", &self.link)
+            .current_dir(&self.folder)
+            .kill_on_drop(true);
+        command
+    }
+
+    /// Runs a command that must end with this exit code. Returns all its output.
+    async fn run(&self, line: &str, code: i32) -> String {
+        let output = self.command(line).output().await.unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert_eq!(output.status.code(), Some(code), "{line}: {text}");
+        text.trim_end().into()
+    }
+}
+
+#[tokio::test]
+async fn commands_share_data_through_the_mailbox() {
+    let shell = Shell::new().await;
+    for line in [
+        "set a/1 1",
+        "set a/1 -2.5",
+        r#"set b {"x":[null]}"#,
+        "set a/2 2",
+        "delete a/2",
+    ] {
+        assert_eq!(shell.run(line, 0).await, "");
+    }
+    assert_eq!(shell.run("get b", 0).await, r#"{"x":[null]}"#);
+    assert_eq!(shell.run("get a/2", 1).await, "");
+    assert_eq!(shell.run("list a/", 0).await, r#"{"key":"a/1","value":-2.5}"#);
+    assert!(shell.run("status", 0).await.contains(r#""state": "saved""#));
+}
+
+#[tokio::test]
+async fn a_backup_fills_another_store() {
+    let [from, to] = [Shell::new().await, Shell::new().await];
+    from.run("set a 1", 0).await;
+    from.run("export backup", 0).await;
+    std::fs::rename(from.folder.path().join("backup"), to.folder.path().join("backup")).unwrap();
+    to.run("import backup", 0).await;
+    assert_eq!(to.run("get a", 0).await, "1");
+}
+
+#[tokio::test]
+async fn watch_prints_entries_and_then_changes() {
+    let shell = Shell::new().await;
+    shell.run("set a 1", 0).await;
+    let mut watch = shell.command("watch a").stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(watch.stdout.take().unwrap()).lines();
+    assert_eq!(lines.next_line().await.unwrap().unwrap(), r#"{"key":"a","value":1}"#);
+    shell.run("set b 2", 0).await;
+    shell.run("delete a", 0).await;
+    assert_eq!(lines.next_line().await.unwrap().unwrap(), r#"{"key":"a"}"#);
+}
+
+#[tokio::test]
+async fn a_replica_serves_its_file_without_invitation_and_mailbox() {
+    let shell = Shell::new().await;
+    shell
+        .run("set a 1 --file gossipstore.redb --no-wait --no-mailbox", 0)
+        .await;
+    let _replica = shell
+        .command("replicate --no-mailbox")
+        .env_remove("GOSSIPSTORE_INVITATION")
+        .spawn()
+        .unwrap();
+    assert_eq!(shell.run("get a --no-mailbox", 0).await, "1");
+    shell.run("set a 2 --no-mailbox", 0).await;
+    assert_eq!(shell.run("get a --no-mailbox", 0).await, "2");
+}
+
+#[tokio::test]
+async fn failures_name_the_reason() {
+    let shell = Shell::new().await;
+    for (line, reason) in [
+        ("set a milk", "not JSON"),
+        ("set a 1 --no-wait", "needs a --file"),
+        ("set a 1 --relay ws://127.0.0.1:1 --timeout 1", "nothing was written"),
+        ("get a --invitation AAAA", "invitation"),
+        ("export backup", "no backup was written"),
+        ("import missing", "cannot read missing"),
+    ] {
+        let said = shell.run(line, 2).await;
+        assert!(said.contains(reason), "{said}");
+    }
+}

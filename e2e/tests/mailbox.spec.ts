@@ -1,0 +1,101 @@
+// People who are never online together. The relay keeps an encrypted copy of their list.
+import type { GossipStore } from '@gossipstore/core';
+import { get, set, synced } from '../store.ts';
+import { expect, type Person, RELAY_NOT_REACHED, test } from '../world.ts';
+
+const ENTRIES = 1_000;
+
+test('somebody who comes alone finds what others have left', { tag: '@browsers' }, async ({ join }) => {
+  const ada = await join('Ada');
+  await ada.page.evaluate(async (count) => {
+    const store = window.gossipstore?.store as GossipStore;
+    await store.setMany(Array.from({ length: count }, (_, at) => [`key ${at}`, { at }] as const));
+  }, ENTRIES);
+  await synced(ada.page);
+  await ada.page.close();
+
+  const anHourLater = () => {
+    const { now } = Date;
+    Date.now = () => now() + 3_600_000;
+  };
+  const ben = await join('Ben', { before: anHourLater });
+  await synced(ben.page);
+  console.log(
+    `  from navigation until all entries are there: ${await ben.page.evaluate(() => Math.round(performance.now()))} ms`,
+  );
+  expect(await ben.entries('key ')).toHaveLength(ENTRIES);
+  expect((await ben.status).peers).toEqual([]);
+  await ben.add('from Ben');
+  await synced(ben.page);
+  await ben.page.close();
+
+  const cleo = await join('Cleo');
+  await expect(cleo.row('from Ben')).toBeVisible();
+});
+
+const leave = {
+  // Like a person, whose browser asks the page first.
+  closes: ({ page }: Person) => Promise.all([page.waitForEvent('close'), page.close({ runBeforeUnload: true })]),
+  'moves on from': (person: Person) => person.page.goto('about:blank'),
+};
+
+for (const [how, go] of Object.entries(leave)) {
+  test(`the last write arrives if somebody ${how} the page at once`, { tag: '@browsers' }, async ({ join }) => {
+    const ada = await join('Ada');
+    await synced(ada.page);
+    await ada.page.evaluate(() => void window.gossipstore?.store.set('last', 'words'));
+    await go(ada);
+    const ben = await join('Ben');
+    await expect.poll(() => get(ben.page, 'last')).toBe('words');
+  });
+
+  for (const event of ['beforeunload', 'pagehide']) {
+    test(`a write in ${event} arrives if somebody ${how} the page`, { tag: '@browsers' }, async ({
+      browsers,
+      join,
+    }) => {
+      test.skip(browsers[0] === 'firefox' && event === 'pagehide', 'Firefox often aborts the listener itself');
+      const write = (event: string) =>
+        window.addEventListener(event, () => void window.gossipstore?.store.set('last', 'words'));
+      // Registered first, because the demo closes its store when the page is left.
+      const ada = await join('Ada', { arrange: async (page) => void (await page.addInitScript(write, event)) });
+      await synced(ada.page);
+      await go(ada);
+      const ben = await join('Ben');
+      await expect.poll(() => get(ben.page, 'last')).toBe('words');
+    });
+  }
+}
+
+test('`close` uploads writes that do not fit the last request of a page', async ({ join }) => {
+  const ada = await join('Ada');
+  await synced(ada.page);
+  await ada.page.evaluate(async () => {
+    void window.gossipstore?.store.set('large', 'x'.repeat(200_000));
+    await window.gossipstore?.store.close();
+  });
+  const ben = await join('Ben');
+  await synced(ben.page);
+  expect(await get(ben.page, 'large')).toHaveLength(200_000);
+});
+
+test('writes are pending until a mailbox holds them, also those of another tab', async ({ join }) => {
+  const ada = await join('Ada', { expectedErrors: [RELAY_NOT_REACHED] });
+  await synced(ada.page);
+  await ada.goAway();
+  await set(await ada.anotherTab(), 'offline', 'write');
+  await expect.poll(() => ada.status).toMatchObject({ pending: 1, mailboxes: [{ state: 'waiting' }] });
+  ada.comeBack();
+  await expect.poll(() => ada.status).toMatchObject({ pending: 0, mailboxes: [{ state: 'saved' }] });
+});
+
+test('a newcomer finds nothing after `eraseMailbox`', async ({ join }) => {
+  const ada = await join('Ada');
+  await ada.add('secret');
+  await synced(ada.page);
+  await ada.page.evaluate(() => window.gossipstore?.store.eraseMailbox());
+  await ada.page.close();
+  const ben = await join('Ben');
+  await synced(ben.page);
+  expect(await ben.entries()).toEqual([]);
+});

@@ -1,0 +1,178 @@
+//! The copy at one relay: its list of packs, and the step in progress.
+
+use std::{
+    sync::Arc,
+    task::{Context, Poll, ready},
+    time::Duration,
+};
+
+use futures::FutureExt as _;
+use gossipstore_core::{causality::VersionVector, id::Digest, mailbox::Packs, time::Timestamp};
+use libp2p::PeerId;
+use rand::rngs::SmallRng;
+
+use super::{
+    client::Client,
+    failure::Failure,
+    schedule::{Schedule, Step},
+};
+use crate::{replica::mailboxes::MailboxReport, storage::Pending, transport::address::RelayAddress};
+
+/// The pause before a cluster that did not answer is asked again.
+const LOCATE_AGAIN_AFTER: Duration = Duration::from_secs(30);
+
+/// The time in which a request without an awaited answer usually arrives.
+const LAST_REQUEST_ARRIVES: Duration = Duration::from_millis(500);
+
+/// How long after the end of a connection a last request is still tried. Firefox closes the
+/// WebSockets of a page that is being left before it tells the page.
+const PARTING_FOR: Duration = Duration::from_secs(5);
+
+/// The relays that a cluster has named.
+pub(super) type Located = Vec<(PeerId, RelayAddress)>;
+
+#[derive(Default)]
+pub(super) struct RelayCopy {
+    /// The relay's address, as the status shows it.
+    pub(super) relay: String,
+    /// `None` while the relay is not connected.
+    pub(super) client: Option<Client>,
+    pub(super) schedule: Schedule,
+    step: Option<(Step, Pending<Result<Outcome, Failure>>)>,
+    /// The list, once all its packs have been read over the present connection.
+    packs: Option<Packs>,
+    /// The client and the list of a connection that has just ended, and when to drop them.
+    parting: Option<((Client, Packs), Timestamp)>,
+    /// The events in the last list. Kept while the relay is not connected.
+    pub(super) held: Option<Arc<VersionVector>>,
+    /// The state of the replica at the last [`Self::last_request`].
+    last_sent: Option<Digest>,
+    error: Option<String>,
+}
+
+enum Outcome {
+    Located(Located),
+    Listed(Packs),
+}
+
+impl RelayCopy {
+    pub(super) fn new(relay: String) -> Self {
+        Self {
+            relay,
+            ..Self::default()
+        }
+    }
+
+    /// Handles a new or lost connection. The relay may have lost data or received new packs since.
+    pub(super) fn reconnect(&mut self, client: Option<Client>, now: Timestamp) {
+        let lost = self.client.take().zip(self.packs.take()).filter(|_| client.is_none());
+        *self = Self {
+            parting: lost.map(|lost| (lost, now + PARTING_FOR)),
+            last_sent: self.last_sent.filter(|_| client.is_none()),
+            held: self.held.take().filter(|_| client.is_none()),
+            client,
+            ..Self::new(std::mem::take(&mut self.relay))
+        };
+    }
+
+    /// Returns whether events may be uploaded at any moment.
+    pub(super) fn accepts_uploads(&self) -> bool {
+        self.packs.is_some() || self.parting.is_some()
+    }
+
+    /// Returns when [`Self::begin`] has to be called next.
+    pub(super) fn timeout(&self) -> Option<Timestamp> {
+        let next = (self.client.is_some() && self.step.is_none()).then(|| self.schedule.timeout());
+        next.or(self.parting.as_ref().map(|(_, until)| *until))
+    }
+
+    /// Begins the next step, if one is due.
+    pub(super) fn begin(&mut self, now: Timestamp) {
+        let (Some(client), None) = (&self.client, &self.step) else {
+            return;
+        };
+        let Some(step) = self.schedule.take_due(now) else {
+            return;
+        };
+        let client = client.clone();
+        let packs = self.packs.clone();
+        let outcome = async move {
+            match (step, packs) {
+                (Step::Locate, _) if client.relay.is_in_cluster => client.locate().await.map(Outcome::Located),
+                (Step::Locate, _) => Ok(Outcome::Located(Vec::new())),
+                (Step::Upload, Some(packs)) => client.upload_missing(packs).await.map(Outcome::Listed),
+                (Step::Read | Step::Upload, _) => client.read_missing().await.map(Outcome::Listed),
+            }
+        };
+        self.step = Some((step, Box::pin(outcome)));
+    }
+
+    /// Continues the step in progress. At its end, returns the relays that it has found.
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>, now: Timestamp, random: &mut SmallRng) -> Poll<Located> {
+        if self.parting.take_if(|(_, until)| *until <= now).is_some() {
+            return Poll::Ready(Vec::new());
+        }
+        let Some((step, outcome)) = &mut self.step else {
+            return Poll::Pending;
+        };
+        let step = *step;
+        let outcome = ready!(outcome.poll_unpin(cx));
+        self.step = None;
+        match outcome {
+            Ok(Outcome::Located(relays)) => return Poll::Ready(relays),
+            Ok(Outcome::Listed(packs)) => {
+                self.held = Some(Arc::new(packs.held().clone()));
+                if step == Step::Upload || packs.is_mixed() {
+                    self.error = packs
+                        .is_mixed()
+                        .then(|| "a newer version has written to it; update the app".into());
+                }
+                if step == Step::Upload {
+                    self.schedule.succeeded();
+                }
+                self.packs = Some(packs);
+            }
+            // The relay's own mailbox works without its cluster.
+            Err(_) if step == Step::Locate => self.schedule.request(step, now + LOCATE_AGAIN_AFTER),
+            Err(Failure::Postponed) => self.schedule.postponed(now),
+            Err(failure) if failure.is_conflict() && self.schedule.conflicted(now) => {}
+            Err(failure) => {
+                tracing::debug!(relay = self.relay, %failure, "the copy at a relay was not updated");
+                self.error = Some(failure.to_string());
+                self.packs = None;
+                self.schedule.failed(now, random);
+            }
+        }
+        Poll::Ready(Vec::new())
+    }
+
+    /// Returns the URL and the body of a request that uploads all missing events. Returns it only
+    /// once, because browsers report the end of a page with several events.
+    pub(super) fn last_request(&mut self, now: Timestamp) -> Option<(String, Vec<u8>)> {
+        let parting = self.parting.as_ref().map(|((client, packs), _)| (client, packs));
+        let (client, packs) = self.client.as_ref().zip(self.packs.as_ref()).or(parting)?;
+        let (request, digest) = client.store.read(|replica| {
+            if packs.held().dominates(replica.vector()) || self.last_sent == Some(replica.digest()) {
+                return None;
+            }
+            Some((client.last_request(packs, replica)?, replica.digest()))
+        })?;
+        self.last_sent = Some(digest);
+        // The page may only be hidden, and go on.
+        self.schedule.request(Step::Read, now + LAST_REQUEST_ARRIVES);
+        Some((client.relay.url.clone(), request))
+    }
+
+    /// Returns the facts for the status. `unreachable` is why the relay is not connected.
+    pub(super) fn report(&self, unreachable: Option<&String>) -> MailboxReport {
+        MailboxReport {
+            relay: self.relay.clone(),
+            held: self.held.clone(),
+            error: if self.client.is_some() {
+                self.error.clone()
+            } else {
+                unreachable.cloned()
+            },
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! The HTTP client of native processes.
+
+use std::sync::Arc;
+
+use ureq::{Agent, tls::TlsConfig};
+
+use super::{Post, PostError, client::TIMEOUT};
+use crate::storage::Pending;
+
+/// Sends requests over HTTP and HTTPS, on the blocking threads of tokio.
+#[derive(Clone, Debug)]
+pub struct Http(Agent);
+
+impl Default for Http {
+    fn default() -> Self {
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let config = Agent::config_builder()
+            .tls_config(
+                TlsConfig::builder()
+                    .unversioned_rustls_crypto_provider(provider)
+                    .build(),
+            )
+            .http_status_as_error(false)
+            .max_redirects(0)
+            // The WebSocket to the same relay uses no proxy either.
+            .proxy(None)
+            .timeout_global(Some(TIMEOUT));
+        Self(config.build().into())
+    }
+}
+
+impl Post for Http {
+    fn post(&self, url: &str, body: Vec<u8>, bytes_max: usize) -> Pending<Result<Vec<u8>, PostError>> {
+        let request = self.0.post(url);
+        let send = move || {
+            let mut answer = request.send(&body[..]).map_err(PostError::unanswered)?;
+            let body = answer.body_mut().with_config().limit(bytes_max as u64).read_to_vec();
+            let body = body.map_err(PostError::unanswered)?;
+            match answer.status().as_u16() {
+                200 => Ok(body),
+                status => Err(PostError {
+                    status: Some(status),
+                    reason: String::from_utf8_lossy(&body).trim().into(),
+                }),
+            }
+        };
+        Box::pin(async { tokio::task::spawn_blocking(send).await.map_err(PostError::unanswered)? })
+    }
+}

@@ -1,0 +1,263 @@
+//! The task that keeps all copies up to date, and chooses the relays for them.
+
+use std::{
+    sync::Arc,
+    task::{Context, Poll, Waker},
+};
+
+use futures::StreamExt as _;
+use gossipstore_core::{id::Dot, membership::Secret, replica::Input, time::Timestamp};
+use rand::{SeedableRng as _, rngs::SmallRng};
+
+use super::{
+    Post, PostError,
+    client::{Client, Relay},
+    copy::{Located, RelayCopy},
+    schedule::Step,
+};
+use crate::{
+    replica::{
+        SharedReplica,
+        events::{Events, WatchedPrefixes},
+    },
+    runtime::{random::random_bytes, timer::Timer},
+    status::{RelayState, RelayStatus},
+    transport::address::{self, RelayAddress},
+};
+
+/// How many relays of the options keep a copy. With two, one of them may lose it.
+const COPIES: usize = 2;
+
+/// The most further relays that clusters may name: twice as many as one answer has.
+const REFERRED_MAX: usize = 8;
+
+pub(super) struct Keeper {
+    store: Arc<SharedReplica>,
+    secret: Secret,
+    post: Arc<dyn Post>,
+    events: Events,
+    /// The status of the relays when it was last read.
+    relays: Vec<RelayStatus>,
+    /// The number of relays in the options.
+    given: usize,
+    /// The relays that clusters have named. All of them keep a copy.
+    referred: Vec<RelayAddress>,
+    copies: Vec<RelayCopy>,
+    /// The last own event that the schedules know of.
+    last_event: Option<Dot>,
+    /// The last value of [`Input::Mailbox`].
+    is_reachable: bool,
+    is_hurried: bool,
+    is_stopped: bool,
+    random: SmallRng,
+    timer: Timer,
+    waker: Waker,
+}
+
+impl Keeper {
+    pub(super) fn new(store: Arc<SharedReplica>, secret: Secret, post: Arc<dyn Post>) -> Self {
+        let relays = store.relays();
+        let mut keeper = Self {
+            events: store.listen(Some(WatchedPrefixes::default())),
+            store,
+            secret,
+            post,
+            given: relays.len(),
+            relays,
+            referred: Vec::new(),
+            copies: Vec::new(),
+            last_event: None,
+            is_reachable: false,
+            is_hurried: false,
+            is_stopped: false,
+            // Only the lengths of pauses depend on it.
+            random: SmallRng::from_seed(random_bytes().unwrap_or_default()),
+            timer: Timer::default(),
+            waker: Waker::noop().clone(),
+        };
+        keeper.choose_relays(keeper.store.now());
+        keeper
+    }
+
+    /// Does everything that is due. Ready when the store is closed.
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        self.waker.clone_from(cx.waker());
+        loop {
+            // Events only wake this task, which then looks at the state itself.
+            while let Poll::Ready(Some(_)) = self.events.poll_next_unpin(cx) {}
+            self.events.take_unwatched();
+            if self.store.is_closing() {
+                self.copies.clear();
+                return Poll::Ready(());
+            }
+            let now = self.store.now();
+            let relays = self.store.relays();
+            if relays != self.relays {
+                self.relays = relays;
+                self.choose_relays(now);
+            }
+            if self.is_stopped {
+                return Poll::Pending;
+            }
+            self.schedule_uploads(now);
+            if self.poll_steps(cx, now).is_ready() {
+                continue;
+            }
+            self.timer
+                .set(self.copies.iter().filter_map(RelayCopy::timeout).min(), now);
+            if self.timer.poll(cx).is_pending() {
+                return Poll::Pending;
+            }
+        }
+    }
+
+    /// Uploads the missing events at once.
+    pub(super) fn hurry(&mut self) {
+        self.is_hurried = true;
+        self.waker.wake_by_ref();
+    }
+
+    pub(super) fn last_requests(&mut self) -> Vec<(String, Vec<u8>)> {
+        let now = self.store.now();
+        self.waker.wake_by_ref();
+        self.copies
+            .iter_mut()
+            .filter_map(|copy| copy.last_request(now))
+            .collect()
+    }
+
+    /// Ends all uploads. Returns the access to each mailbox.
+    pub(super) fn stop(&mut self) -> Vec<Result<Client, PostError>> {
+        self.is_stopped = true;
+        let stop = |copy: &mut RelayCopy| {
+            copy.reconnect(copy.client.clone(), self.store.now());
+            let unreachable = || PostError::unanswered(format!("the relay {} is not connected", copy.relay));
+            copy.client.clone().ok_or_else(unreachable)
+        };
+        let clients = self.copies.iter_mut().map(stop).collect();
+        self.report();
+        clients
+    }
+
+    /// Updates the list of copies after the relays have changed.
+    fn choose_relays(&mut self, now: Timestamp) {
+        let may_keep = |relay: &&RelayStatus| relay.services.is_none_or(|services| services.has_mailboxes);
+        let mut chosen = 0;
+        let given = self
+            .relays
+            .iter()
+            .take(self.given)
+            .filter(may_keep)
+            .take_while(|relay| {
+                let has_room = chosen < COPIES;
+                // The next relay stands in for one that has never answered.
+                chosen += usize::from(relay.services.is_some() || relay.error.is_none());
+                has_room
+            });
+        let referred = self.referred.iter().map(|relay| &relay.given);
+        let mut before = std::mem::take(&mut self.copies);
+        let mut has_lost_one = false;
+        for address in given.map(|relay| &relay.address).chain(referred) {
+            let status = find(&self.relays, address);
+            if !status.as_ref().is_none_or(may_keep) || self.copies.iter().any(|copy| copy.relay == *address) {
+                continue;
+            }
+            let known = before.iter().position(|copy| copy.relay == *address);
+            let mut copy = known.map_or_else(|| RelayCopy::new(address.clone()), |at| before.swap_remove(at));
+            let relay = status.and_then(Relay::new);
+            if relay.as_ref() != copy.client.as_ref().map(|client| &client.relay) {
+                has_lost_one |= relay.is_none();
+                let client = relay.map(|relay| Client {
+                    store: Arc::clone(&self.store),
+                    secret: self.secret.clone(),
+                    post: Arc::clone(&self.post),
+                    relay,
+                });
+                copy.reconnect(client, now);
+            }
+            self.copies.push(copy);
+        }
+        if has_lost_one {
+            // A cluster names a replacement.
+            self.copies
+                .iter_mut()
+                .for_each(|copy| copy.schedule.request(Step::Locate, now));
+        }
+        self.report();
+    }
+
+    /// Adds the relays that a cluster has named, and drops failed ones that it no longer names.
+    fn refer(&mut self, located: Located, now: Timestamp) {
+        let has_failed = |relay: &RelayStatus| relay.state != RelayState::Connected && relay.error.is_some();
+        self.referred.retain(|relay| {
+            located.iter().any(|(_, named)| named == relay) || !find(&self.relays, &relay.given).is_some_and(has_failed)
+        });
+        for (peer, mut relay) in located {
+            // The options may name the same relay by another address.
+            if let Some(same) = self.relays.iter().find(|known| known.peer == Some(peer)) {
+                relay = address::parse_one(&same.address).unwrap_or(relay);
+            }
+            if self.referred.len() < REFERRED_MAX && !self.referred.contains(&relay) {
+                self.referred.push(relay);
+            }
+        }
+        self.store.refer(self.referred.clone());
+        self.choose_relays(now);
+    }
+
+    /// Tells each schedule about the events that its mailbox lacks.
+    fn schedule_uploads(&mut self, now: Timestamp) {
+        let is_hurried = std::mem::take(&mut self.is_hurried);
+        let is_alone = !self.store.has_peers();
+        self.store.read(|replica| {
+            let has_written = std::mem::replace(&mut self.last_event, replica.last_event()) != self.last_event;
+            for RelayCopy { held, schedule, .. } in &mut self.copies {
+                let Some(held) = held else { continue };
+                let lacks_own = self.last_event.is_some_and(|dot| !held.covers(&dot));
+                if !lacks_own && held.dominates(replica.vector()) {
+                    continue;
+                }
+                if is_hurried {
+                    schedule.request(Step::Upload, now);
+                } else if has_written {
+                    schedule.written(now);
+                } else if !lacks_own {
+                    schedule.received(is_alone, now, &mut self.random);
+                }
+            }
+        });
+    }
+
+    /// Begins and continues the steps of all copies. Ready when one has ended.
+    fn poll_steps(&mut self, cx: &mut Context<'_>, now: Timestamp) -> Poll<()> {
+        for copy in &mut self.copies {
+            copy.begin(now);
+            if let Poll::Ready(located) = copy.poll(cx, now, &mut self.random) {
+                if located.is_empty() {
+                    self.report();
+                } else {
+                    self.refer(located, now);
+                }
+                return Poll::Ready(());
+            }
+        }
+        Poll::Pending
+    }
+
+    /// Tells the replica and the status about the copies.
+    fn report(&mut self) {
+        let is_reachable = self.copies.iter().any(RelayCopy::accepts_uploads);
+        if std::mem::replace(&mut self.is_reachable, is_reachable) != is_reachable {
+            // This fails only if the store is closed.
+            let _ = self.store.tell(Input::Mailbox { is_reachable });
+        }
+        let copies = self.copies.iter().filter(|_| !self.is_stopped);
+        let error = |copy: &RelayCopy| find(&self.relays, &copy.relay)?.error.as_ref();
+        self.store
+            .show_mailboxes(copies.map(|copy| copy.report(error(copy))).collect());
+    }
+}
+
+fn find<'a>(relays: &'a [RelayStatus], address: &str) -> Option<&'a RelayStatus> {
+    relays.iter().find(|relay| relay.address == address)
+}

@@ -1,0 +1,92 @@
+//! The state that the task for mailboxes shares with the node and the status.
+
+use std::sync::Arc;
+
+use gossipstore_core::{causality::VersionVector, id::AuthorId};
+
+use super::{Phase, SharedReplica, State, events::NodeEvent};
+use crate::{
+    status::{MailboxState, MailboxStatus, RelayStatus},
+    transport::address::RelayAddress,
+};
+
+/// The facts about a mailbox. The status compares them with the replica each time it is read, so it
+/// is right immediately after a write.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct MailboxReport {
+    pub(crate) relay: String,
+    /// The events in the mailbox. `None` until it has been read.
+    pub(crate) held: Option<Arc<VersionVector>>,
+    pub(crate) error: Option<String>,
+}
+
+impl SharedReplica {
+    /// Updates the status of the mailboxes.
+    pub(crate) fn show_mailboxes(&self, mailboxes: Vec<MailboxReport>) {
+        let mut state = self.lock();
+        if state.phase == Phase::Open && state.mailboxes != mailboxes {
+            state.mailboxes = mailboxes;
+            state.subscribers.tell(&NodeEvent::StatusChanged);
+        }
+    }
+
+    /// Returns the status of the relays.
+    pub(crate) fn relays(&self) -> Vec<RelayStatus> {
+        self.lock().relays.clone()
+    }
+
+    /// Returns whether a member is linked.
+    pub(crate) fn has_peers(&self) -> bool {
+        !self.lock().peers.is_empty()
+    }
+
+    /// Returns whether a session with a member is bringing data.
+    pub(crate) fn is_receiving(&self) -> bool {
+        let state = self.lock();
+        state.peers.keys().any(|peer| state.replica.staged_bytes(*peer) > 0)
+    }
+
+    /// Asks the node to use these relays beside those of the options.
+    pub(crate) fn refer(&self, relays: Vec<RelayAddress>) {
+        self.lock().referred = Some(relays);
+        self.node.wake();
+    }
+
+    /// Takes the last list of [`Self::refer`].
+    pub(crate) fn take_referred(&self) -> Option<Vec<RelayAddress>> {
+        self.lock().referred.take()
+    }
+}
+
+impl State {
+    pub(super) fn mailbox_status(&self) -> Vec<MailboxStatus> {
+        // A long write is pending before the vector covers it.
+        let holds_all = |held: &VersionVector| self.replica.pending() == 0 && held.dominates(self.replica.vector());
+        let status = |mailbox: &MailboxReport| MailboxStatus {
+            relay: mailbox.relay.clone(),
+            state: match &mailbox.held {
+                _ if mailbox.error.is_some() => MailboxState::Waiting,
+                None => MailboxState::Reading,
+                Some(held) if holds_all(held) => MailboxState::Saved,
+                Some(_) => MailboxState::Saving,
+            },
+            error: mailbox.error.clone(),
+        };
+        self.mailboxes.iter().map(status).collect()
+    }
+
+    /// Returns the number of this device's events that no mailbox holds, or 0 without mailboxes.
+    /// Until a mailbox has been read, these are the events that never left the device.
+    pub(super) fn not_uploaded(&self) -> usize {
+        if self.mailboxes.is_empty() {
+            return 0;
+        }
+        let missing = |(author, sent): (AuthorId, u64)| {
+            let held = self.mailboxes.iter().filter_map(|mailbox| mailbox.held.as_ref());
+            let held = held.map(|held| held.get(&author)).max();
+            self.replica.vector().get(&author).saturating_sub(held.unwrap_or(sent))
+        };
+        let events = self.replica.store().own_authors().iter().map(missing);
+        usize::try_from(events.fold(0, u64::saturating_add)).unwrap_or(usize::MAX)
+    }
+}

@@ -1,0 +1,253 @@
+//! Puts the relay under load, on Linux: `npm run bench -- relay`. Prints the table of `RESULTS.md`.
+//!
+//! The relay is a process of its own. Its clients are real members: each reserves, registers,
+//! searches and pings like a tab. `GOSSIPSTORE_RELAY` may name another build of the relay.
+
+#[expect(dead_code, reason = "the tests use the rest")]
+#[path = "../tests/members/client.rs"]
+mod client;
+
+use std::{
+    io::{BufRead as _, BufReader, Write as _},
+    process::{Child, Command, Stdio},
+    time::{Duration, Instant},
+};
+
+use futures::{StreamExt as _, stream};
+use gossipstore_core::replica::Write;
+use gossipstore_net::{Handle, Options, RelayState, Secret, Status, open};
+use libp2p::{Multiaddr, PeerId};
+
+const IDLE: usize = 5_000;
+const CIRCUITS: usize = 200;
+const WRITE_BYTES: usize = 4_000;
+const WRITE_EVERY: Duration = Duration::from_millis(200);
+const NEWCOMERS: usize = 600;
+const NEWCOMER_EVERY: Duration = Duration::from_millis(100);
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+struct Relay {
+    process: Child,
+    host: String,
+    address: (Multiaddr, PeerId),
+}
+
+impl Relay {
+    fn start() -> Self {
+        let built = env!("CARGO_BIN_EXE_gossipstore-relay");
+        let mut process = Command::new(std::env::var_os("GOSSIPSTORE_RELAY").unwrap_or(built.into()))
+            .args([
+                "--listen-ws=127.0.0.1:0",
+                "--ephemeral-identity",
+                "--max-reservations=6000",
+                "-q",
+            ])
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let line = BufReader::new(process.stdout.as_mut().unwrap())
+            .lines()
+            .next()
+            .unwrap()
+            .unwrap();
+        Self {
+            process,
+            address: (
+                line.rsplit(' ').next().unwrap().parse().unwrap(),
+                line.rsplit('/').next().unwrap().parse().unwrap(),
+            ),
+            host: format!("127.0.0.1:{}", line.split('/').nth(4).unwrap()),
+        }
+    }
+
+    fn proc(&self, file: &str) -> String {
+        std::fs::read_to_string(format!("/proc/{}/{file}", self.process.id())).unwrap()
+    }
+
+    /// Returns the highest resident memory so far.
+    fn megabytes(&self) -> u64 {
+        let status = self.proc("status");
+        let kibibytes = status.split_whitespace().skip_while(|word| *word != "VmHWM:").nth(1);
+        kibibytes.unwrap().parse::<u64>().unwrap() * 1_024 / 1_000_000
+    }
+
+    /// Returns the processor time so far, in hundredths of a second.
+    fn ticks(&self) -> f64 {
+        self.proc("stat")
+            .split(' ')
+            .skip(13)
+            .take(2)
+            .map(|ticks| ticks.parse::<f64>().unwrap())
+            .sum()
+    }
+
+    /// Returns the sum of a metric over all its labels.
+    fn metric(&self, name: &str) -> u64 {
+        let mut socket = std::net::TcpStream::connect(&self.host).unwrap();
+        socket.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").unwrap();
+        let text = std::io::read_to_string(socket).unwrap();
+        let lines = text
+            .lines()
+            .filter(|line| line.starts_with(&format!("gossipstore_relay_{name}")));
+        lines
+            .map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap())
+            .sum()
+    }
+}
+
+impl Drop for Relay {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+/// Opens a member, and waits for its reservation at the first relay.
+async fn member(store: String, relays: &[&Relay]) -> Handle {
+    let urls = relays.iter().map(|relay| format!("ws://{}", relay.host));
+    let (node, store) = open(Options::new(&store).secret(Secret::of_name(&store)).relays(urls)).unwrap();
+    tokio::spawn(node.run());
+    until(&store, |status| status.relays[0].state == RelayState::Connected).await;
+    store
+}
+
+async fn until(store: &Handle, is_so: impl Fn(&Status) -> bool) {
+    let mut events = store.events();
+    while !is_so(&store.status()) {
+        tokio::time::timeout(TIMEOUT, events.next()).await.unwrap();
+    }
+}
+
+async fn put(store: &Handle, key: &str, value: Vec<u8>) {
+    store
+        .transact(vec![Write::Put {
+            key: key.into(),
+            value: value.into(),
+            context: None,
+        }])
+        .await
+        .unwrap();
+}
+
+/// Links two members, of which one keeps writing. Returns the other.
+async fn circuit(number: usize, relay: &Relay) -> Handle {
+    let writer = member(format!("pair {number}"), &[relay]).await;
+    let reader = member(format!("pair {number}"), &[relay]).await;
+    until(&reader, |status| !status.peers.is_empty()).await;
+    tokio::spawn(async move {
+        let mut next = tokio::time::interval(WRITE_EVERY);
+        for byte in (0..=u8::MAX).cycle() {
+            next.tick().await;
+            put(&writer, "key", vec![byte; WRITE_BYTES]).await;
+        }
+    });
+    reader
+}
+
+/// Returns how long a write takes after SIGTERM to one of two relays, for the slowest of 40 pairs.
+async fn drain() -> Duration {
+    let [mut stopping, staying] = [Relay::start(), Relay::start()];
+    let mut pairs = Vec::new();
+    for number in 0..40 {
+        let writer = member(format!("pair {number}"), &[&stopping, &staying]).await;
+        let reader = member(format!("pair {number}"), &[&stopping, &staying]).await;
+        until(&reader, |status| !status.peers.is_empty()).await;
+        pairs.push((writer, reader));
+    }
+    assert!(stopping.metric("circuits") > 0);
+    let began = Instant::now();
+    Command::new("kill")
+        .arg(stopping.process.id().to_string())
+        .status()
+        .unwrap();
+    stopping.process.wait().unwrap();
+    for (writer, reader) in &pairs {
+        put(writer, "key", vec![1]).await;
+        until(reader, |status| status.storage.used_bytes > 0).await;
+    }
+    let took = began.elapsed();
+    futures::future::join_all(
+        pairs
+            .iter()
+            .flat_map(|(writer, reader)| [writer.close(), reader.close()]),
+    )
+    .await;
+    took
+}
+
+/// Returns how long newcomers take to connect, and then to get a reservation. They have their own
+/// runtime, so that they wait for the relay and not for the tasks of the other members.
+#[tokio::main(flavor = "current_thread")]
+async fn time_newcomers(relay: &Relay) -> (Vec<Duration>, Vec<Duration>) {
+    let mut times = Vec::new();
+    for _ in 0..NEWCOMERS {
+        tokio::time::sleep(NEWCOMER_EVERY).await;
+        let mut newcomer = client::Client::new(&relay.address);
+        let dialled = Instant::now();
+        newcomer.connect().await;
+        let connected = Instant::now();
+        newcomer.reserve().await.unwrap();
+        times.push((connected - dialled, connected.elapsed()));
+    }
+    times.into_iter().unzip()
+}
+
+fn percentiles(mut times: Vec<Duration>) -> String {
+    times.sort();
+    format!("{:.1?}, {:.1?}", times[times.len() / 2], times[times.len() * 99 / 100])
+}
+
+#[tokio::main]
+async fn main() {
+    rlimit::increase_nofile_limit(u64::MAX).unwrap();
+    println!("| | measured | to reach |\n|---|---:|---:|");
+    println!(
+        "| members go on through another relay after SIGTERM | {:.1?} | 5 s |",
+        drain().await
+    );
+
+    let relay = Relay::start();
+    let relays = [&relay];
+    let idle = stream::iter(0..IDLE).map(|number| member(format!("idle {number}"), &relays));
+    idle.buffer_unordered(8).count().await;
+    // Each member searches and pings several times.
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    println!(
+        "| memory with {} idle members | {} MB | 400 MB |",
+        relay.metric("reservations"),
+        relay.megabytes()
+    );
+
+    let readers: Vec<_> = stream::iter(0..CIRCUITS)
+        .then(|number| circuit(number, &relay))
+        .collect()
+        .await;
+    let received = || {
+        readers
+            .iter()
+            .flat_map(|reader| reader.status().peers)
+            .map(|peer| peer.bytes_in as f64)
+            .sum::<f64>()
+    };
+    let bytes = received();
+    let ticks = relay.ticks();
+    let began = Instant::now();
+    let (connecting, reserving) = std::thread::scope(|scope| scope.spawn(|| time_newcomers(&relay)).join().unwrap());
+    let seconds = began.elapsed().as_secs_f64();
+    let rate = (received() - bytes) / seconds / CIRCUITS as f64 / 1_000.0;
+    println!(
+        "| beside them, each of {} circuits carries | {rate:.1} KB/s | 20 KB/s |",
+        relay.metric("circuits")
+    );
+    println!("| refusals | {} | 0 |", relay.metric("refusals"));
+    println!(
+        "| meanwhile, a new connection: median, p99 | {} | |",
+        percentiles(connecting)
+    );
+    println!("| its reservation: median, p99 | {} | 50 ms |", percentiles(reserving));
+    println!("| memory at most | {} MB | |", relay.megabytes());
+    println!(
+        "| processor, of one core | {:.0} % | |",
+        (relay.ticks() - ticks) / seconds
+    );
+}

@@ -1,0 +1,142 @@
+//! A cluster in one process: the real nodes, connected in memory. The long form of the tests has
+//! 1,000 relays, and prints the figures of `RESULTS.md` with `--nocapture`.
+
+use std::collections::HashSet;
+
+use libp2p::{
+    Transport as _,
+    core::{transport::MemoryTransport, upgrade::Version},
+    identity::Keypair,
+    multiaddr::Protocol,
+    plaintext, yamux,
+};
+use prometheus_client::metrics::gauge::Gauge;
+use tokio::task::JoinHandle;
+
+use super::{node::Node, providers::RECORD_COPIES, *};
+
+fn is_long() -> bool {
+    std::env::var("GOSSIPSTORE_TESTS").is_ok_and(|form| form == "long")
+}
+
+fn hash(purpose: &str, n: usize) -> [u8; 32] {
+    blake3::derive_key(purpose, &n.to_le_bytes())
+}
+
+fn keypair(relay: usize) -> Keypair {
+    Keypair::ed25519_from_bytes(hash("relay", relay)).unwrap()
+}
+
+struct Simulated {
+    cluster: Cluster,
+    task: JoinHandle<()>,
+}
+
+/// Starts a relay that knows only one earlier relay. The port of its address is its number.
+async fn join(number: usize) -> Simulated {
+    let keypair = keypair(number);
+    let transport = MemoryTransport::default()
+        .upgrade(Version::V1Lazy)
+        .authenticate(plaintext::Config::new(&keypair))
+        .multiplex(yamux::Config::default());
+    let address = format!("/dns/relay/tcp/{number}/ws").parse().unwrap();
+    let mut node = Node::new(transport.boxed(), keypair.public(), address);
+    let memory = |number: usize| Multiaddr::from(Protocol::Memory(number as u64 + 1));
+    node.swarm.listen_on(memory(number)).unwrap();
+    let (cluster, commands) = Cluster::new(keypair.public().to_peer_id());
+    let peers = Gauge::default();
+    let task = tokio::spawn(node.run(commands, peers.clone()));
+    if number > 0 {
+        cluster.commands.send(Command::Dial(memory(number / 2))).unwrap();
+        while peers.get() == 0 {
+            tokio::task::yield_now().await;
+        }
+        cluster
+            .ask(|reply| Command::Nearest(cluster.local.to_bytes(), reply))
+            .await
+            .unwrap();
+    }
+    Simulated { cluster, task }
+}
+
+/// Returns the relays that a member uses if its options name `first`. It asks each of them.
+async fn visit(relays: &[Simulated], first: usize, store: usize) -> HashSet<usize> {
+    let mut used = HashSet::from([first]);
+    let mut unasked = vec![first];
+    while let Some(relay) = unasked.pop() {
+        for address in relays[relay]
+            .cluster
+            .locate(Locator(hash("store", store)), true)
+            .await
+            .unwrap()
+        {
+            let Some(Protocol::Tcp(named)) = address.iter().nth(1) else {
+                panic!("{address}")
+            };
+            unasked.extend(used.insert(named.into()).then_some(usize::from(named)));
+        }
+    }
+    used
+}
+
+#[tokio::test]
+async fn members_find_their_store_after_relays_have_joined_and_died() {
+    let (count, stores) = if is_long() { (1_000, 1_000) } else { (40, 40) };
+    let early = count * 9 / 10;
+    let mut relays = Vec::new();
+    for number in 0..early {
+        relays.push(join(number).await);
+    }
+    let mut copies = Vec::new();
+    for store in 0..stores {
+        let used = visit(&relays, store * 7 % early, store).await;
+        assert!(used.len() >= COPIES, "store {store}");
+        copies.push(used);
+    }
+    for number in early..count {
+        relays.push(join(number).await);
+    }
+    let is_dead = |relay: &usize| relay.is_multiple_of(10);
+    for relay in (0..count).filter(is_dead) {
+        relays[relay].task.abort();
+        (&mut relays[relay].task).await.unwrap_err();
+    }
+    let mut lost = 0;
+    for (store, copies) in copies.iter().enumerate() {
+        let used = visit(&relays, store * 10 % count + 3, store).await;
+        assert!(used.len() >= COPIES && !used.iter().any(is_dead), "store {store}");
+        assert!(
+            copies.iter().all(|copy| is_dead(copy) || used.contains(copy)),
+            "store {store}"
+        );
+        lost += usize::from(copies.iter().all(is_dead));
+    }
+    let copies = copies.iter().map(HashSet::len).sum::<usize>();
+    println!("{count} relays, {stores} stores, {copies} copies; {lost} stores had copies only at dead relays");
+}
+
+/// Computes where the stores go, with Kademlia's distance and without messages.
+#[test]
+fn stores_and_records_are_spread_over_all_relays() {
+    let (count, stores) = if is_long() { (1_000, 1_000_000) } else { (100, 10_000) };
+    let keys: Vec<_> = (0..count)
+        .map(|relay| KBucketKey::from(keypair(relay).public().to_peer_id()))
+        .collect();
+    let mut mailboxes = vec![0; count];
+    let mut records = vec![0; count];
+    for store in 0..stores {
+        let key = KBucketKey::new(hash("store", store).to_vec());
+        let mut distances: Vec<_> = keys.iter().map(|relay| key.distance(relay)).zip(0..).collect();
+        let (nearest, ..) = distances.select_nth_unstable(RECORD_COPIES.get());
+        nearest.iter().for_each(|(_, relay)| records[*relay] += 1);
+        let first = store % count;
+        mailboxes[first] += 1;
+        mailboxes[nearest.iter().filter(|(_, relay)| *relay != first).min().unwrap().1] += 1;
+    }
+    for (what, counts) in [("mailboxes", mailboxes), ("records", records)] {
+        let mean = counts.iter().sum::<usize>() / count;
+        let most = counts.into_iter().max().unwrap();
+        println!("{count} relays, {stores} stores: {mean} {what} on average, {most} at most");
+        assert!(most <= 5 * mean);
+    }
+}

@@ -1,0 +1,66 @@
+//! Reads the arguments from their three sources: flags, then the environment, then a file.
+
+use std::{
+    ffi::OsString,
+    fs,
+    path::{Path, PathBuf},
+};
+
+use clap::{Arg, ArgAction, ArgMatches, Command, CommandFactory as _, FromArgMatches as _, parser::ValueSource};
+use toml::{Table, Value};
+
+use super::arguments::Arguments;
+
+/// Returns the arguments. Ends the process after `--help`, or if one of them is invalid.
+pub(crate) fn read() -> Result<Arguments, String> {
+    let command = Arguments::command().mut_args(with_variable);
+    let mut flags: Vec<_> = std::env::args_os().collect();
+    // An option may need another one that only the file has.
+    let given = command.clone().ignore_errors(true).get_matches_from(&flags);
+    if let Some(path) = given.get_one::<PathBuf>("config") {
+        flags.extend(
+            flags_in(path, &command, &given).map_err(|error| format!("cannot use {}: {error}", path.display()))?,
+        );
+    }
+    Arguments::from_arg_matches(&command.get_matches_from(flags)).map_err(|error| error.to_string())
+}
+
+fn with_variable(option: Arg) -> Arg {
+    let variable = format!("GOSSIPSTORE_RELAY_{}", option.get_id().as_str().to_uppercase());
+    let delimiter = matches!(option.get_action(), ArgAction::Append).then_some(',');
+    option.env(variable).hide_env(true).value_delimiter(delimiter)
+}
+
+/// Returns the options of a TOML file as flags, except for those that are `given` in another way.
+fn flags_in(path: &Path, command: &Command, given: &ArgMatches) -> Result<Vec<OsString>, String> {
+    let text = fs::read_to_string(path).map_err(|error| error.to_string())?;
+    let table: Table = text.parse().map_err(|error: toml::de::Error| {
+        // The usual message quotes the line, which may contain the secret.
+        let before = text.bytes().take(error.span().unwrap_or_default().start);
+        format!(
+            "line {}: {}",
+            before.filter(|byte| *byte == b'\n').count() + 1,
+            error.message()
+        )
+    })?;
+    let mut flags = Vec::new();
+    for (name, value) in &table {
+        let option = command.get_arguments().find(|option| option.get_long() == Some(name));
+        let option = option.ok_or_else(|| format!("there is no option `{name}`; --help lists all"))?;
+        if given.value_source(option.get_id().as_str()) > Some(ValueSource::DefaultValue) {
+            continue;
+        }
+        for value in value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice) {
+            match value {
+                Value::Boolean(is_set) => flags.extend(is_set.then(|| format!("--{name}"))),
+                Value::Integer(count @ 0..=9) if matches!(option.get_action(), ArgAction::Count) => {
+                    flags.extend((0..*count).map(|_| format!("--{name}")));
+                }
+                Value::Integer(number) => flags.push(format!("--{name}={number}")),
+                Value::String(text) => flags.push(format!("--{name}={text}")),
+                _ => return Err(format!("`{name}` must be a text, a whole number, true or false")),
+            }
+        }
+    }
+    Ok(flags.into_iter().map(Into::into).collect())
+}

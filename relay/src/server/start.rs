@@ -1,0 +1,246 @@
+//! The start of a relay: builds its parts from the options, and opens its ports.
+
+use std::{error::Error, io, net::SocketAddr, sync::Arc, time::Duration};
+
+use futures::{FutureExt as _, StreamExt as _};
+use libp2p::{
+    Multiaddr, Swarm, Transport as _, TransportError, connection_limits, identify,
+    multiaddr::Protocol,
+    noise, ping,
+    swarm::{Config, SwarmEvent},
+};
+use tokio::{net::UdpSocket, task::JoinSet};
+use tokio_rustls::TlsAcceptor;
+
+use super::{Behaviour, Relay};
+use crate::{
+    circuits::{Circuits, Services},
+    cluster::{self, Cluster},
+    connections::Connections,
+    entrance::Entrance,
+    http::Http,
+    limits::Limits,
+    mailboxes::Mailboxes,
+    metrics::Metrics,
+    options::{Options, StartError},
+    refusals::Refusals,
+    rendezvous::{self, Rendezvous},
+    source::ip_of,
+    stun, tls,
+};
+
+/// Interval and timeout of pings. A member that disappears without closing its connection keeps its
+/// reservation until two pings in a row are unanswered. Until then circuits to it fail, even if it
+/// has reconnected.
+const PING_EVERY: Duration = Duration::from_secs(5);
+const PING_PATIENCE: Duration = Duration::from_secs(5);
+
+/// Time after which a connection without reservation, circuit or request is closed.
+const IDLE_PATIENCE: Duration = Duration::from_secs(60);
+
+impl Relay {
+    /// Starts to listen. Members can connect from then on; [`Self::run`] answers them.
+    ///
+    /// # Errors
+    /// Returns an error if an address, the data folder or the certificate cannot be used.
+    pub async fn start(options: Options) -> Result<Self, StartError> {
+        let metrics = Arc::<Metrics>::default();
+        let mut tasks = JoinSet::new();
+        let (cluster, commands) = Cluster::new(options.identity.peer_id());
+        let mailboxes = open_mailboxes(&options, &cluster, &metrics)?;
+        let tls = options.tls.as_ref().map(|tls| tls::start(tls, &mut tasks)).transpose();
+        let tls = tls.map_err(|error| StartError::Tls { error })?;
+        let services = Services {
+            stun_port: start_stun(options.stun, &metrics, &mut tasks).await?.into(),
+            has_mailboxes: mailboxes.is_some(),
+            is_in_cluster: options.cluster.is_some(),
+        };
+        let http = Arc::new(Http::new(mailboxes, Arc::clone(&metrics), options.public_metrics));
+        let mut relay = Self {
+            swarm: build(&options, tls, services, Arc::clone(&http))
+                .map_err(|error| StartError::Transport { error })?,
+            addresses: Vec::new(),
+            announces_own: options.external.is_empty(),
+            carries_any: options.carries_any,
+            _identity: options.identity.clone(),
+            rendezvous: Rendezvous::new(
+                options.limits.registrations(),
+                options.limits.registrations_per_address(),
+            ),
+            refused: Refusals::default(),
+            metrics,
+            http,
+            public: Multiaddr::empty(),
+            cluster_port: None,
+            drain: options.drain,
+            tasks,
+        };
+        relay.listen(&options).await?;
+        relay.public = most_public(options.external.iter().chain(&relay.addresses));
+        if let Some(joined) = &options.cluster {
+            let keypair = options.identity.keypair();
+            let peers = relay.metrics.cluster_peers.clone();
+            let port = cluster::start(
+                cluster,
+                commands,
+                joined,
+                keypair,
+                relay.public.clone(),
+                peers,
+                &mut relay.tasks,
+            );
+            relay.cluster_port = Some(port.map_err(|error| StartError::Listen {
+                address: joined.listen,
+                error,
+            })?);
+        }
+        if options.stun.is_some() {
+            tracing::info!("answering STUN requests on UDP port {}", services.stun_port);
+        }
+        Ok(relay)
+    }
+
+    async fn listen(&mut self, options: &Options) -> Result<(), StartError> {
+        for &address in &options.listen_ws {
+            self.swarm
+                .listen_on(websocket_address(address))
+                .map_err(|error| StartError::Listen {
+                    address,
+                    error: match error {
+                        TransportError::Other(error) => error_beneath(error),
+                        other => io::Error::other(other),
+                    },
+                })?;
+        }
+        let first = *options.listen_ws.first().ok_or(StartError::NoAddress)?;
+        // A reservation tells the member these addresses; without any, the member could not use it.
+        for address in &options.external {
+            self.swarm.add_external_address(address.clone());
+        }
+        // Wait for the first address. A wildcard address such as 0.0.0.0 is reported as one address
+        // for each network interface; all of them are available by then.
+        while self.addresses.is_empty() {
+            match self.swarm.next().await {
+                Some(SwarmEvent::ListenerClosed { reason: Err(error), .. }) => {
+                    return Err(StartError::Listen { address: first, error });
+                }
+                Some(event) => self.on_event(event),
+                None => unreachable!("a swarm never ends"),
+            }
+        }
+        while let Some(Some(event)) = self.swarm.next().now_or_never() {
+            self.on_event(event);
+        }
+        Ok(())
+    }
+}
+
+fn open_mailboxes(
+    options: &Options,
+    cluster: &Cluster,
+    metrics: &Arc<Metrics>,
+) -> Result<Option<Mailboxes>, StartError> {
+    let Some(mailboxes) = &options.mailboxes else {
+        return Ok(None);
+    };
+    let cluster = options.cluster.is_some().then(|| cluster.clone());
+    let opened = Mailboxes::open(mailboxes.clone(), cluster, Arc::clone(metrics));
+    opened.map(Some).map_err(|error| StartError::Mailboxes {
+        data: mailboxes.data.clone(),
+        error,
+    })
+}
+
+/// Returns the port of the STUN server, or 0 if there is none.
+async fn start_stun(
+    address: Option<SocketAddr>,
+    metrics: &Metrics,
+    tasks: &mut JoinSet<()>,
+) -> Result<u16, StartError> {
+    let Some(address) = address else { return Ok(0) };
+    let refused = |error| StartError::Listen { address, error };
+    let socket = UdpSocket::bind(address).await.map_err(refused)?;
+    let port = socket.local_addr().map_err(refused)?.port();
+    tasks.spawn(stun::serve(socket, metrics.stun_requests.clone()));
+    Ok(port)
+}
+
+/// Returns the first address that other machines can reach, or else the first, without a peer id.
+fn most_public<'a>(addresses: impl Iterator<Item = &'a Multiaddr>) -> Multiaddr {
+    let best = addresses.min_by_key(|address| ip_of(address).is_some_and(|ip| ip.is_loopback()));
+    best.into_iter()
+        .flatten()
+        .filter(|part| !matches!(part, Protocol::P2p(_)))
+        .collect()
+}
+
+fn build(
+    options: &Options,
+    tls: Option<TlsAcceptor>,
+    services: Services,
+    http: Arc<Http>,
+) -> io::Result<Swarm<Behaviour>> {
+    let Options { identity, limits, .. } = options;
+    let keypair = identity.keypair();
+    let peer = identity.peer_id();
+    let noise = noise::Config::new(keypair).map_err(io::Error::other)?;
+    let transport = Entrance::new(noise, tls, options.trusted_proxies.clone(), limits, http).boxed();
+    let identify = identify::Config::new("/gossipstore/1".into(), keypair.public())
+        .with_agent_version(concat!("gossipstore-relay/", env!("CARGO_PKG_VERSION")).into())
+        .with_hide_listen_addrs(!options.external.is_empty());
+    let behaviour = Behaviour {
+        limits: connection_limits::Behaviour::new(Limits::connections_per_peer()),
+        connections: Connections::new(limits.connections(), limits.connections_per_address),
+        circuits: Circuits::new(limits.clone(), services),
+        rendezvous: rendezvous::behaviour(),
+        identify: identify::Behaviour::new(identify),
+        ping: ping::Behaviour::new(
+            ping::Config::new()
+                .with_interval(PING_EVERY)
+                .with_timeout(PING_PATIENCE),
+        ),
+    };
+    let config = Config::with_tokio_executor().with_idle_connection_timeout(IDLE_PATIENCE);
+    Ok(Swarm::new(transport, behaviour, peer, config))
+}
+
+fn websocket_address(address: SocketAddr) -> Multiaddr {
+    Multiaddr::from(address.ip())
+        .with(Protocol::Tcp(address.port()))
+        .with(Protocol::Ws("/".into()))
+}
+
+/// Returns the error of the operating system inside a transport error. Each transport layer wraps
+/// the errors below it, but the user needs the original one to fix the problem.
+fn error_beneath(error: io::Error) -> io::Error {
+    let mut cause: Option<&(dyn Error + 'static)> = error.get_ref().map(|inner| inner as _);
+    while let Some(inner) = cause {
+        if let Some(system) = inner.downcast_ref::<io::Error>() {
+            match system.raw_os_error() {
+                Some(code) => return io::Error::from_raw_os_error(code),
+                None => cause = system.get_ref().map(|inner| inner as _),
+            }
+        } else {
+            cause = inner.source();
+        }
+    }
+    error
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn prefers_the_address_that_most_devices_reach() {
+        let [here, home, public] = [
+            "/ip4/127.0.0.1/tcp/9091/ws",
+            "/ip4/192.168.1.20/tcp/9091/ws",
+            "/dns/relay.example.org/tcp/443/wss",
+        ]
+        .map(|text| text.parse::<Multiaddr>().unwrap());
+        assert_eq!(most_public([&here].into_iter()), here);
+        assert_eq!(most_public([&here, &home].into_iter()), home);
+        assert_eq!(most_public([&public, &here, &home].into_iter()), public);
+    }
+}

@@ -1,0 +1,47 @@
+//! TLS without a proxy: the certificate comes from `files`, or from a certificate authority by
+//! `acme`. A new certificate applies to new connections; the others go on.
+
+mod acme;
+mod files;
+
+use std::{io, path::PathBuf, sync::Arc};
+
+use rustls::{ServerConfig, crypto::CryptoProvider};
+use rustls_acme::acme::ACME_TLS_ALPN_NAME;
+use tokio::task::JoinSet;
+use tokio_rustls::TlsAcceptor;
+
+pub use self::acme::AcmeOptions;
+
+/// The source of the relay's certificate.
+#[derive(Clone, Debug)]
+pub enum TlsOptions {
+    /// PEM files, which are read again when they change.
+    Files {
+        /// The relay's certificate, followed by the intermediate ones.
+        chain: PathBuf,
+        /// The private key.
+        key: PathBuf,
+    },
+    /// A certificate authority, which also renews the certificate.
+    Acme(AcmeOptions),
+}
+
+/// Returns the acceptor for connections. Adds a task that keeps its certificate up to date.
+pub(crate) fn start(options: &TlsOptions, tasks: &mut JoinSet<()>) -> io::Result<TlsAcceptor> {
+    let certificates = match options {
+        TlsOptions::Files { chain, key } => files::start(chain.clone(), key.clone(), tasks)?,
+        TlsOptions::Acme(options) => acme::start(options, tasks)?,
+    };
+    let mut config = ServerConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()
+        .map_err(io::Error::other)?
+        .with_no_client_auth()
+        .with_cert_resolver(certificates);
+    config.alpn_protocols = vec![b"http/1.1".into(), ACME_TLS_ALPN_NAME.into()];
+    Ok(Arc::new(config).into())
+}
+
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
