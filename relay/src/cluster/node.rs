@@ -26,6 +26,10 @@ const PROTOCOL: StreamProtocol = StreamProtocol::new("/gossipstore/kad/1");
 /// Time after which a query ends with the results that it has.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(4);
 
+/// Interval at which the routing table is refreshed (Maymounkov and Mazières 2002, section 2.3).
+/// Each refresh connects to a large part of the cluster, and lookups keep the table fresh, too.
+const REFRESH_EVERY: Duration = Duration::from_secs(60 * 60);
+
 /// Interval and timeout of pings. A relay that answers none is no longer named to members.
 const PING_EVERY: Duration = Duration::from_secs(5);
 
@@ -83,6 +87,7 @@ impl Node {
         let mut config = kad::Config::new(PROTOCOL);
         config
             .set_replication_factor(RECORD_COPIES)
+            .set_periodic_bootstrap_interval(Some(REFRESH_EVERY))
             .set_query_timeout(QUERY_TIMEOUT)
             .set_provider_record_ttl(Some(providers::LIFETIME))
             .set_provider_publication_interval(None);

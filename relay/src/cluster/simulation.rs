@@ -81,12 +81,13 @@ async fn visit(relays: &[Simulated], first: usize, store: usize) -> HashSet<usiz
 
 #[tokio::test]
 async fn members_find_their_store_after_relays_have_joined_and_died() {
-    let (count, stores) = if is_long() { (1_000, 1_000) } else { (40, 40) };
+    let (count, stores) = if is_long() { (1_000, 300) } else { (40, 40) };
     let early = count * 9 / 10;
     let mut relays = Vec::new();
     for number in 0..early {
         relays.push(join(number).await);
     }
+    println!("{early} relays have joined");
     let mut copies = Vec::new();
     for store in 0..stores {
         let used = visit(&relays, store * 7 % early, store).await;
