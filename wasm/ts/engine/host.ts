@@ -34,8 +34,9 @@ export interface Status {
    */
   readonly mailboxes: readonly MailboxStatus[];
   /**
-   * This device's writes that are not durable yet, or that no mailbox holds. At 0, the device may
-   * be switched off, and others still get everything. Without mailboxes, only durability counts.
+   * This device's writes that are not durable yet, or that no mailbox holds. Without mailboxes,
+   * only durability counts. The number may be too low until a mailbox has been read; the state
+   * `saved` in `mailboxes` tells that others get everything after this device is switched off.
    */
   readonly pending: number;
   /** How often each protective limit was reached since the leading tab opened the store. */
