@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Locator, Page } from '@playwright/test';
+import type { BrowserContext, Locator, Page } from '@playwright/test';
 import { ROOT, VITE } from '../scripts/paths.mjs';
 import { serve } from '../scripts/serve.mjs';
 import { test as base, expect } from './world.ts';
@@ -25,11 +25,13 @@ export const test = base.extend<{ openExample: (name: string) => Promise<Opened>
   openExample: async ({ launched, relay }, use) => {
     const folder = mkdtempSync(join(tmpdir(), 'gossipstore-example-'));
     const errors: Error[] = [];
+    const contexts: BrowserContext[] = [];
     let server: Awaited<ReturnType<typeof serve>> | undefined;
     const open = async (url: string) => {
       const [browser] = launched.values();
       const context = await browser?.newContext();
       if (!context) throw new Error('no browser was launched');
+      contexts.push(context);
       // Firefox does not let tests read the clipboard, and an empty tab has none.
       await context.addInitScript(() => {
         if (!navigator.clipboard) return;
@@ -62,6 +64,7 @@ export const test = base.extend<{ openExample: (name: string) => Promise<Opened>
       };
       return { ann, follow };
     });
+    for (const context of contexts) await context.close();
     await server?.close();
     rmSync(folder, { recursive: true, force: true });
     expect(errors).toEqual([]);

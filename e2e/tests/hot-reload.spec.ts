@@ -124,4 +124,5 @@ test('data, typed text and state survive the replacement of any module', async (
   await expect(notes).toHaveCount(3);
   await expect(notes.last()).toHaveValue('typed later');
   expect(errors).toEqual([]);
+  await page.close();
 });
