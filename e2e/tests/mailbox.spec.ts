@@ -1,7 +1,8 @@
 // People who are never online together. The relay keeps an encrypted copy of their list.
 import type { GossipStore } from '@gossipstore/core';
+import type { Worker } from '@playwright/test';
 import { get, set, synced } from '../store.ts';
-import { expect, type Person, RELAY_NOT_REACHED, test } from '../world.ts';
+import { chromiumOnly, expect, type JoinOptions, type Person, RELAY_NOT_REACHED, test } from '../world.ts';
 
 const ENTRIES = 1_000;
 
@@ -39,11 +40,34 @@ const leave = {
   'moves on from': (person: Person) => person.page.goto('about:blank'),
 };
 
+/** Makes a page write during an event, before the demo's own listener closes the store. */
+function writingIn(event: string): JoinOptions {
+  const write = (event: string) =>
+    window.addEventListener(event, () => void window.gossipstore?.store.set('last', 'words'));
+  return { arrange: async (page) => void (await page.addInitScript(write, event)) };
+}
+
 for (const [how, go] of Object.entries(leave)) {
   test(`the last write arrives if somebody ${how} the page at once`, { tag: '@browsers' }, async ({ join }) => {
     const ada = await join('Ada');
     await synced(ada.page);
     await ada.page.evaluate(() => void window.gossipstore?.store.set('last', 'words'));
+    await go(ada);
+    const ben = await join('Ben');
+    await expect.poll(() => get(ben.page, 'last')).toBe('words');
+  });
+
+  test(`the last write arrives if somebody ${how} a page whose service worker hangs`, async ({ browsers, join }) => {
+    chromiumOnly(browsers);
+    const ada = await join('Ada', writingIn('pagehide'));
+    await synced(ada.page);
+    await ada.page.waitForFunction(() => navigator.serviceWorker.controller?.state === 'activated');
+    const [worker] = ada.page.context().serviceWorkers() as [Worker];
+    await worker.evaluate(() =>
+      self.addEventListener('fetch', () => {
+        for (const end = Date.now() + 30_000; Date.now() < end; );
+      }),
+    );
     await go(ada);
     const ben = await join('Ben');
     await expect.poll(() => get(ben.page, 'last')).toBe('words');
@@ -55,10 +79,7 @@ for (const [how, go] of Object.entries(leave)) {
       join,
     }) => {
       test.skip(browsers[0] === 'firefox' && event === 'pagehide', 'Firefox often aborts the listener itself');
-      const write = (event: string) =>
-        window.addEventListener(event, () => void window.gossipstore?.store.set('last', 'words'));
-      // Registered first, because the demo closes its store when the page is left.
-      const ada = await join('Ada', { arrange: async (page) => void (await page.addInitScript(write, event)) });
+      const ada = await join('Ada', writingIn(event));
       await synced(ada.page);
       await go(ada);
       const ben = await join('Ben');

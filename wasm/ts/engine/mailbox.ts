@@ -41,6 +41,24 @@ async function readBody({ body }: Response, bytesMax: number): Promise<Uint8Arra
   return bytes;
 }
 
+/** Deferred fetching, of the Fetch Standard. Not all browsers have it. */
+declare function fetchLater(url: string, init: RequestInit & { activateAfter: number }): unknown;
+
+/** Sends bytes to a URL even if the page ends at once. Ignores the answer. */
+function postDetached(url: string, body: Uint8Array<ArrayBuffer>): void {
+  try {
+    // This bypasses the page's service worker. Chromium loses any other request if the page ends
+    // before the worker has passed it on.
+    fetchLater(url, { ...REQUEST, body, activateAfter: 0 });
+  } catch {
+    // The function is missing, the URL is not secure, or the quota is used up. `sendBeacon` is no
+    // alternative, because Firefox loses it in a page with a service worker.
+    fetch(url, { ...REQUEST, body, keepalive: true })
+      .then((response) => response.body?.cancel())
+      .catch(() => {});
+  }
+}
+
 /** Waits until uploads have ended, or take too long. The next opening repeats failed ones. */
 async function waitBriefly(uploads: Promise<unknown>): Promise<void> {
   let timer: ReturnType<typeof setTimeout> | undefined;
@@ -117,11 +135,6 @@ export class LastWrites {
   /** Hands the missing writes to the browser, which sends them even if the page ends. */
   #send(): void {
     if (!globalThis.document) return;
-    for (const [url, body] of this.#store.lastRequests()) {
-      // Not `sendBeacon`, which Firefox loses in a page with a service worker.
-      fetch(url, { ...REQUEST, body, keepalive: true })
-        .then((response) => response.body?.cancel())
-        .catch(() => {});
-    }
+    for (const [url, body] of this.#store.lastRequests()) postDetached(url, body);
   }
 }
