@@ -15,6 +15,9 @@ use tokio::task::JoinHandle;
 
 use super::{node::Node, providers::RECORD_COPIES, *};
 
+/// The number of tasks above which the simulation pauses. Each end of a connection is a task.
+const TASKS_MAX: usize = 5_000;
+
 fn is_long() -> bool {
     std::env::var("GOSSIPSTORE_TESTS").is_ok_and(|form| form == "long")
 }
@@ -32,8 +35,23 @@ struct Simulated {
     task: JoinHandle<()>,
 }
 
+/// Waits until enough idle connections have closed. All relays share one processor here, so the
+/// pings of too many connections would delay queries until they time out.
+async fn throttle() {
+    let runtime = tokio::runtime::Handle::current().metrics();
+    let relieved = async {
+        while runtime.num_alive_tasks() > TASKS_MAX {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(120), relieved)
+        .await
+        .expect("idle connections are closed");
+}
+
 /// Starts a relay that knows only one earlier relay. The port of its address is its number.
 async fn join(number: usize) -> Simulated {
+    throttle().await;
     let keypair = keypair(number);
     let transport = MemoryTransport::default()
         .upgrade(Version::V1Lazy)
@@ -61,6 +79,7 @@ async fn join(number: usize) -> Simulated {
 
 /// Returns the relays that a member uses if its options name `first`. It asks each of them.
 async fn visit(relays: &[Simulated], first: usize, store: usize) -> HashSet<usize> {
+    throttle().await;
     let mut used = HashSet::from([first]);
     let mut unasked = vec![first];
     while let Some(relay) = unasked.pop() {
