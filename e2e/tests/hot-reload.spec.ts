@@ -4,6 +4,8 @@ import { join } from 'node:path';
 import react from '@vitejs/plugin-react';
 import { createServer, type ViteDevServer } from 'vite';
 import { ROOT } from '../../scripts/paths.mjs';
+import { replace } from '../example.ts';
+import { status } from '../store.ts';
 import { test as base, expect } from '../world.ts';
 
 const FILES = {
@@ -17,6 +19,7 @@ createRoot(document.getElementById('root')).render(<StrictMode><App /></StrictMo
   'store.js': `
 import { GossipStore } from '@gossipstore/core';
 export const store = await GossipStore.open('notes');
+window.gossipstore = { store };
 export const notes = store.collection('notes');
 `,
   'app.jsx': `
@@ -116,10 +119,11 @@ test('data, typed text and state survive the replacement of any module', async (
   await expect(notes).toHaveCount(2);
   await add.click();
   await expect(notes).toHaveCount(3);
-  await notes.last().fill('typed later');
+  await replace(notes.last(), 'typed later');
   await expect(notes.last()).toHaveValue('typed later');
 
   expect(await page.evaluate(() => performance.timeOrigin)).toBe(loads);
+  await expect.poll(async () => (await status(page)).pending).toBe(0);
   await page.reload();
   await expect(notes).toHaveCount(3);
   await expect(notes.last()).toHaveValue('typed later');
