@@ -2,8 +2,8 @@
  * An LRU cache, limited by the number of entries and by bytes.
  *
  * It is independent of the rest of the package: no wasm, no network, no API of Node or browsers,
- * and usable as soon as it is constructed. A `Map` leads from each key to its entry. The entries
- * are linked in the order of use.
+ * and usable as soon as it is constructed. A `Map` leads from each key to a slot, which is an
+ * index into arrays. A ring has the slots in the order of use.
  *
  * The Rust implementation in `core/src/cache` behaves the same; `core/tests/vectors/lru.json` tests
  * both.
@@ -11,6 +11,7 @@
 
 import { checkLimits, checkOptionNames, show } from './lru/limits.js';
 import { payloadSize } from './lru/payload-size.js';
+import { NONE, Ring } from './lru/ring.js';
 
 export { heapSize } from './lru/heap-size.js';
 
@@ -63,25 +64,10 @@ export interface LRUCacheOptions<V, K = unknown> {
 }
 
 /**
- * An entry in the order of use, or of age with the policy `'sieve'`. The order is a ring through an
- * entry without key and value: its older neighbour is the newest entry, and its newer neighbour the
- * oldest. So neither end is a special case.
+ * Up to this `maxItems`, all slots are allocated at once, which makes filling a third faster. That
+ * takes at most 3 MB. Larger caches grow as they are filled.
  */
-class Entry<K, V> {
-  key: K;
-  value: V;
-  bytes: number;
-  /** Whether it was used since it was last considered for eviction. Only for `'sieve'`. */
-  isUsed = false;
-  newer: Entry<K, V> = this;
-  older: Entry<K, V> = this;
-
-  constructor(key: K, value: V, bytes: number) {
-    this.key = key;
-    this.value = value;
-    this.bytes = bytes;
-  }
-}
+const RESERVED_SLOTS_MAX = 128 * 1024;
 
 const OPTION_NAMES: readonly (keyof LRUCacheOptions<unknown>)[] = [
   'maxItems',
@@ -101,10 +87,17 @@ const OPTION_NAMES: readonly (keyof LRUCacheOptions<unknown>)[] = [
  * object that is in the cache never corrupts `memoryUsage`.
  */
 export class LRUCache<K, V> {
-  readonly #entries = new Map<K, Entry<K, V>>();
-  readonly #ring = new Entry<K, V>(undefined as K, undefined as V, 0);
-  /** The entry that `'sieve'` considers next, or the ring for the oldest. */
-  #next = this.#ring;
+  readonly #slots = new Map<K, number>();
+  /** The order of use, or of age with the policy `'sieve'`. */
+  #ring: Ring;
+  readonly #keys: (K | undefined)[];
+  readonly #values: (V | undefined)[];
+  /** The bytes of each entry, if entries are measured. */
+  readonly #sizes: number[] = [];
+  /** Whether each entry was used since `'sieve'` last considered it for eviction. */
+  readonly #isUsed: boolean[] = [];
+  /** The slot that `'sieve'` considers next, or none for the oldest. */
+  #next = NONE;
   #bytes = 0;
   readonly #maxItems: number;
   readonly #maxBytes: number;
@@ -139,11 +132,15 @@ export class LRUCache<K, V> {
     this.#sizeCalculator = sizeCalculator;
     this.#onEvict = onEvict;
     this.#isMeasured = this.#maxBytes !== Number.POSITIVE_INFINITY || sizeCalculator !== undefined;
+    const capacity = this.#maxItems <= RESERVED_SLOTS_MAX ? this.#maxItems : 1;
+    this.#ring = new Ring(capacity);
+    this.#keys = new Array(capacity);
+    this.#values = new Array(capacity);
   }
 
   /** The number of entries. */
   get size(): number {
-    return this.#entries.size;
+    return this.#slots.size;
   }
 
   /** The limit on entries; `Infinity` if there is none. */
@@ -163,31 +160,32 @@ export class LRUCache<K, V> {
   get memoryUsage(): number {
     if (this.#isMeasured) return this.#bytes;
     let bytes = 0;
-    for (const { value } of this.#entries.values()) bytes += payloadSize(value);
+    for (const slot of this.#slots.values()) bytes += payloadSize(this.#values[slot]);
     return bytes;
   }
 
   /** Returns whether there are no entries. */
   isEmpty(): boolean {
-    return this.#entries.size === 0;
+    return this.#slots.size === 0;
   }
 
   /** Returns the value under the key, or `undefined`. Counts as a use. */
   get(key: K): V | undefined {
-    const entry = this.#entries.get(key);
-    if (entry === undefined) return undefined;
-    this.#touch(entry);
-    return entry.value;
+    const slot = this.#slots.get(key);
+    if (slot === undefined) return undefined;
+    this.#touch(slot);
+    return this.#values[slot];
   }
 
   /** Returns the value under the key, or `undefined`. Does not count as a use. */
   peek(key: K): V | undefined {
-    return this.#entries.get(key)?.value;
+    const slot = this.#slots.get(key);
+    return slot === undefined ? undefined : this.#values[slot];
   }
 
   /** Returns whether there is an entry under the key. Does not count as a use. */
   has(key: K): boolean {
-    return this.#entries.has(key);
+    return this.#slots.has(key);
   }
 
   /**
@@ -210,38 +208,37 @@ export class LRUCache<K, V> {
       this.#onEvict?.(value, key, 'too-large');
       return this;
     }
-    const entries = this.#entries;
-    const entry = entries.get(key);
-    if (entry !== undefined) {
-      this.#touch(entry);
-      entry.value = value;
-      this.#weigh(entry, bytes, undefined);
-      return this;
+    let slot = this.#slots.get(key);
+    let evicted: Evicted<K, V> | undefined;
+    if (slot !== undefined) {
+      this.#touch(slot);
+    } else if (this.#ring.size < this.#maxItems) {
+      slot = this.#add(key);
+    } else {
+      slot = this.#candidate(NONE);
+      if (this.#onEvict !== undefined) evicted = [this.#eviction(slot, 'max-items')];
+      this.#reuse(slot, key);
     }
-    if (entries.size >= this.#maxItems) return this.#replace(key, value, bytes);
-    const fresh = new Entry(key, value, 0);
-    // This step may throw, because a `Map` holds at most about 16.7 million entries. Nothing
-    // visible has changed before it.
-    entries.set(key, fresh);
-    this.#linkNewest(fresh);
-    this.#weigh(fresh, bytes, undefined);
+    this.#values[slot] = value;
+    if (this.#isMeasured) evicted = this.#weigh(slot, bytes, evicted);
+    if (evicted !== undefined) this.#report(evicted);
     return this;
   }
 
   /** Deletes the entry under the key. Returns whether there was one. */
   delete(key: K): boolean {
-    const entry = this.#entries.get(key);
-    if (entry === undefined) return false;
-    this.#remove(entry);
+    const slot = this.#slots.get(key);
+    if (slot === undefined) return false;
+    this.#remove(slot);
     return true;
   }
 
   /** Deletes all entries. */
   clear(): void {
-    this.#entries.clear();
-    this.#ring.newer = this.#ring;
-    this.#ring.older = this.#ring;
-    this.#next = this.#ring;
+    this.#slots.clear();
+    this.#ring = new Ring(1);
+    for (const column of [this.#keys, this.#values, this.#sizes, this.#isUsed]) column.length = 0;
+    this.#next = NONE;
     this.#bytes = 0;
   }
 
@@ -252,8 +249,8 @@ export class LRUCache<K, V> {
    */
   forEach(visit: (value: V, key: K, cache: this) => void, thisArg?: unknown): void {
     for (const key of this.#orderedKeys()) {
-      const entry = this.#entries.get(key);
-      if (entry !== undefined) visit.call(thisArg, entry.value, key, this);
+      const slot = this.#slots.get(key);
+      if (slot !== undefined) visit.call(thisArg, this.#values[slot] as V, key, this);
     }
   }
 
@@ -262,15 +259,15 @@ export class LRUCache<K, V> {
    */
   *entries(): Generator<[K, V], undefined, undefined> {
     for (const key of this.#orderedKeys()) {
-      const entry = this.#entries.get(key);
-      if (entry !== undefined) yield [key, entry.value];
+      const slot = this.#slots.get(key);
+      if (slot !== undefined) yield [key, this.#values[slot] as V];
     }
   }
 
   /** Iterates over the keys, newest first; see {@link forEach} for changes during the iteration. */
   *keys(): Generator<K, undefined, undefined> {
     for (const key of this.#orderedKeys()) {
-      if (this.#entries.has(key)) yield key;
+      if (this.#slots.has(key)) yield key;
     }
   }
 
@@ -279,8 +276,8 @@ export class LRUCache<K, V> {
    */
   *values(): Generator<V, undefined, undefined> {
     for (const key of this.#orderedKeys()) {
-      const entry = this.#entries.get(key);
-      if (entry !== undefined) yield entry.value;
+      const slot = this.#slots.get(key);
+      if (slot !== undefined) yield this.#values[slot] as V;
     }
   }
 
@@ -295,8 +292,8 @@ export class LRUCache<K, V> {
 
   #orderedKeys(): K[] {
     const keys: K[] = [];
-    for (let entry = this.#ring.older; entry !== this.#ring; entry = entry.older) keys.push(entry.key);
-    return keys;
+    for (let slot = this.#ring.oldest; slot !== NONE; slot = this.#ring.after(slot)) keys.push(this.#keys[slot] as K);
+    return keys.reverse();
   }
 
   #measure(value: V): number {
@@ -310,59 +307,70 @@ export class LRUCache<K, V> {
     return bytes;
   }
 
-  /** Evicts an entry for a new one. This is the hot path of a full cache: the object is reused. */
-  #replace(key: K, value: V, bytes: number): this {
-    const entry = this.#candidate(undefined);
-    const evicted: Evicted<K, V> | undefined =
-      this.#onEvict === undefined ? undefined : [{ key: entry.key, value: entry.value, reason: 'max-items' }];
-    this.#entries.delete(entry.key);
-    this.#entries.set(key, entry);
-    entry.key = key;
-    entry.value = value;
-    this.#makeNewest(entry);
-    this.#weigh(entry, bytes, evicted);
-    return this;
+  /** Gives a new key a slot, as the newest entry. */
+  #add(key: K): number {
+    const slot = this.#ring.vacant;
+    // This step may throw, because a `Map` holds at most about 16.7 million entries. Nothing has
+    // changed before it.
+    this.#slots.set(key, slot);
+    this.#ring.add();
+    this.#keys[slot] = key;
+    if (this.#isMeasured) this.#sizes[slot] = 0;
+    if (this.#isSieve) this.#isUsed[slot] = false;
+    return slot;
   }
 
-  /** Returns the entry to evict next, but never `kept`. There must be another one. */
-  #candidate(kept: Entry<K, V> | undefined): Entry<K, V> {
+  /** Gives the slot of an evicted entry to a new key. */
+  #reuse(slot: number, key: K): void {
+    this.#slots.delete(this.#keys[slot] as K);
+    this.#slots.set(key, slot);
+    this.#keys[slot] = key;
+    this.#ring.makeNewest(slot);
+  }
+
+  /** Returns the slot to evict next, but never `kept`. There must be another one. */
+  #candidate(kept: number): number {
+    return this.#isSieve ? this.#sift(kept) : this.#ring.oldest;
+  }
+
+  #sift(kept: number): number {
     const ring = this.#ring;
-    if (!this.#isSieve) return ring.newer;
-    for (let entry = this.#next; ; entry = entry.newer) {
-      if (entry === ring || entry === kept) continue;
-      if (!entry.isUsed) {
-        const next = entry.newer;
-        this.#next = next === kept ? next.newer : next;
-        return entry;
+    for (let slot = this.#next; ; slot = ring.after(slot)) {
+      if (slot === NONE) slot = ring.oldest;
+      if (slot === kept) continue;
+      if (!this.#isUsed[slot]) {
+        const next = ring.after(slot);
+        this.#next = next === kept && next !== NONE ? ring.after(next) : next;
+        return slot;
       }
-      entry.isUsed = false;
+      this.#isUsed[slot] = false;
     }
   }
 
   /**
-   * Sets the size of an entry that was just set, and evicts others until the byte limit holds. Then
-   * it reports these and the ones in `before`.
+   * Sets the size of an entry that was just set, and evicts others until the byte limit holds.
+   * Returns the evictions to report, after the ones in `before`.
    */
-  #weigh(kept: Entry<K, V>, bytes: number, before: Evicted<K, V> | undefined): void {
+  #weigh(kept: number, bytes: number, before: Evicted<K, V> | undefined): Evicted<K, V> | undefined {
     let evicted = before;
-    if (this.#isMeasured) {
-      this.#bytes -= kept.bytes;
-      kept.bytes = 0;
-      // Compared as a difference, which is exact; the sum of two large sizes might not be. The
-      // entry counts as 0 during the loop and fits alone, so the loop ends while there are others.
-      while (bytes > this.#maxBytes - this.#bytes) {
-        const entry = this.#candidate(kept);
-        const { key, value } = entry;
-        if (this.#onEvict !== undefined) {
-          evicted ??= [];
-          evicted.push({ key, value, reason: 'max-memory' });
-        }
-        this.#remove(entry);
+    this.#bytes -= this.#sizes[kept] as number;
+    // Compared as a difference, which is exact; the sum of two large sizes might not be. The entry
+    // counts as 0 during the loop and fits alone, so the loop ends while there are others.
+    while (bytes > this.#maxBytes - this.#bytes) {
+      const slot = this.#candidate(kept);
+      if (this.#onEvict !== undefined) {
+        evicted ??= [];
+        evicted.push(this.#eviction(slot, 'max-memory'));
       }
-      kept.bytes = bytes;
-      this.#bytes += bytes;
+      this.#remove(slot);
     }
-    if (evicted !== undefined) this.#report(evicted);
+    this.#sizes[kept] = bytes;
+    this.#bytes += bytes;
+    return evicted;
+  }
+
+  #eviction(slot: number, reason: EvictionReason): Evicted<K, V>[number] {
+    return { key: this.#keys[slot] as K, value: this.#values[slot] as V, reason };
   }
 
   /**
@@ -381,36 +389,19 @@ export class LRUCache<K, V> {
     if (failure !== undefined) throw failure.error;
   }
 
-  #remove(entry: Entry<K, V>): void {
-    this.#entries.delete(entry.key);
-    this.#bytes -= entry.bytes;
-    if (this.#next === entry) this.#next = entry.newer;
-    const { newer, older } = entry;
-    newer.older = older;
-    older.newer = newer;
-    // Otherwise a removed entry could keep later ones from being collected as garbage.
-    entry.newer = entry;
-    entry.older = entry;
+  #remove(slot: number): void {
+    this.#slots.delete(this.#keys[slot] as K);
+    if (this.#isMeasured) this.#bytes -= this.#sizes[slot] as number;
+    if (this.#next === slot) this.#next = this.#ring.after(slot);
+    this.#ring.remove(slot);
+    // So that both can be collected as garbage.
+    this.#keys[slot] = undefined;
+    this.#values[slot] = undefined;
   }
 
-  #touch(entry: Entry<K, V>): void {
-    if (this.#isSieve) entry.isUsed = true;
-    else if (this.#ring.older !== entry) this.#makeNewest(entry);
-  }
-
-  #makeNewest(entry: Entry<K, V>): void {
-    const { newer, older } = entry;
-    newer.older = older;
-    older.newer = newer;
-    this.#linkNewest(entry);
-  }
-
-  #linkNewest(entry: Entry<K, V>): void {
-    const second = this.#ring.older;
-    entry.older = second;
-    entry.newer = this.#ring;
-    second.newer = entry;
-    this.#ring.older = entry;
+  #touch(slot: number): void {
+    if (this.#isSieve) this.#isUsed[slot] = true;
+    else this.#ring.makeNewest(slot);
   }
 }
 
