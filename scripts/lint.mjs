@@ -87,7 +87,7 @@ const WEAKNESSES = [
  */
 const WASM_BYTES_MAX = 2 * 1024 * 1024;
 /** The longest download of the engine that is allowed, in bytes of brotli. */
-const DOWNLOAD_BYTES_MAX = 700_000;
+const DOWNLOAD_BYTES_MAX = 630_000;
 
 /** Checks the size of the engine, unless it is a development build, which has names. */
 function checkSize() {

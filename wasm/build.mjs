@@ -39,7 +39,7 @@ async function build(args) {
   // The crate is also built as an `rlib` for its tests. With that, rustc skips link-time
   // optimisation, which saves a fifth of the file. So only the `cdylib` is built here.
   const cargo = profile === 'dev' ? ['build', ...crate] : ['rustc', ...crate, '--crate-type', 'cdylib'];
-  await run('engine (wasm)', 'cargo', cargo, { env: profile === 'dev' ? {} : pathsFlags() });
+  await run('engine (wasm)', 'cargo', cargo, { env: profile === 'dev' ? {} : releaseEnvironment() });
 
   rmSync(MODULES, { recursive: true, force: true });
   await run('bindings', wasmBindgen, [
@@ -148,25 +148,39 @@ const FEATURES = [
 ].map((feature) => `--enable-${feature}`);
 
 /**
- * What `wasm-opt` does. Its own choice for size, `-Oz`, makes a file that compresses worse.
- * Functions with similar names have similar code, so it compresses better if they are neighbours.
- * The names are a tenth of the download and are removed at the end.
+ * What `wasm-opt` does: `-Oz`, without the passes that make similar code differ, because the file
+ * would compress worse. Functions with similar names have similar code, so it compresses better if
+ * they are neighbours. The names are a tenth of the download and are removed at the end.
  */
 const PASSES = [
-  ...['-O1', '--rse', '--vacuum', '--dae-optimizing'],
-  ...['--merge-similar-functions', '--vacuum', '--code-folding', '--const-hoisting', '--reorder-locals'],
+  ...['local-cse', 'code-pushing', 'merge-similar-functions'].map((pass) => `--skip-pass=${pass}`),
+  ...['--one-caller-inline-max-function-size=0', '-Oz'],
   ...['--reorder-functions-by-name', '--strip-debug'],
 ];
 
 /**
- * Returns the setting that removes the folder of crates from the messages of panics. Otherwise the
- * package would depend on where it was built.
+ * Features that libp2p turns on and a page does not need. The tables of curve25519-dalek are 35 KB
+ * of the download and save less than a millisecond for each connection. libp2p's Noise uses neither
+ * AES nor BLAKE2.
  */
-function pathsFlags() {
+const UNUSED_FEATURES = ['precomputed-tables', 'use-aes-gcm', 'use-blake2'];
+
+/** Returns the environment in which Cargo compiles the published wasm. */
+function releaseEnvironment() {
   const sources = join(process.env.CARGO_HOME ?? join(homedir(), '.cargo'), 'registry', 'src');
   const registries = existsSync(sources) ? readdirSync(sources) : [];
-  const flags = registries.map((registry) => `--remap-path-prefix=${join(sources, registry)}=`);
-  return { CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_RUSTFLAGS: flags.join(' ') };
+  const flags = [
+    // Messages of panics contain paths. The package must not depend on where it was built.
+    ...registries.map((registry) => `--remap-path-prefix=${join(sources, registry)}=`),
+    ...UNUSED_FEATURES.map((feature) => `--cfg=without="${feature}"`),
+    // SHA-2 only hashes keys and handshakes, so its loops are not unrolled.
+    '--cfg=sha2_backend_soft="compact"',
+  ];
+  return {
+    CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_RUSTFLAGS: flags.join(' '),
+    // Windows cannot run the script. The package works the same without it.
+    ...(process.platform !== 'win32' && { RUSTC_WRAPPER: join(HERE, 'without-features.sh') }),
+  };
 }
 
 /** Prints the size of the wasm file and returns that of the download, in bytes. */

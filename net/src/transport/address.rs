@@ -5,6 +5,7 @@ use std::num::NonZeroU16;
 
 use gossipstore_core::membership::relay_url;
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
+use percent_encoding::percent_decode_str;
 
 use crate::error::OpenError;
 
@@ -122,10 +123,7 @@ pub(crate) fn direct_to(member: PeerId) -> Multiaddr {
 /// Parses a URL or a multiaddress. An error says what is wrong.
 pub(crate) fn parse_one(text: &str) -> Result<RelayAddress, String> {
     let (address, peer) = match relay_url::to_multiaddress(text.trim()) {
-        Some(address) => (
-            address?.parse().map_err(|error| format!("it is invalid: {error}"))?,
-            None,
-        ),
+        Some(address) => (parse_location(&address?)?, None),
         None => parse_multiaddress(text.trim()).map(|(address, peer)| (address, Some(peer)))?,
     };
     Ok(RelayAddress {
@@ -139,43 +137,54 @@ fn parse_multiaddress(text: &str) -> Result<(Multiaddr, PeerId), String> {
     if !text.starts_with('/') {
         return Err("it is no URL; use one such as ws://192.168.1.20:9091 or wss://relay.example.org".into());
     }
-    let mut address: Multiaddr = text.parse().map_err(|error| {
-        format!(
-            "it is not a multiaddress ({error}); use a URL such as ws://192.168.1.20:9091 or wss://relay.example.org"
-        )
-    })?;
-    let Some(Protocol::P2p(peer)) = address.pop() else {
-        return Err(
-            "it does not end in the relay's identity, /p2p/12D3KooW…; the relay prints its full address when it starts"
-                .into(),
-        );
-    };
-    let parts = address.iter().collect::<Vec<_>>();
-    if parts
-        .iter()
-        .any(|part| matches!(part, Protocol::P2p(_) | Protocol::P2pCircuit))
-    {
+    if text.contains("/p2p-circuit") {
         return Err("it leads through another relay; give the address of the relay itself".into());
     }
-    match parts.as_slice() {
-        [
-            Protocol::Ip4(_) | Protocol::Ip6(_) | Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_),
-            Protocol::Tcp(port),
-            carrier @ ..,
-        ] => {
-            if *port == 0 {
-                return Err("its port is 0; give the port that the relay printed when it started".into());
-            }
-            match carrier {
-                [Protocol::Ws(_) | Protocol::Wss(_)] | [Protocol::Tls, Protocol::Ws(_)] => {}
-                [] if cfg!(not(target_arch = "wasm32")) => {}
-                [] => return Err("browsers connect by WebSocket only; add /ws or /wss to the address".into()),
-                _ => return Err("after the port it must continue with /ws, /wss or /tls/ws".into()),
-            }
-        }
-        _ => return Err("it does not begin with a host and a port, such as /dns4/relay.example.org/tcp/443".into()),
-    }
-    Ok((address, peer))
+    let identified = text.rsplit_once("/p2p/");
+    let (location, peer) = identified
+        .and_then(|(location, peer)| Some((location, peer.parse().ok()?)))
+        .ok_or(
+            "it does not end in the relay's identity, /p2p/12D3KooW…; the relay prints its full address when it starts",
+        )?;
+    Ok((parse_location(location)?, peer))
+}
+
+/// Parses a multiaddress without an identity. libp2p's parser knows some forty other protocols and
+/// their encodings, which every page would have to download.
+fn parse_location(text: &str) -> Result<Multiaddr, &'static str> {
+    const NO_HOST: &str = "it does not begin with a host and a port, such as /dns4/relay.example.org/tcp/443";
+    let parts = text.split('/').collect::<Vec<_>>();
+    let ["", family, host, "tcp", port, ref carrier @ ..] = *parts else {
+        return Err(NO_HOST);
+    };
+    let host = match family {
+        "ip4" => Protocol::Ip4(host.parse().map_err(|_| NO_HOST)?),
+        "ip6" => Protocol::Ip6(host.parse().map_err(|_| NO_HOST)?),
+        "dns" => Protocol::Dns(host.into()),
+        "dns4" => Protocol::Dns4(host.into()),
+        "dns6" => Protocol::Dns6(host.into()),
+        _ => return Err(NO_HOST),
+    };
+    let socket = match port.parse().map_err(|_| NO_HOST)? {
+        0 => return Err("its port is 0; give the port that the relay printed when it started"),
+        port => Multiaddr::from(host).with(Protocol::Tcp(port)),
+    };
+    let decoded = |path| {
+        percent_decode_str(path)
+            .decode_utf8()
+            .map_err(|_| "its path is not UTF-8")
+    };
+    Ok(match *carrier {
+        ["ws"] => socket.with(Protocol::Ws("/".into())),
+        ["wss"] => socket.with(Protocol::Wss("/".into())),
+        ["tls", "ws"] => socket.with(Protocol::Tls).with(Protocol::Ws("/".into())),
+        ["x-parity-ws", path] => socket.with(Protocol::Ws(decoded(path)?)),
+        ["x-parity-wss", path] => socket.with(Protocol::Wss(decoded(path)?)),
+        ["tls", "x-parity-ws", path] => socket.with(Protocol::Tls).with(Protocol::Ws(decoded(path)?)),
+        [] if cfg!(not(target_arch = "wasm32")) => socket,
+        [] => return Err("browsers connect by WebSocket only; add /ws or /wss to the address"),
+        _ => return Err("after the port it must continue with /ws, /wss or /tls/ws"),
+    })
 }
 
 #[cfg(test)]
@@ -198,6 +207,8 @@ mod tests {
             "/ip6/::1/tcp/9091/ws/p2p/ID",
             "/dns4/relay.example.org/tcp/443/wss/p2p/ID",
             "/dns/relay.example.org/tcp/443/tls/ws/p2p/ID",
+            "/dns6/relay.example.org/tcp/443/x-parity-wss/%2Fgossip/p2p/ID",
+            "/dns6/relay.example.org/tcp/80/x-parity-ws/%2Fp2p%2Fa/p2p/ID",
             " /ip4/127.0.0.1/tcp/9091/ws/p2p/ID\n",
         ] {
             let relay = one(address).unwrap();
@@ -216,7 +227,10 @@ mod tests {
             ("localhost:9091", "use one such as ws://"),
             ("http://relay.example.org", "use ws://relay.example.org"),
             ("/ip4/127.0.0.1/tcp/9091/ws", "the relay prints its full address"),
-            ("/ip4/127.0.0.1/tcp/9091/ws/p2p/nonsense", "it is not a multiaddress"),
+            (
+                "/ip4/127.0.0.1/tcp/9091/ws/p2p/nonsense",
+                "does not end in the relay's identity",
+            ),
             ("/p2p/ID", "does not begin with a host and a port"),
             (
                 "/ip4/127.0.0.1/udp/9091/p2p/ID",
