@@ -14,6 +14,7 @@ import { join } from 'node:path';
 import { Failure, main } from '../scripts/console.mjs';
 import { ROOT } from '../scripts/paths.mjs';
 import { barTable, number } from './bars.mjs';
+import { batches } from './durable/batches.mjs';
 import { KEY_BYTES, VALUE_BYTES } from './durable/entries.mjs';
 import { filling, overwriting } from './durable/filling.mjs';
 import { opening } from './durable/opening.mjs';
@@ -23,6 +24,7 @@ import { machine, median, ratio } from './measure.mjs';
 
 const ENTRIES = 100_000;
 const FILLS = 5;
+const BATCH = 1_000;
 const OPENINGS = 9;
 const RATES = 9;
 const IN_FLIGHT = 64;
@@ -48,11 +50,25 @@ await main(async (args) => {
     const { times, stored } = await filling(world, FILLS, ENTRIES);
     progress(`opening the stored data, ${OPENINGS} times`);
     const opened = await opening(world, stored, OPENINGS, ENTRIES);
+    progress(`batches of ${BATCH}, then reading all, ${FILLS} times`);
+    const batched = await batches(world, FILLS, ENTRIES, BATCH);
     progress(`single writes, ${RATES} times`);
     const rated = await rates(world, RATES, IN_FLIGHT);
     progress(`all entries overwritten, ${OVERWRITES} times`);
     const overwritten = await overwriting(world, stored, OVERWRITES, ENTRIES);
-    const { text, short } = report({ world, times, stored, opened, rated, overwritten, version, kinds, load, args });
+    const { text, short } = report({
+      world,
+      times,
+      stored,
+      opened,
+      batched,
+      rated,
+      overwritten,
+      version,
+      kinds,
+      load,
+      args,
+    });
     console.log(text);
     if (args.includes('--write')) writeFileSync(join(ROOT, 'docs', 'durable.md'), text);
     return short > 0 ? 1 : 0;
@@ -83,14 +99,15 @@ async function look(world, memory) {
   return { version, kinds };
 }
 
-function report({ world, times, stored, opened, rated, overwritten, version, kinds, load, args }) {
+function report({ world, times, stored, opened, batched, rated, overwritten, version, kinds, load, args }) {
   const openedMs = (name) => opened[name].map(({ ms }) => ms);
   const longest = (name) => opened[name].map(({ longestTask }) => longestTask);
   const above = openedMs('gossipstore').map((ms, run) => ms - openedMs('raw-indexeddb')[run]);
   const plainBytes = ENTRIES * (KEY_BYTES + VALUE_BYTES + OVERHEAD_BYTES);
   const bars = [
     ['open to first read, over that of y-indexeddb', 0.25, ratio(openedMs('gossipstore'), openedMs('y-indexeddb'))],
-    ["open to first read, above IndexedDB's, ms", 100, median(above)],
+    ["open to first read, above IndexedDB's, ms", 60, median(above)],
+    ['open and read all, over that of y-indexeddb', 1, ratio(batched.read.gossipstore, batched.read['y-indexeddb'])],
     ['longest task while opening and 2 s after, ms', 50, median(longest('gossipstore'))],
     [
       "durable writes one at a time, over IndexedDB's, at least",
@@ -110,13 +127,20 @@ function report({ world, times, stored, opened, rated, overwritten, version, kin
       ratio(times['y-indexeddb'], times.gossipstore),
       'at least',
     ],
+    [
+      `the same in batches of ${BATCH}`,
+      1,
+      ratio(batched.written['y-indexeddb'], batched.written.gossipstore),
+      'at least',
+    ],
+    ['bytes of files for each entry', 60, stored.gossipstore.bytes.files / ENTRIES],
     [`bytes of records, over key + value + ${OVERHEAD_BYTES}`, 1.2, stored.gossipstore.bytes.records / plainBytes],
     [`the same after all was overwritten ${OVERWRITES} times`, 1.5, overwritten.gossipstore.records / plainBytes],
   ];
   const { table: reached, short } = barTable(bars);
   const megabytes = (bytes) => (bytes / 1_000_000).toFixed(1);
-  const table = (cells) =>
-    world.contenders.map((contender) => `| ${[contender.title, ...cells(contender)].join(' | ')} |`).join('\n');
+  const table = (cells, contenders = world.contenders) =>
+    contenders.map((contender) => `| ${[contender.title, ...cells(contender)].join(' | ')} |`).join('\n');
   const spread = (numbers) => [median(numbers), Math.min(...numbers), Math.max(...numbers)].map(number);
   const bytes = (measured) =>
     measured ? [measured.records, measured.estimate, measured.files].map(megabytes) : ['–', '–', '–'];
@@ -173,6 +197,18 @@ transaction of IndexedDB, or \`bulkDocs\`.
 | | runs | median | least | most |
 |---|---:|---:|---:|---:|
 ${table(({ name }) => [times[name].length, ...spread(times[name].map((ms) => (ENTRIES * 1_000) / ms))])}
+
+## In batches, and reading all
+
+Keys stored per second in awaited batches of ${BATCH}. Then the browser is started again: milliseconds
+from the navigation until all values have been read. Medians of ${FILLS} runs.
+
+| | keys per second | all read after |
+|---|---:|---:|
+${table(
+  ({ name }) => [(ENTRIES * 1_000) / median(batched.written[name]), median(batched.read[name])].map(number),
+  world.contenders.filter(({ name }) => batched.read[name].length > 0),
+)}
 
 ## On disk
 

@@ -18,6 +18,15 @@ const ENGINE = { page: 'core/benches/RESULTS.md', bench: 'engine' };
  */
 const COMPARISONS = [
   {
+    page: 'docs/first-visit.md',
+    bench: 'visit',
+    name: 'download',
+    title: 'The download of a first visit, with network and storage',
+    unit: 'KB',
+    section: 'Results',
+    column: 1,
+  },
+  {
     ...DURABLE,
     name: 'opening',
     title: 'Open a page with 100,000 stored entries, until the first read',
@@ -42,6 +51,15 @@ const COMPARISONS = [
     isMoreBetter: true,
     section: 'All entries at once',
     column: 2,
+  },
+  {
+    ...DURABLE,
+    name: 'batches',
+    title: 'Store 100,000 entries in batches of 1,000',
+    unit: 'keys a second',
+    isMoreBetter: true,
+    section: 'In batches, and reading all',
+    column: 1,
   },
   {
     ...DURABLE,
@@ -93,6 +111,7 @@ text.push(
   '| [The first visit](first-visit.md) | over a slow line, from navigation to the first read |',
   '| [A new member](members.md) | 100,000 entries from one tab to another |',
   '| [Direct connections](direct.md) | from opening a page to a direct connection, latency, 50 MB |',
+  '| [Real networks](networks.md) | routers, lossy lines, changing addresses, large groups |',
   '| [Tabs](tabs.md) | another tab takes over when the leading one closes or crashes |',
   '| [The engine](../core/benches/RESULTS.md) | sessions, memory, rates and the longest steps |',
   '| [The API](../bench/api.md) | single writes, batches and views beside `Y.Map`; 5,000 cards in React |',
@@ -134,7 +153,7 @@ function tableIn(markdown, section) {
 
 /** Draws a horizontal bar for each library. The colours are legible on light and dark pages. */
 function chart(title, bars) {
-  const [left, width, height] = [180, 380, 26];
+  const [left, width, height] = [240, 380, 26];
   const most = Math.max(...bars.map(([, value]) => value));
   const drawn = bars.map(([label, value], at) => {
     const y = at * height;

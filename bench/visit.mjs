@@ -62,6 +62,8 @@ const text = [
   `* machine: ${machine()}; Chromium ${browser.version()}`,
   '* command: `npm run bench -- visit --write`',
   '',
+  '## Results',
+  '',
   '| library | KB to download | first read after |',
   '|---|---:|---:|',
   ...rows.map(([name, kilobytes, seconds]) => `| ${name} | ${kilobytes} | ${seconds.toFixed(1)} s |`),

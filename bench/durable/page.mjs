@@ -3,7 +3,7 @@
  * `window.bench`.
  *
  * A contender is a module with `open()`, `get(key)`, `set(key, value)` and `setAll(entries)`. The
- * last two resolve when the data is stored.
+ * last two resolve when the data is stored. Those that hold all data in memory also have `readAll()`.
  */
 
 import { isValueFor, keyFor, valueFor } from './entries.mjs';
@@ -26,13 +26,16 @@ export async function run(contender) {
       return missing;
     },
 
-    /** Writes a number of entries at once. Returns how many milliseconds it took to store them. */
-    async fill(count, overwritten) {
+    /** Writes entries in batches, by default in one. Returns the milliseconds until all are stored. */
+    async fill(count, overwritten, batch = count) {
       const entries = Array.from({ length: count }, (_, n) => [keyFor(n), valueFor(n, overwritten)]);
       const start = performance.now();
-      await contender.setAll(entries);
+      for (let at = 0; at < count; at += batch) await contender.setAll(entries.slice(at, at + batch));
       return performance.now() - start;
     },
+
+    /** Reads all values. Returns their number and the milliseconds since the navigation. */
+    readAll: async () => ({ found: (await contender.readAll()).length, ms: performance.now() }),
 
     /**
      * Writes new keys for a number of milliseconds, with this many writes in flight. Returns how

@@ -31,3 +31,9 @@ export const get = (key) => store.get(key);
 export const set = (key, value) => store.set(key, value);
 
 export const setAll = (entries) => store.setMany(entries);
+
+export async function readAll() {
+  const values = [];
+  for await (const [, value] of store.entries()) values.push(value);
+  return values;
+}

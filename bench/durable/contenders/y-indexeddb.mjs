@@ -50,3 +50,5 @@ export function setAll(entries) {
   });
   return flushed;
 }
+
+export const readAll = async () => [...map.values()];
