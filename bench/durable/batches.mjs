@@ -1,4 +1,4 @@
-/** Measures writing a store in batches, and reading all of it in a browser that was just started. */
+/** Measures writing a store in batches, and reading all of it in a new browser. */
 
 import { Failure } from '../../scripts/console.mjs';
 

@@ -3,7 +3,7 @@
  * `window.bench`.
  *
  * A contender is a module with `open()`, `get(key)`, `set(key, value)` and `setAll(entries)`. The
- * last two resolve when the data is stored. Those that hold all data in memory also have `readAll()`.
+ * last two resolve when the data is stored. Some also have `readAll()`.
  */
 
 import { isValueFor, keyFor, valueFor } from './entries.mjs';
@@ -26,7 +26,7 @@ export async function run(contender) {
       return missing;
     },
 
-    /** Writes entries in batches, by default in one. Returns the milliseconds until all are stored. */
+    /** Writes entries in batches, by default in one. Returns the milliseconds to store them. */
     async fill(count, overwritten, batch = count) {
       const entries = Array.from({ length: count }, (_, n) => [keyFor(n), valueFor(n, overwritten)]);
       const start = performance.now();
