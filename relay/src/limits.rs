@@ -23,7 +23,7 @@ pub struct Limits {
     /// Maximum number of circuits at the same time. A member stays connected to up to twelve
     /// others, and each circuit has two ends: that makes six circuits per reservation, plus some
     /// reserve. Each circuit needs 16 KiB of memory, and up to 512 KiB more while its members do
-    /// not read.
+    /// not read. The circuits of one member share another 2 MiB for large transfers.
     pub circuits: usize,
     /// Maximum number of circuits of one member, including those that others open to it. A member
     /// accepts at most 32 links.

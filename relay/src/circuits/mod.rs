@@ -138,7 +138,16 @@ impl Circuits {
             self.refuse(asked, Status::ResourceLimitExceeded);
             return false;
         };
-        member.reserved = Some(asked.connection);
+        // The member has moved to another network. Closing the old connection ends its circuits,
+        // so the other members need not wait for a timeout.
+        let old = member
+            .reserved
+            .replace(asked.connection)
+            .filter(|old| *old != asked.connection);
+        self.events.extend(old.map(|old| ToSwarm::CloseConnection {
+            peer_id: asked.member,
+            connection: CloseConnection::One(old),
+        }));
         self.events.push_back(ToSwarm::NotifyHandler {
             peer_id: asked.member,
             handler: NotifyHandler::One(asked.connection),

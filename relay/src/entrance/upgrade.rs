@@ -45,10 +45,10 @@ const BUFFER_BYTES: usize = 4 * 1024;
 /// buffer.
 const HEADER_BUFFER_BYTES: usize = 512;
 
-/// Maximum number of streams of one connection: yamux's limit for all receive windows of a
-/// connection, 1 GiB, divided by the minimum window of 256 KiB. The protocols limit the streams
-/// that are open at the same time to far fewer.
-const STREAMS_MAX: usize = 4_096;
+/// Maximum number of streams of one connection. yamux has 1 GiB for the receive windows of a
+/// connection, and reserves 256 KiB for each possible stream. The rest, 2 MiB, lets the windows of
+/// fast circuits grow. The protocols limit the streams that are open at the same time to far fewer.
+const STREAMS_MAX: usize = 4_096 - 8;
 
 /// The configuration for the upgrade of all connections.
 pub(super) struct Upgrade {
@@ -168,8 +168,7 @@ impl Upgrade {
         let (peer, socket) = noise.upgrade_inbound(socket, name).await.map_err(io::Error::other)?;
         proof.accept();
         let mut yamux = yamux::Config::default();
-        // With this many streams, each window stays at 256 KiB. With fewer, yamux would enlarge the
-        // windows, and a client could make them grow to 1 GiB by responding late.
+        // Otherwise a client could make the windows grow to 1 GiB by responding late.
         yamux.set_max_num_streams(STREAMS_MAX);
         let (name, socket) = listener_select_proto(socket, yamux.protocol_info())
             .await

@@ -28,6 +28,10 @@ use crate::{
     source::Source,
 };
 
+/// In a larger namespace, the first response is a sample of members of all ages. If each newcomer
+/// knew only the newest, the links would form a chain, and gossip would take linear time.
+const SAMPLED_ABOVE: usize = 2 * DISCOVERED_MAX;
+
 /// Encoded size of a registration without its namespace and record, in bytes: four tags, three
 /// lengths and the remaining seconds.
 const FIELDS_BYTES_MAX: usize = 16;
@@ -159,6 +163,21 @@ impl Registry {
             None => Position::START,
         };
         self.expire(now);
+        if let Some(numbers) = self.namespaces.get(namespace)
+            && cookie.is_none()
+            && numbers.len() > SAMPLED_ABOVE
+        {
+            let step = numbers.len().div_ceil(DISCOVERED_MAX);
+            let sample = numbers.iter().skip(self.next as usize % step).step_by(step);
+            let (registrations, _) = self.tell(
+                asker,
+                sample.map(|number| (number, &self.registrations[number])),
+                limit,
+                now,
+            );
+            let cookie = Position::START.to_cookie(namespace, &self.secret);
+            return Ok(Discovered { registrations, cookie });
+        }
         let untold = position.untold().into_iter();
         let numbers = self.namespaces.get(namespace).into_iter();
         let untold = numbers.flat_map(|numbers| untold.clone().flat_map(|range| numbers.range(range).rev()));
@@ -477,7 +496,7 @@ mod tests {
     }
 
     #[test]
-    fn responses_are_limited_and_cookies_continue_to_the_end() {
+    fn a_large_namespace_is_sampled_first_and_cookies_continue_to_the_end() {
         let now = Instant::now();
         let ends = now + Duration::from_secs(60);
         let members = 3 * DISCOVERED_MAX;
@@ -488,12 +507,15 @@ mod tests {
                 .unwrap();
         }
         let (asker, mut cookie, mut answers) = (PeerId::random(), None::<String>, Vec::new());
-        for _ in 0..4 {
+        for _ in 0..5 {
             let bytes = cookie.as_deref().map(str::as_bytes);
             let discovered = registry.discover(&asker, &named(0), bytes, usize::MAX, now).unwrap();
             answers.push(discovered.registrations.len());
             cookie = Some(discovered.cookie);
         }
-        assert_eq!(answers, [DISCOVERED_MAX, DISCOVERED_MAX, DISCOVERED_MAX, 0]);
+        assert_eq!(
+            answers,
+            [DISCOVERED_MAX, DISCOVERED_MAX, DISCOVERED_MAX, DISCOVERED_MAX, 0]
+        );
     }
 }

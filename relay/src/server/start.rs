@@ -30,9 +30,8 @@ use crate::{
 };
 
 /// Interval and timeout of pings. A member that disappears without closing its connection keeps its
-/// reservation until two pings in a row are unanswered. Until then circuits to it fail, even if it
-/// has reconnected.
-const PING_EVERY: Duration = Duration::from_secs(5);
+/// reservation until two pings in a row are unanswered, or until it reserves on a new connection.
+const PING_EVERY: Duration = Duration::from_secs(20);
 const PING_PATIENCE: Duration = Duration::from_secs(5);
 
 /// Time after which a connection without reservation, circuit or request is closed.
