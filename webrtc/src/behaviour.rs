@@ -28,6 +28,7 @@ use crate::{
     error::Error,
     handler::{Handler, Incoming, Open},
     request::{DialRequest, NOTICES_MAX, Notice, Request},
+    turn::TurnPeers,
 };
 
 /// Provides the signalling streams for direct connections; see [the crate](crate). It emits no
@@ -35,6 +36,7 @@ use crate::{
 pub struct Behaviour {
     local: PeerId,
     config: SharedConfig,
+    pub(crate) turn_peers: TurnPeers,
     requests: mpsc::Receiver<Request>,
     /// The open circuits of each peer. Any of them can be used for signalling.
     circuits: HashMap<PeerId, Vec<ConnectionId>>,
@@ -68,10 +70,17 @@ impl Behaviour {
         self.config.lock().ice_servers = servers;
     }
 
+    /// Returns whether a TURN server carries the connection to a peer. The answer follows a change
+    /// within two seconds.
+    pub fn uses_turn(&self, peer: &PeerId) -> bool {
+        self.turn_peers.lock().contains(peer)
+    }
+
     pub(crate) fn new(local: PeerId, config: SharedConfig, requests: mpsc::Receiver<Request>) -> Self {
         Self {
             local,
             config,
+            turn_peers: TurnPeers::default(),
             requests,
             circuits: HashMap::new(),
             dialling: HashMap::new(),
@@ -84,8 +93,8 @@ impl Behaviour {
 
     fn dial(&mut self, request: DialRequest) {
         let DialRequest { to, answer } = request;
-        // Use an open circuit, or wait for one that is being dialled, or else dial a new one.
-        if let Some(connection) = self.circuits.get(&to.peer).and_then(|circuits| circuits.first()) {
+        // Use the newest circuit, or wait for one that is being dialled, or else dial a new one.
+        if let Some(connection) = self.circuits.get(&to.peer).and_then(|circuits| circuits.last()) {
             self.actions.push_back(ToSwarm::NotifyHandler {
                 peer_id: to.peer,
                 handler: NotifyHandler::One(*connection),

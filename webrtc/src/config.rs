@@ -30,6 +30,12 @@ pub struct IceServer {
     pub credential: Option<String>,
 }
 
+impl IceServer {
+    pub(crate) fn is_turn(&self) -> bool {
+        self.urls.iter().any(|url| url.starts_with("turn"))
+    }
+}
+
 impl Config {
     /// Sets the ICE servers.
     pub fn with_ice_servers(mut self, servers: Vec<IceServer>) -> Self {

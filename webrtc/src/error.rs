@@ -4,6 +4,8 @@ use std::{io, time::Duration};
 
 use libp2p_identity::PeerId;
 
+use crate::candidates::Obstacle;
+
 /// The reason why a dial, an incoming connection or a listener failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -46,8 +48,11 @@ pub enum Error {
         /// The browser's error message.
         reason: String,
     },
-    /// The two browsers found no path to each other, or lost it during the handshake.
+    /// The two browsers found no path to each other.
     #[error("the browsers found no path to each other")]
+    NoPath(#[source] Obstacle),
+    /// The connection ended during the handshake.
+    #[error("the connection ended during the handshake")]
     Connection(#[from] ConnectionError),
     /// The handshake exceeded its maximum duration.
     #[error("no direct connection within {after:?}")]
@@ -62,7 +67,7 @@ pub enum Error {
 #[non_exhaustive]
 pub enum ConnectionError {
     /// The browser gave up after no path had worked for some time.
-    #[error("the path to the other side is lost (ICE or DTLS failed); an ICE server may help")]
+    #[error("the path to the other side is lost (ICE or DTLS failed)")]
     Failed,
     /// One of the two sides has closed the connection.
     #[error("the connection was closed")]

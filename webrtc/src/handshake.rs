@@ -1,35 +1,93 @@
 //! The WebRTC handshake of two browsers over a signalling stream: offer, answer and ICE candidates
 //! (libp2p specification `webrtc/webrtc.md`).
 
-use std::{future::poll_fn, pin::pin, task::Poll, time::Duration};
+use std::{cell::RefCell, future::poll_fn, pin::pin, task::Poll, time::Duration};
 
 use futures::{
     AsyncRead, AsyncWrite,
-    future::{Either, Future, select},
+    future::{Either, LocalBoxFuture, select},
 };
 use futures_timer::Delay;
+use libp2p_core::upgrade::NegotiationError;
+use libp2p_identity::PeerId;
 use wasm_bindgen_futures::spawn_local;
 use web_sys::RtcSdpType;
 
 use crate::{
-    config::Config,
+    candidates::{Candidates, obstacle},
+    config::{Config, IceServer},
     connection::Connection,
-    error::Error,
+    error::{ConnectionError, Error},
     peer::{Change, Peer, Role},
     signaling::{CANDIDATES_MAX, Kind, Message, Signals},
+    turn::TurnPeers,
 };
 
 /// Time for which the dialler keeps the signalling stream open after it is connected. A listener
 /// that sees the end of the stream before it is connected itself gives up.
 const FAREWELL_PATIENCE: Duration = Duration::from_secs(5);
 
+/// The state of one handshake.
+pub(crate) struct Handshake {
+    config: Config,
+    turn_peers: TurnPeers,
+    /// The candidates of this side and of the other, once they are being exchanged.
+    candidates: RefCell<Option<[Candidates; 2]>>,
+}
+
+impl Handshake {
+    pub(crate) fn new(config: Config, turn_peers: TurnPeers) -> Self {
+        Self {
+            config,
+            turn_peers,
+            candidates: RefCell::default(),
+        }
+    }
+
+    /// Runs [`dial`] or [`accept`] with the time limit.
+    pub(crate) async fn run(
+        &self,
+        remote: PeerId,
+        side: LocalBoxFuture<'_, Result<Peer, Error>>,
+    ) -> Result<(PeerId, Connection), Error> {
+        let after = self.config.handshake_timeout;
+        let result = match select(side, Delay::new(after)).await {
+            Either::Left((result, _)) => result,
+            Either::Right(_) => Err(Error::TimedOut { after }),
+        };
+        let peer = result.map_err(|error| self.explain(error))?;
+        let is_turn_offered = self.candidates.take().is_some_and(|[_, theirs]| theirs.has_turn);
+        if is_turn_offered || self.config.ice_servers.iter().any(IceServer::is_turn) {
+            self.turn_peers.clone().watch(remote, peer.connection.clone()).await;
+        }
+        Ok((remote, Connection::new(peer)))
+    }
+
+    fn explain(&self, error: Error) -> Error {
+        match (error, self.candidates.take()) {
+            (Error::TimedOut { .. } | Error::Connection(ConnectionError::Failed), Some(candidates)) => {
+                Error::NoPath(obstacle(&candidates, &self.config.ice_servers))
+            }
+            // A swarm may use a stream before the other side has accepted its protocol.
+            (Error::Signaling(error), _) if error.get_ref().is_some_and(|inner| inner.is::<NegotiationError>()) => {
+                Error::Refused
+            }
+            (error, _) => error,
+        }
+    }
+
+    fn record(&self, candidate: &str, is_theirs: bool) {
+        self.candidates.borrow_mut().get_or_insert_default()[usize::from(is_theirs)].add(candidate);
+    }
+}
+
 /// Runs the dialler's side of the handshake.
-pub(crate) async fn dial<S>(stream: S, config: &Config) -> Result<Connection, Error>
+pub(crate) async fn dial<S>(stream: S, handshake: &Handshake) -> Result<Peer, Error>
 where
     S: AsyncRead + AsyncWrite + Unpin + 'static,
 {
     let mut signals = Signals::new(stream);
-    let mut peer = Peer::new(config, Role::Dialler)?;
+    let mut peer = Peer::new(&handshake.config, Role::Dialler)?;
     let offer = peer.offer().await?;
     signals
         .send(Kind::SdpOffer, offer.get_sdp().unwrap_or_default())
@@ -37,7 +95,7 @@ where
     peer.set_local(&offer).await?;
     let answer = expect(&mut signals, Kind::SdpAnswer, "expected an SDP answer").await?;
     peer.set_remote(RtcSdpType::Answer, &answer).await?;
-    exchange_candidates(&peer, &mut signals, Role::Dialler).await?;
+    exchange_candidates(handshake, &peer, &mut signals, Role::Dialler).await?;
     spawn_local(async move {
         let patience = Delay::new(FAREWELL_PATIENCE);
         let farewell = async {
@@ -46,16 +104,16 @@ where
         };
         select(pin!(farewell), patience).await;
     });
-    Ok(Connection::new(peer))
+    Ok(peer)
 }
 
 /// Runs the listener's side of the handshake.
-pub(crate) async fn accept<S>(stream: S, config: &Config) -> Result<Connection, Error>
+pub(crate) async fn accept<S>(stream: S, handshake: &Handshake) -> Result<Peer, Error>
 where
     S: AsyncRead + AsyncWrite + Unpin + 'static,
 {
     let mut signals = Signals::new(stream);
-    let mut peer = Peer::new(config, Role::Listener)?;
+    let mut peer = Peer::new(&handshake.config, Role::Listener)?;
     let offer = expect(&mut signals, Kind::SdpOffer, "expected an SDP offer").await?;
     peer.set_remote(RtcSdpType::Offer, &offer).await?;
     let answer = peer.answer().await?;
@@ -63,22 +121,11 @@ where
         .send(Kind::SdpAnswer, answer.get_sdp().unwrap_or_default())
         .await?;
     peer.set_local(&answer).await?;
-    exchange_candidates(&peer, &mut signals, Role::Listener).await?;
+    exchange_candidates(handshake, &peer, &mut signals, Role::Listener).await?;
     spawn_local(async move {
         select(pin!(signals.close()), Delay::new(FAREWELL_PATIENCE)).await;
     });
-    Ok(Connection::new(peer))
-}
-
-/// Runs a handshake with a time limit.
-pub(crate) async fn within<T>(
-    patience: Duration,
-    handshake: impl Future<Output = Result<T, Error>>,
-) -> Result<T, Error> {
-    match select(pin!(handshake), Delay::new(patience)).await {
-        Either::Left((result, _)) => result,
-        Either::Right(_) => Err(Error::TimedOut { after: patience }),
-    }
+    Ok(peer)
 }
 
 async fn expect<S>(signals: &mut Signals<S>, kind: Kind, otherwise: &'static str) -> Result<String, Error>
@@ -90,7 +137,12 @@ where
 }
 
 /// Exchanges ICE candidates with the other side until the connection is open.
-async fn exchange_candidates<S>(peer: &Peer, signals: &mut Signals<S>, role: Role) -> Result<(), Error>
+async fn exchange_candidates<S>(
+    handshake: &Handshake,
+    peer: &Peer,
+    signals: &mut Signals<S>,
+    role: Role,
+) -> Result<(), Error>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
@@ -108,15 +160,19 @@ where
         });
         match step.await? {
             Step::Change(Change::Connected) => return Ok(()),
-            Step::Change(Change::Candidate(json)) if !ended => signals.send(Kind::IceCandidate, json).await?,
+            Step::Change(Change::Candidate(json)) if !ended => {
+                handshake.record(&json, false);
+                signals.send(Kind::IceCandidate, json).await?;
+            }
             Step::Change(Change::Candidate(_)) => {}
             Step::Message(Some(message)) => {
                 received += 1;
                 if received > CANDIDATES_MAX {
                     return Err(Error::Protocol("too many ICE candidates"));
                 }
-                peer.add_candidate(&message.expect(Kind::IceCandidate, "expected an ICE candidate")?)
-                    .await?;
+                let json = message.expect(Kind::IceCandidate, "expected an ICE candidate")?;
+                handshake.record(&json, true);
+                peer.add_candidate(&json).await?;
             }
             // The other side has sent all its candidates. One of them may still lead to a
             // connection.

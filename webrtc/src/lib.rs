@@ -67,6 +67,7 @@
 
 mod address;
 mod behaviour;
+mod candidates;
 #[cfg(target_arch = "wasm32")]
 mod channel;
 mod config;
@@ -90,9 +91,11 @@ mod stream;
 mod thrown;
 #[cfg(target_arch = "wasm32")]
 mod transport;
+mod turn;
 
 pub use address::is_circuit;
 pub use behaviour::Behaviour;
+pub use candidates::Obstacle;
 pub use config::{Config, IceServer};
 #[cfg(target_arch = "wasm32")]
 pub use connection::Connection;

@@ -47,7 +47,7 @@ pub(crate) fn is_supported() -> bool {
 
 /// A peer connection. Dropping it closes the connection.
 pub(crate) struct Peer {
-    connection: RtcPeerConnection,
+    pub(crate) connection: RtcPeerConnection,
     told: Rc<Told>,
     /// The dialler's `init` channel. It stays open: closing it while streams are being opened has
     /// stalled browsers and lost channels.

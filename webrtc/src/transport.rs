@@ -25,9 +25,10 @@ use crate::{
     config::{Config, SharedConfig},
     connection::Connection,
     error::Error,
-    handshake,
+    handshake::{self, Handshake},
     peer::is_supported,
     request::{DialRequest, NOTICES_MAX, Notice, REQUESTS_MAX, Request},
+    turn::TurnPeers,
 };
 
 /// Maximum number of incoming connections that are in their handshake. Each uses a peer connection,
@@ -39,19 +40,22 @@ const INCOMING_MAX: usize = 16;
 pub fn new(local: PeerId, config: Config) -> (Transport, Behaviour) {
     let (requests, received) = mpsc::channel(REQUESTS_MAX);
     let config = SharedConfig::new(config);
+    let behaviour = Behaviour::new(local, config.clone(), received);
     let transport = Transport {
-        config: config.clone(),
+        config,
+        turn_peers: behaviour.turn_peers.clone(),
         requests,
         pending: None,
         listener: None,
         incoming: Arc::default(),
     };
-    (transport, Behaviour::new(local, config, received))
+    (transport, behaviour)
 }
 
 /// Dials `<relay>/p2p-circuit/webrtc/p2p/<peer>` and listens on `/webrtc`; see [the crate](crate).
 pub struct Transport {
     config: SharedConfig,
+    turn_peers: TurnPeers,
     requests: mpsc::Sender<Request>,
     /// A request that the behaviour has not accepted yet.
     pending: Option<Request>,
@@ -107,23 +111,25 @@ impl libp2p_core::Transport for Transport {
         if !is_supported() {
             return Err(TransportError::Other(Error::Unsupported));
         }
-        let config = self.config.lock().clone();
-        let timeout = config.handshake_timeout;
+        let state = Handshake::new(self.config.lock().clone(), self.turn_peers.clone());
         let mut requests = self.requests.clone();
         let peer = to.peer;
-        let dial = async move {
+        let stream = async move {
             let (answer, answered) = oneshot::channel();
             let request = Request::Dial(DialRequest { to, answer });
             requests.send(request).await.map_err(|_| Error::BehaviourDropped)?;
-            let stream = answered.await.map_err(|_| Error::NoCircuit {
+            answered.await.map_err(|_| Error::NoCircuit {
                 peer,
                 reason: "the circuit was closed before the signalling stream was open".into(),
-            })??;
-            Ok((peer, handshake::dial(stream, &config).await?))
+            })?
+        };
+        let dial = async move {
+            let side = async { handshake::dial(stream.await?, &state).await };
+            state.run(peer, side.boxed_local()).await
         };
         // `SendWrapper` is sound here: the browser's objects never leave this thread, the only one
         // in WebAssembly.
-        Ok(SendWrapper::new(handshake::within(timeout, dial)).boxed())
+        Ok(SendWrapper::new(dial).boxed())
     }
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<TransportEvent<Self::ListenerUpgrade, Error>> {
@@ -162,16 +168,15 @@ impl libp2p_core::Transport for Transport {
                     continue;
                 }
                 Notice::Incoming { from, stream } => {
-                    let config = this.config.lock().clone();
-                    let timeout = config.handshake_timeout;
+                    let state = Handshake::new(this.config.lock().clone(), this.turn_peers.clone());
                     let place = this.incoming.clone();
                     let accept = async move {
                         let _place = place;
-                        Ok((from, handshake::accept(stream, &config).await?))
+                        state.run(from, handshake::accept(stream, &state).boxed_local()).await
                     };
                     TransportEvent::Incoming {
                         listener_id,
-                        upgrade: SendWrapper::new(handshake::within(timeout, accept)).boxed(),
+                        upgrade: SendWrapper::new(accept).boxed(),
                         local_addr: address::listen(),
                         send_back_addr: address::send_back(from),
                     }
