@@ -70,6 +70,7 @@ impl ValidatedOptions {
             address: address.given.clone(),
             state: RelayState::Connecting,
             error: None,
+            unresponsive: false,
             clock_ahead_ms: None,
             peer: address.peer,
             services: None,

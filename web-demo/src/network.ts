@@ -21,6 +21,7 @@ export function describe(status: Status, progress?: Progress): string {
   if (relays.length === 0 && peers.length === 0) return 'Only on this device';
   if (peers.length > 0) {
     const who = peers.length === 1 ? '1 other' : `${peers.length} others`;
+    if (peers.every((peer) => peer.unresponsive)) return `${who} · not answering`;
     const way = peers.every((peer) => peer.path === 'direct') ? 'direct' : 'via relay';
     return `${who} · ${way} · ${inSync(status) ? 'in sync' : syncing(progress)}`;
   }
@@ -68,9 +69,10 @@ export function details(status: Status, page: readonly string[]): Node[] {
 }
 
 function peerLine(peer: Status['peers'][number]): HTMLElement {
-  const facts = [peer.path === 'direct' ? 'direct' : 'via relay'];
+  const facts = [{ direct: 'direct', turn: 'via TURN server', relayed: 'via relay' }[peer.path]];
   if (typeof peer.rttMs === 'number') facts.push(`${Math.round(peer.rttMs)} ms`);
-  facts.push(peer.inSync ? 'in sync' : 'syncing');
+  if (peer.unresponsive) facts.push('not answering');
+  else facts.push(peer.inSync ? 'in sync' : 'syncing');
   facts.push(`${bytes(peer.bytesIn)} in, ${bytes(peer.bytesOut)} out`);
   const line = element(
     'li',

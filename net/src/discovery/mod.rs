@@ -1,9 +1,8 @@
 //! Discovery of other members, through relays and through linked members.
 //!
-//! As soon as a relay is connected, the node asks which peers have registered under the store's
-//! namespace, and dials some of them. When the relay has granted a reservation, the node registers
-//! too and asks again: two nodes that both ask before they register would miss each other. Members
-//! that are linked directly also introduce others by peer exchange.
+//! As soon as a relay is connected, the node registers under the store's namespace, asks for the
+//! other members and dials some of them. Members that are linked directly also introduce others by
+//! peer exchange.
 
 pub(crate) mod members;
 pub(crate) mod namespaces;
@@ -11,4 +10,6 @@ pub(crate) mod peer_exchange;
 pub(crate) mod registrations;
 pub(crate) mod relays;
 pub(crate) mod reservation_expiry;
+#[cfg(test)]
+mod simulation;
 pub(crate) mod upgrades;

@@ -60,6 +60,11 @@ impl Namespaces {
         Registration { leave, take }
     }
 
+    /// Returns whether the registrations at a relay are those for `time`.
+    pub(crate) fn are_current(&self, relay: &PeerId, time: Timestamp) -> bool {
+        self.registered_at(relay) == self.between(time, time + AHEAD)
+    }
+
     /// Returns the namespaces under which this node is registered at a relay, as far as it knows.
     pub(crate) fn registered_at(&self, relay: &PeerId) -> &[Namespace] {
         self.registered.get(relay).map_or(&[], Vec::as_slice)

@@ -16,8 +16,8 @@ pub(crate) const REGISTERED_FOR_SECONDS: u64 = 5 * 60;
 /// How many members to request from a relay at a time.
 pub(crate) const MEMBERS_ASKED: u64 = 256;
 
-/// The interval at which the node asks a relay for members.
-const DISCOVER_EVERY: Duration = Duration::from_secs(30);
+/// The interval at which the node asks a relay for members. New members dial by themselves.
+const DISCOVER_EVERY: Duration = Duration::from_secs(60);
 
 /// The delay before a request that a relay has refused is repeated.
 const RETRY_AFTER: Duration = Duration::from_secs(10);
@@ -38,16 +38,20 @@ pub(crate) enum RegistrationAction {
 #[derive(Debug, Default)]
 pub(crate) struct Registrations {
     relays: OrderedMap<PeerId, Registration>,
+    /// While this is set, requests for members wait. In a large group the answers are long.
+    pub(crate) has_enough_members: bool,
 }
 
 /// The registration at one relay. A time of `None` means that the request is in progress.
 #[derive(Debug)]
 struct Registration {
-    /// When to register. Also `None` until the relay has granted a reservation.
     register_at: Option<Timestamp>,
     discover_at: Option<Timestamp>,
     seconds: Option<u64>,
     is_registered: bool,
+    /// The number of registrations under new namespaces that have no answer yet. A request for
+    /// members follows each answer, so one of two that come at the same moment finds the other.
+    announcing: u8,
 }
 
 impl Registrations {
@@ -56,18 +60,20 @@ impl Registrations {
         self.relays.insert(
             relay,
             Registration {
-                register_at: None,
+                register_at: Some(now),
                 discover_at: Some(now),
                 seconds: Some(REGISTERED_FOR_SECONDS),
                 is_registered: false,
+                announcing: 1,
             },
         );
     }
 
-    /// Handles a reservation granted by a relay.
-    pub(crate) fn relay_ready(&mut self, relay: &PeerId, now: Timestamp) {
+    /// Registers and asks for members again, because the relay's clock shows another day.
+    pub(crate) fn repeat(&mut self, relay: &PeerId, now: Timestamp) {
         if let Some(registration) = self.relays.get_mut(relay) {
             registration.register_at = Some(now);
+            registration.announcing += 1;
         }
     }
 
@@ -92,7 +98,9 @@ impl Registrations {
             // that fire late.
             let again = Duration::from_secs(seconds.clamp(10, 24 * 60 * 60)) / 2;
             registration.register_at = Some(now + jitter(again, JITTER, random));
-            if !std::mem::replace(&mut registration.is_registered, true) {
+            registration.is_registered = true;
+            if registration.announcing > 0 {
+                registration.announcing -= 1;
                 registration.discover_at = Some(now);
             }
         }
@@ -149,7 +157,11 @@ impl Registrations {
                 let seconds = registration.seconds;
                 actions.push(RegistrationAction::Register { relay, seconds });
             }
-            if registration.discover_at.take_if(|at| *at <= now).is_some() {
+            if registration
+                .discover_at
+                .take_if(|at| *at <= now && !self.has_enough_members)
+                .is_some()
+            {
                 actions.push(RegistrationAction::Discover { relay });
             }
         }
@@ -160,7 +172,12 @@ impl Registrations {
     pub(crate) fn timeout(&self) -> Option<Timestamp> {
         let registrations = self.relays.values();
         registrations
-            .flat_map(|registration| [registration.register_at, registration.discover_at])
+            .flat_map(|registration| {
+                [
+                    registration.register_at,
+                    registration.discover_at.filter(|_| !self.has_enough_members),
+                ]
+            })
             .flatten()
             .min()
     }
@@ -180,7 +197,7 @@ mod tests {
     }
 
     impl Bench {
-        /// A node with a reservation at one relay.
+        /// A node that has just connected to one relay.
         fn new() -> Self {
             let relay = PeerId::random();
             let now = Timestamp(1_000_000);
@@ -191,8 +208,6 @@ mod tests {
                 random: SmallRng::seed_from_u64(11),
             };
             bench.registrations.relay_reached(relay, now);
-            assert_eq!(bench.tick(), [bench.discover()]);
-            bench.registrations.relay_ready(&relay, now);
             bench
         }
 
@@ -243,7 +258,10 @@ mod tests {
     #[test]
     fn asks_for_members_on_connecting_after_registering_and_periodically() {
         let mut bench = Bench::new();
-        assert_eq!(bench.tick(), [bench.register(Some(REGISTERED_FOR_SECONDS))]);
+        assert_eq!(
+            bench.tick(),
+            [bench.register(Some(REGISTERED_FOR_SECONDS)), bench.discover()]
+        );
         assert_eq!(bench.tick(), [], "only once");
         bench.registered();
         assert_eq!(bench.tick(), [bench.discover()]);
@@ -267,6 +285,15 @@ mod tests {
         bench.tick();
         bench.registered();
         bench.discovered();
+        assert_eq!(bench.tick(), [bench.discover()]);
+    }
+
+    #[test]
+    fn asks_for_members_only_while_more_are_needed() {
+        let mut bench = Bench::new();
+        bench.registrations.has_enough_members = true;
+        assert_eq!((bench.tick().len(), bench.registrations.timeout()), (1, None));
+        bench.registrations.has_enough_members = false;
         assert_eq!(bench.tick(), [bench.discover()]);
     }
 

@@ -283,6 +283,39 @@ impl Relays {
         }
     }
 
+    /// Gives up the reservation at a relay whose connection is being replaced. Report the new one
+    /// with [`Self::connected`] when the old one is closed, because libp2p uses the oldest.
+    pub(crate) fn replacing(&mut self, peer: &PeerId, now: Timestamp) {
+        let Some(at) = self.known.position(peer) else { return };
+        // The listener ends with its connection.
+        self.relays[at].state = State::Dialling {
+            dial: None,
+            until: now + TIMEOUT,
+        };
+        self.actions.push_back(RelayAction::Gone(*peer));
+    }
+
+    /// Returns whether a relay has granted a reservation that still holds.
+    pub(crate) fn is_reserved(&self, peer: &PeerId) -> bool {
+        self.known
+            .position(peer)
+            .is_some_and(|at| matches!(self.relays[at].state, State::Reserved { .. }))
+    }
+
+    /// Returns the address of a relay. `None` if the peer is no relay.
+    pub(crate) fn address_of(&self, peer: &PeerId) -> Option<Multiaddr> {
+        Some(self.relays[self.known.position(peer)?].address.address.clone())
+    }
+
+    /// Returns the addresses of a member through all connected relays.
+    pub(crate) fn circuits_to(&self, member: PeerId) -> Vec<Multiaddr> {
+        let relays = (0..self.relays.len()).filter_map(|at| self.known.peer(at));
+        relays
+            .filter(|relay| self.is_reserved(relay))
+            .filter_map(|relay| self.circuit_to(relay, member))
+            .collect()
+    }
+
     /// Handles a granted reservation. Renewals are reported in the same way and change nothing.
     pub(crate) fn reserved(&mut self, peer: &PeerId, now: Timestamp) {
         let Some(at) = self.known.position(peer) else { return };
@@ -354,6 +387,7 @@ impl Relays {
                 State::Reserved { .. } => RelayState::Connected,
             },
             error: relay.error.clone(),
+            unresponsive: false,
             clock_ahead_ms: (self.known.peer(nth)).and_then(|peer| self.known.far_ahead(&peer, wall, at)),
             peer: self.known.peer(nth),
             services: self.known.services(nth),

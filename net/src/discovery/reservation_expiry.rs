@@ -11,9 +11,11 @@ use std::{
     io,
     pin::Pin,
     task::{Context, Poll, ready},
+    time::Duration,
 };
 
-use futures::{AsyncRead, AsyncWrite};
+use futures::{AsyncRead, AsyncWrite, FutureExt as _};
+use futures_timer::Delay;
 use gossipstore_core::time::Timestamp;
 use libp2p::{
     PeerId,
@@ -39,16 +41,25 @@ const AGREED: &[u8] = b"\x13/multistream/1.0.0\n\x20/libp2p/circuit/relay/0.2.0/
 /// The longest answer in bytes. libp2p's client reads no longer ones.
 const ANSWER_BYTES_MAX: usize = 4 * 1024;
 
-/// A connection on which the answers to reservation requests are rewritten.
+/// How long a closing connection may send its last data. A dead one would wait for minutes.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// A connection on which the answers to reservation requests are rewritten. It closes in time.
 pub(crate) struct Connection {
     inner: StreamMuxerBox,
     peer: PeerId,
     relays: KnownRelays,
+    closing: Option<Delay>,
 }
 
 impl Connection {
     pub(crate) fn new(inner: StreamMuxerBox, peer: PeerId, relays: KnownRelays) -> Self {
-        Self { inner, peer, relays }
+        Self {
+            inner,
+            peer,
+            relays,
+            closing: None,
+        }
     }
 }
 
@@ -76,7 +87,14 @@ impl StreamMuxer for Connection {
     }
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.inner).poll_close(cx)
+        match Pin::new(&mut self.inner).poll_close(cx) {
+            Poll::Pending => self
+                .closing
+                .get_or_insert_with(|| Delay::new(CLOSE_TIMEOUT))
+                .poll_unpin(cx)
+                .map(Ok),
+            closed => closed,
+        }
     }
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<StreamMuxerEvent>> {

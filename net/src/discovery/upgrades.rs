@@ -2,8 +2,8 @@
 //!
 //! Members first meet on a circuit and can exchange all data there. Meanwhile the member with the
 //! lower peer id dials the other directly, using the circuit for signalling. When the direct
-//! connection is ready, [`crate::link`] switches to it. Failed attempts are repeated with backoff
-//! for as long as the circuit exists, because networks change.
+//! connection is ready, [`crate::link`] switches to it. After a few failures, the next attempt
+//! waits for a change of the network.
 
 use std::collections::HashMap;
 
@@ -11,7 +11,7 @@ use gossipstore_core::time::Timestamp;
 use libp2p::{PeerId, swarm::ConnectionId};
 use rand::rngs::SmallRng;
 
-use crate::runtime::attempts::Attempts;
+use crate::runtime::attempts::{Attempts, Retries};
 
 /// The reasons shown in the status before an attempt has failed.
 const UNDER_WAY: &str = "a direct connection is being tried";
@@ -37,15 +37,15 @@ impl Upgrades {
             local,
             unable,
             errors: HashMap::new(),
-            dials: Attempts::default(),
+            dials: Attempts::new(Retries::FEW),
         }
     }
 
-    /// Handles a circuit to a member without a direct connection.
-    pub(crate) fn circuit_stands(&mut self, member: PeerId, now: Timestamp) {
+    /// Handles a circuit to a member without a direct connection. An upgrade is due `at`.
+    pub(crate) fn circuit_stands(&mut self, member: PeerId, at: Timestamp) {
         self.errors.entry(member).or_default();
         if self.unable.is_none() && self.local < member {
-            self.dials.add(member, now);
+            self.dials.add(member, at);
         }
     }
 
@@ -54,6 +54,11 @@ impl Upgrades {
     pub(crate) fn over(&mut self, member: &PeerId) {
         self.errors.remove(member);
         self.dials.remove(member);
+    }
+
+    /// Tries again with all members, because the network has changed.
+    pub(crate) fn retry_now(&mut self, now: Timestamp) {
+        self.dials.retry_now(now);
     }
 
     /// Returns the members to dial directly. Report each dial with [`Self::dialling`].
@@ -172,11 +177,11 @@ mod tests {
     }
 
     #[test]
-    fn repeats_failed_upgrades_with_backoff() {
+    fn rests_after_three_failures_until_the_network_changes() {
         let mut bench = Bench::new(None);
         bench.meet();
         let mut waits = Vec::new();
-        for attempt in 0..20 {
+        for attempt in 0..3 {
             let dial = bench.dial(attempt);
             let other = ConnectionId::new_unchecked(999);
             let failed = |upgrades: &mut Upgrades, dial, random: &mut SmallRng| {
@@ -190,8 +195,10 @@ mod tests {
             waits.push(until.0 - bench.now.0);
             bench.now = until;
         }
-        assert!(waits[0] <= 2_000 && waits[19] >= 30_000, "{waits:?}");
-        bench.dial(20);
+        assert!(waits[0] <= 2_000 && waits[2] == 3_600_000, "{waits:?}");
+        bench.now = Timestamp(bench.now.0 - waits[2]);
+        bench.upgrades.retry_now(bench.now);
+        bench.dial(3);
         assert_eq!(
             bench.why(bench.higher),
             Some("no path"),

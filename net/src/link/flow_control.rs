@@ -19,11 +19,6 @@ use std::{
 
 use futures::{AsyncRead, AsyncWrite};
 
-/// The limit of unacknowledged bytes. A new channel between two instances of Chromium took 512 KiB
-/// without losing a packet, and lost hundreds at 1 MiB. With a round trip of 50 ms this window
-/// allows 5 MB a second.
-const WINDOW_BYTES: usize = 256 * 1024;
-
 /// The number of bytes per unit of acknowledgement. It is small compared with the window, so that
 /// the writer learns of free space long before it has to wait.
 const ACKNOWLEDGED_BYTES: usize = 32 * 1024;
@@ -47,17 +42,23 @@ pub(crate) struct Sending<S> {
     stream: S,
     /// The number of unacknowledged bytes.
     underway: usize,
+    /// The limit of unacknowledged bytes.
+    window: usize,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Sending<S> {
-    pub(crate) fn new(stream: S) -> Self {
-        Self { stream, underway: 0 }
+    pub(crate) fn new(stream: S, window: usize) -> Self {
+        Self {
+            stream,
+            underway: 0,
+            window,
+        }
     }
 
     /// Reads the acknowledgements that have arrived. Returns pending when there are no more, and
     /// the task is woken by the next one.
-    fn poll_acknowledged(&mut self, cx: &mut Context<'_>) -> Poll<io::Error> {
-        let mut acknowledgements = [0; WINDOW_BYTES / ACKNOWLEDGED_BYTES];
+    pub(crate) fn poll_acknowledged(&mut self, cx: &mut Context<'_>) -> Poll<io::Error> {
+        let mut acknowledgements = [0; 16];
         loop {
             match ready!(Pin::new(&mut self.stream).poll_read(cx, &mut acknowledgements)) {
                 Ok(0) => return Poll::Ready(io::ErrorKind::UnexpectedEof.into()),
@@ -81,7 +82,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Sending<S> {
         if let Poll::Ready(error) = self.poll_acknowledged(cx) {
             return Poll::Ready(Err(error));
         }
-        let room = WINDOW_BYTES - self.underway;
+        let room = self.window - self.underway;
         if room == 0 {
             // Flush first: the other end can acknowledge only data that it has received.
             ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
@@ -171,6 +172,8 @@ mod tests {
 
     use super::*;
 
+    const WINDOW_BYTES: usize = 256 * 1024;
+
     /// One end of two pipes. If it is stuck, it accepts no data.
     #[derive(Clone, Default)]
     struct End {
@@ -244,7 +247,7 @@ mod tests {
     #[test]
     fn limits_unacknowledged_bytes_to_the_window() {
         let (one, other) = End::pair();
-        let (mut sending, mut receiving) = (Sending::new(one), Receiving::new(other));
+        let (mut sending, mut receiving) = (Sending::new(one, WINDOW_BYTES), Receiving::new(other));
         assert_eq!(count(write(&mut sending, WINDOW_BYTES - 1)), Some(WINDOW_BYTES - 1));
         assert_eq!(count(write(&mut sending, 2)), Some(1));
         assert_eq!(count(write(&mut sending, 1)), None);
@@ -300,7 +303,7 @@ mod tests {
     fn fails_on_an_acknowledgement_of_data_that_was_never_sent() {
         for (sent, acknowledged) in [(10, 0), (10, 1), (ACKNOWLEDGED_BYTES, 2), (WINDOW_BYTES, 255)] {
             let (one, other) = End::pair();
-            let mut sending = Sending::new(one);
+            let mut sending = Sending::new(one, WINDOW_BYTES);
             assert_eq!(count(write(&mut sending, sent)), Some(sent));
             other.outgoing.borrow_mut().push(acknowledged);
             let Poll::Ready(Err(error)) = write(&mut sending, 1) else {
@@ -312,7 +315,7 @@ mod tests {
 
     #[test]
     fn writes_nothing_after_the_acknowledgements_have_ended() {
-        let mut sending = Sending::new(End::default());
+        let mut sending = Sending::new(End::default(), WINDOW_BYTES);
         sending.stream.is_ended = true;
         let Poll::Ready(Err(error)) = write(&mut sending, 1) else {
             panic!("data was written");

@@ -60,6 +60,10 @@ impl<S: AsyncWrite + Unpin> Writer<S> {
         }
     }
 
+    pub(crate) fn stream(&mut self) -> &mut S {
+        &mut self.stream
+    }
+
     /// Returns the number of frames that have not been written completely.
     pub(crate) fn len(&self) -> usize {
         self.queue.len()
@@ -79,6 +83,13 @@ impl<S: AsyncWrite + Unpin> Writer<S> {
         bytes.push(rest as u8);
         bytes.extend_from_slice(frame);
         self.queue.push_back(bytes);
+    }
+
+    /// Drops the waiting frames between the first, which may be written in part, and the last.
+    pub(crate) fn skip_to_last(&mut self) {
+        if self.queue.len() > 2 {
+            self.queue.drain(1..self.queue.len() - 1);
+        }
     }
 
     /// Writes the waiting frames. Resolves with the number of frames sent since the last result,

@@ -5,8 +5,7 @@
 //!
 //! All connections, also those to relays, speak libp2p's [`ping`](crate::link::ping) protocol.
 //!
-//! A link lasts as long as its connection. When any of the streams ends, the link has failed for
-//! good: frames may be missing, and only a new session over a new connection can recover them.
+//! When any of the streams ends, the connection has failed for good.
 
 use std::{
     convert::Infallible,
@@ -14,8 +13,11 @@ use std::{
     future::{Ready, ready as now},
     io,
     task::{Context, Poll, ready},
+    time::Duration,
 };
 
+use futures::FutureExt as _;
+use futures_timer::Delay;
 use gossipstore_core::wire::FRAME_BYTES_MAX;
 use libp2p::{
     Stream,
@@ -28,17 +30,27 @@ use libp2p::{
         handler::{ConnectionEvent, DialUpgradeError, FullyNegotiatedInbound, FullyNegotiatedOutbound},
     },
 };
+use web_time::Instant;
 
 use crate::link::{
     flow_control::{AckOverflow, Receiving, Sending},
     framing::{ReadError, Reader, Writer},
-    handshake::{Handshake, Step},
+    handshake::{Handshake, LinkId, Step},
     ping::{Answer, PingAction, Pings},
 };
+use crate::transport::dial_error::is_unsupported;
 
 /// How many gossip messages may wait for one member. Further ones are dropped, and a session brings
 /// their writes. Only a member that reads more slowly than the store is written reaches this limit.
 const QUEUED_MESSAGES_MAX: usize = 256;
+
+/// How long gossip messages may wait without a break. Then all but the newest are dropped. The
+/// member notices the gap and opens a session, which can take a faster path.
+const BACKLOG_MAX: Duration = Duration::from_secs(1);
+
+/// How long the handshake may take. A peer that takes longer is not a member, or has a connection
+/// that is too bad to be useful.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The protocols of a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -55,11 +67,9 @@ pub(crate) enum ToLink {
     Send(Vec<u8>),
     /// Send a gossip message, unless too many are waiting.
     Gossip(Vec<u8>),
-    /// Start or resume reading frames, and start reading gossip. Before that, incoming data stays
-    /// in the streams, and flow control makes the other end wait.
-    Read,
-    /// Pause reading frames until the next [`ToLink::Read`].
-    Pause,
+    /// Read gossip, and frames unless they are paused. Unread data stays in the streams, and flow
+    /// control makes the other end wait.
+    Read { frames: bool },
     /// Ping the other end.
     Ping,
 }
@@ -67,8 +77,8 @@ pub(crate) enum ToLink {
 /// An event from the handler.
 #[derive(Debug)]
 pub(crate) enum FromLink {
-    /// The handshake is complete: frames can be sent.
-    Opened,
+    /// The handshake is complete: frames can be sent. The other end's link has this id.
+    Opened(LinkId),
     /// A complete frame has arrived.
     Received(Vec<u8>),
     /// A gossip message has arrived.
@@ -77,17 +87,21 @@ pub(crate) enum FromLink {
     Written(usize),
     /// The result of a ping.
     Pinged(Answer),
-    /// The link has failed.
+    /// The connection has failed.
     Failed(LinkError),
 }
 
-/// Why a link failed.
+/// Why a connection failed.
 #[derive(Debug)]
 pub(crate) enum LinkError {
     /// The other end does not support the protocols, so it is not a member of any store.
     NotSpoken,
     /// The other end does not know the store secret, so it is not a member of this store.
     NoMember,
+    /// The handshake took too long.
+    TimedOut,
+    /// The other end skipped frames, or acknowledged ones that do not exist.
+    OutOfSequence,
     /// No more frames can be read from the other end's stream.
     Reading(ReadError),
     /// The other end opened a second stream of the same protocol.
@@ -110,6 +124,8 @@ impl fmt::Display for LinkError {
         match self {
             Self::NotSpoken => write!(f, "it does not support the protocols of GossipStore"),
             Self::NoMember => write!(f, "it did not authenticate as a member of the store"),
+            Self::TimedOut => write!(f, "it did not authenticate in time"),
+            Self::OutOfSequence => write!(f, "it named a frame that was never sent"),
             Self::Reading(error) => write!(f, "its stream ended: {error}"),
             Self::SecondStream => write!(f, "it opened a second stream of one protocol"),
             Self::Overdrawn(error) => write!(f, "the outgoing stream failed: {error}"),
@@ -120,14 +136,19 @@ impl fmt::Display for LinkError {
 
 impl From<io::Error> for LinkError {
     fn from(error: io::Error) -> Self {
+        if is_unsupported(&error) {
+            return Self::NotSpoken;
+        }
         error.downcast().map_or_else(Self::Io, Self::Overdrawn)
     }
 }
 
 /// The handler of one connection.
 pub(crate) struct Handler {
-    /// The handshake, until it is complete.
-    handshake: Option<Handshake>,
+    /// The handshake and its timeout, until it is complete.
+    handshake: Option<(Handshake, Delay)>,
+    /// The limit of unacknowledged bytes on each stream.
+    window: usize,
     /// The number of handshake frames that have not been sent yet. They come before all others.
     own: usize,
     frames: Streams,
@@ -137,6 +158,8 @@ pub(crate) struct Handler {
     ending: Option<LinkError>,
     /// Whether gossip is read before frames the next time.
     is_gossip_next: bool,
+    /// Since when gossip messages have been waiting.
+    backlog_since: Option<Instant>,
     pings: Pings,
     /// An error to report. It is reported once, after which the handler does nothing.
     failure: Option<LinkError>,
@@ -190,9 +213,10 @@ impl Streams {
 
 impl Handler {
     /// Makes a handler that opens its streams at once and starts this handshake.
-    pub(crate) fn new(handshake: Handshake) -> Self {
+    pub(crate) fn new(handshake: Handshake, window: usize) -> Self {
         Self {
-            handshake: Some(handshake),
+            handshake: Some((handshake, Delay::new(HANDSHAKE_TIMEOUT))),
+            window,
             frames: Streams::new(Outgoing::Wanted),
             gossip: Streams::new(Outgoing::Wanted),
             ..Self::idle()
@@ -203,11 +227,13 @@ impl Handler {
     pub(crate) fn idle() -> Self {
         Self {
             handshake: None,
+            window: 0,
             own: 0,
             frames: Streams::new(Outgoing::Never),
             gossip: Streams::new(Outgoing::Never),
             ending: None,
             is_gossip_next: false,
+            backlog_since: None,
             pings: Pings::default(),
             failure: None,
             failed: false,
@@ -217,6 +243,7 @@ impl Handler {
     fn fail(&mut self, error: LinkError) {
         if !self.failed {
             self.failed = true;
+            self.handshake = None;
             self.failure = Some(error);
             self.frames = Streams::new(Outgoing::Never);
             self.gossip = Streams::new(Outgoing::Never);
@@ -224,7 +251,10 @@ impl Handler {
     }
 
     fn poll_link(&mut self, cx: &mut Context<'_>) -> Poll<Result<FromLink, LinkError>> {
-        if self.handshake.is_some() {
+        if let Some((_, timeout)) = &mut self.handshake {
+            if timeout.poll_unpin(cx).is_ready() {
+                return Poll::Ready(Err(LinkError::TimedOut));
+            }
             return self.poll_handshake(cx);
         }
         if self.ending.is_none() {
@@ -270,7 +300,19 @@ impl Handler {
         while let Poll::Ready(written) = self.gossip.poll_written(cx) {
             written?;
         }
+        self.shed_gossip();
         self.poll_frames_written(cx)
+    }
+
+    fn shed_gossip(&mut self) {
+        match &mut self.gossip.outgoing {
+            Outgoing::Standing(writer) if writer.len() > 0 => {
+                if self.backlog_since.get_or_insert_with(Instant::now).elapsed() > BACKLOG_MAX {
+                    writer.skip_to_last();
+                }
+            }
+            _ => self.backlog_since = None,
+        }
     }
 
     /// Returns how many frames have been sent, without those of the handshake.
@@ -287,12 +329,21 @@ impl Handler {
 
     fn poll_handshake(&mut self, cx: &mut Context<'_>) -> Poll<Result<FromLink, LinkError>> {
         loop {
-            if let Poll::Ready(written) = self.poll_frames_written(cx) {
+            if let Poll::Ready(written) = self.poll_written(cx) {
                 written?;
+            }
+            // Streams are used before the other end has accepted their protocol. Reading sends the
+            // proposal, and finds a refusal.
+            for streams in [&mut self.frames, &mut self.gossip] {
+                if let Outgoing::Standing(writer) = &mut streams.outgoing
+                    && let Poll::Ready(error) = writer.stream().poll_acknowledged(cx)
+                {
+                    return Poll::Ready(Err(error.into()));
+                }
             }
             // The other end's challenge is answered when both outgoing streams are open. Until then
             // it stays in its stream.
-            let (Some(handshake), Outgoing::Standing(writer), Outgoing::Standing(_), Some(reader)) = (
+            let (Some((handshake, _)), Outgoing::Standing(writer), Outgoing::Standing(_), Some(reader)) = (
                 &mut self.handshake,
                 &mut self.frames.outgoing,
                 &self.gossip.outgoing,
@@ -307,9 +358,9 @@ impl Handler {
                     writer.push(&proof);
                     self.own += 1;
                 }
-                Step::Proven => {
+                Step::Proven(link) => {
                     self.handshake = None;
-                    return Poll::Ready(Ok(FromLink::Opened));
+                    return Poll::Ready(Ok(FromLink::Opened(link)));
                 }
             }
         }
@@ -420,8 +471,7 @@ impl ConnectionHandler for Handler {
                     }
                 }
             }
-            ToLink::Read => (self.frames.is_read, self.gossip.is_read) = (true, true),
-            ToLink::Pause => self.frames.is_read = false,
+            ToLink::Read { frames } => (self.frames.is_read, self.gossip.is_read) = (frames, true),
             ToLink::Ping => self.pings.send(),
         }
     }
@@ -439,8 +489,8 @@ impl ConnectionHandler for Handler {
                 };
                 // After a failure the stream is no longer requested.
                 if let Outgoing::Requested = streams.outgoing {
-                    let mut writer = Writer::new(Sending::new(stream));
-                    if let (Protocol::Frames, Some(handshake)) = (info, &self.handshake) {
+                    let mut writer = Writer::new(Sending::new(stream, self.window));
+                    if let (Protocol::Frames, Some((handshake, _))) = (info, &self.handshake) {
                         writer.push(handshake.challenge());
                         self.own = 1;
                     }

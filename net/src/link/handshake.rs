@@ -7,9 +7,20 @@
 
 use gossipstore_core::membership::{CHALLENGE_BYTES, PROOF_BYTES, Prover, Side};
 use libp2p::PeerId;
+use rand::{RngExt as _, rngs::StdRng};
 
 /// A random challenge, used for one connection only.
 pub(crate) type Challenge = [u8; CHALLENGE_BYTES];
+
+/// Random for each link at each end. It tells whether a new connection continues a link.
+pub(crate) type LinkId = [u8; 8];
+
+/// Returns a new challenge. It begins with the id of the link, which the proofs thereby cover.
+pub(crate) fn challenge(link: LinkId, random: &mut StdRng) -> Challenge {
+    let mut challenge: Challenge = random.random();
+    challenge[..link.len()].copy_from_slice(&link);
+    challenge
+}
 
 /// The state of a handshake at one end.
 #[derive(Debug)]
@@ -26,8 +37,8 @@ pub(crate) struct Handshake {
 pub(crate) enum Step {
     /// Send this proof.
     Prove([u8; PROOF_BYTES]),
-    /// The other end has authenticated as a member.
-    Proven,
+    /// The other end has authenticated as a member. Its link has this id.
+    Proven(LinkId),
 }
 
 /// The other end does not know the store secret.
@@ -73,7 +84,8 @@ impl Handshake {
                     challenge: theirs,
                 };
                 let is_member = self.prover.verify(them, us, frame);
-                is_member.then_some(Step::Proven).ok_or(NoMember)
+                let link = theirs.first_chunk().filter(|_| is_member);
+                link.copied().map(Step::Proven).ok_or(NoMember)
             }
         }
     }
@@ -104,12 +116,15 @@ mod tests {
 
     #[test]
     fn authenticates_members_of_the_same_store_only() {
-        for (secrets, expected) in [([1, 1], Ok(Step::Proven)), ([1, 2], Err(NoMember))] {
+        for (secrets, expected) in [
+            ([1, 1], [2, 1].map(|id| Ok(Step::Proven([id; 8])))),
+            ([1, 2], [Err(NoMember); 2]),
+        ] {
             let [mut ann, mut ben] = pair(secrets);
             let challenges = [*ann.challenge(), *ben.challenge()];
             let of_ann = prove(&mut ann, &challenges[1]);
             let of_ben = prove(&mut ben, &challenges[0]);
-            assert_eq!([ann.receive(&of_ben), ben.receive(&of_ann)], [expected; 2]);
+            assert_eq!([ann.receive(&of_ben), ben.receive(&of_ann)], expected);
         }
     }
 

@@ -1,306 +1,291 @@
-//! Liveness: detects dead connections with pings. A connection that has been quiet for a while is
-//! pinged. It counts as dead only if a ping stays unanswered while this node was awake to receive
-//! the answer.
+//! Liveness: finds dead connections with pings.
 //!
-//! Machines sleep, and browsers delay the timers of background tabs. After that all timeouts have
-//! expired although nothing may be wrong: the answers may be waiting in the queue. So a node whose
-//! timer fires late waits once more instead of closing connections. If the timer fires so late that
-//! the other ends have probably given up, the node pings all connections at once, with a shorter
-//! timeout, in order to reconnect sooner.
+//! ```text
+//! ping --0.3 s + 2 round trips--> late --0.7 s--> unresponsive --9 s--> dead
+//! ```
+//!
+//! A late member may mean that this device has moved, so the relays are pinged. An unresponsive
+//! connection stays open while a replacement is dialled, because a bad line looks the same at
+//! first. A dead one is closed. Idle connections are pinged rarely, and those in use as soon as
+//! expected data does not arrive.
+//!
+//! Machines sleep, and pages are busy. After that a timeout has expired although the answer may be
+//! waiting in the queue. So a node whose timer fires late waits once more.
 
-use std::{collections::HashMap, time::Duration};
+use std::{mem, time::Duration};
 
 use gossipstore_core::time::Timestamp;
 use libp2p::{PeerId, swarm::ConnectionId};
 
-/// The interval between pings.
-const PING_EVERY: Duration = Duration::from_secs(3);
+/// How long expected data may be missing before a ping. A member answers a write with its digest
+/// after 150 ms.
+const QUIET: Duration = Duration::from_millis(500);
 
-/// The timeout for an answer. It is long because a member's tab may be busy with its page for
-/// seconds. Noticing a vanished member late does little harm, because all data that it sent has
-/// arrived.
-const TIMEOUT: Duration = Duration::from_secs(10);
+/// After data has arrived steadily for this long, more is expected.
+const STEADY: Duration = Duration::from_secs(1);
 
-/// The timeout after waking up or after a change of the network.
-const TIMEOUT_AFTER_SLEEP: Duration = Duration::from_secs(2);
+/// The time for an answer beyond two round trips.
+const LATE_AFTER: Duration = Duration::from_millis(300);
+
+/// The further time for a member, whose page may be in a long task. Relays get none.
+const UNRESPONSIVE_AFTER: Duration = Duration::from_millis(700);
+
+/// The further time until a connection is closed. A member's tab may be busy for seconds.
+const DEAD_AFTER: Duration = Duration::from_secs(9);
+
+/// The assumed round trip before the first answer.
+const FIRST_RTT: Duration = Duration::from_millis(500);
 
 /// How late the timer has to fire for this node to allow more time for an answer.
-const LATE: Duration = Duration::from_secs(1);
+const TIMER_LATE: Duration = Duration::from_millis(200);
 
-/// How late the timer has to fire for the other ends to have probably given up.
-const MISSED: Duration = TIMEOUT;
+/// Each replacement of a relay's connection doubles the time for answers, up to this factor, until
+/// there was none for this long. On a very slow line, the node's own upload delays its pings.
+const PATIENCE_MAX: u32 = 32;
+const PATIENT_FOR: Duration = Duration::from_secs(60);
 
-/// A request to the node.
+/// The kind of a connection.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Kind {
+    Relay,
+    Direct,
+    /// A circuit through this peer.
+    Circuit(PeerId),
+}
+
+impl Kind {
+    /// Returns the interval between pings. Each costs a relay some 400 bytes, and the relay itself
+    /// closes the circuits of a member that has vanished.
+    fn interval(self) -> Duration {
+        Duration::from_secs(match self {
+            Self::Direct => 3,
+            Self::Relay => 12,
+            Self::Circuit(_) => 60,
+        })
+    }
+}
+
+/// A request to the node about one connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum LivenessAction {
-    /// Ping the connection. Report an answer with [`Liveness::answered`].
-    Ping { peer: PeerId, connection: ConnectionId },
-    /// Close the connection, because it is dead.
-    Close { connection: ConnectionId },
+    /// Ping it. Report an answer with [`Liveness::answered`].
+    Ping,
+    /// It has become unresponsive, or answers again.
+    Unresponsive(bool),
+    /// Close it, because it is dead.
+    Close,
 }
 
 /// The state of all connections.
 #[derive(Debug, Default)]
 pub(crate) struct Liveness {
-    connections: HashMap<ConnectionId, (PeerId, State)>,
+    /// Oldest first.
+    connections: Vec<Watched>,
+    /// The factor for the time in which relays answer, and until when it applies.
+    patience: Option<(u32, Timestamp)>,
+    actions: Vec<(PeerId, ConnectionId, LivenessAction)>,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
+struct Watched {
+    id: ConnectionId,
+    peer: PeerId,
+    kind: Kind,
+    state: State,
+    /// When the next state begins.
+    until: Timestamp,
+    /// The time for an answer to the current ping.
+    allowed: Duration,
+    /// Whether the current ping got more time because the timer fired late. Only once, or dead
+    /// connections would last for ever in a tab whose timers are always late.
+    is_extended: bool,
+    /// When to ping ahead of time, unless data arrives.
+    expected_by: Option<Timestamp>,
+    /// The first and the last arrival of data without a pause in between.
+    arrivals: (Timestamp, Timestamp),
+    rtt: Option<Duration>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum State {
-    Quiet {
-        ping_at: Timestamp,
-        patience: Duration,
-    },
-    Asked {
-        until: Timestamp,
-        /// Whether the timeout was extended because the timer fired late. This happens only once
-        /// for each ping. Otherwise dead connections would last for ever in a tab whose timers are
-        /// always late.
-        extended: bool,
-    },
-    /// The other end does not support pings, or the connection is already being closed.
-    PingUnsupported,
+    Idle,
+    Pinged,
+    Late,
+    Unresponsive,
 }
 
-impl State {
-    fn quiet(now: Timestamp) -> Self {
-        Self::Quiet {
-            ping_at: now + PING_EVERY,
-            patience: TIMEOUT,
-        }
+impl Watched {
+    fn due(&self) -> Timestamp {
+        let expected_by = self.expected_by.filter(|_| self.state == State::Idle);
+        expected_by.map_or(self.until, |at| at.min(self.until))
     }
 
-    /// Extends the timeout of a pending ping, unless it was extended before.
-    fn respite(&mut self, longer: Timestamp) {
-        if let Self::Asked {
-            until,
-            extended: respited,
-        } = self
-            && !std::mem::replace(respited, true)
-        {
-            *until = longer;
+    /// Handles a sign of life. The answer to a ping may wait behind other data.
+    fn revive(&mut self, now: Timestamp) -> Option<(PeerId, ConnectionId, LivenessAction)> {
+        self.expected_by = None;
+        if self.state == State::Idle {
+            return None;
         }
+        (self.until, self.is_extended) = (now + self.allowed, false);
+        let was_unresponsive = mem::replace(&mut self.state, State::Pinged) == State::Unresponsive;
+        was_unresponsive.then_some((self.peer, self.id, LivenessAction::Unresponsive(false)))
     }
 
-    fn due(self) -> Option<Timestamp> {
-        match self {
-            Self::Quiet { ping_at, .. } => Some(ping_at),
-            Self::Asked { until, .. } => Some(until),
-            Self::PingUnsupported => None,
-        }
+    /// Enters the next state, which is due.
+    fn expire(&mut self, patience: u32, now: Timestamp) -> Option<LivenessAction> {
+        let is_relay = self.kind == Kind::Relay;
+        let (state, time, action) = match self.state {
+            State::Idle => {
+                self.allowed = LATE_AFTER * if is_relay { patience } else { 1 }
+                    + 2 * self.rtt.unwrap_or(FIRST_RTT).min(DEAD_AFTER / 4);
+                self.is_extended = false;
+                (State::Pinged, self.allowed, Some(LivenessAction::Ping))
+            }
+            state if self.until + TIMER_LATE <= now && !mem::replace(&mut self.is_extended, true) => {
+                (state, self.allowed + UNRESPONSIVE_AFTER, None)
+            }
+            // The ping is repeated only if its stream has broken.
+            State::Pinged if !is_relay => (State::Late, UNRESPONSIVE_AFTER, Some(LivenessAction::Ping)),
+            State::Pinged | State::Late => (
+                State::Unresponsive,
+                DEAD_AFTER,
+                Some(LivenessAction::Unresponsive(true)),
+            ),
+            State::Unresponsive => (State::Unresponsive, DEAD_AFTER, Some(LivenessAction::Close)),
+        };
+        (self.state, self.until) = (state, now + time);
+        action
     }
 }
 
 impl Liveness {
-    /// Adds a new connection.
-    pub(crate) fn connected(&mut self, peer: PeerId, connection: ConnectionId, now: Timestamp) {
-        self.connections.insert(connection, (peer, State::quiet(now)));
+    /// Pings the connections to a peer that has dialled again, because it may have lost them.
+    pub(crate) fn doubt(&mut self, peer: &PeerId, now: Timestamp) {
+        self.ping(&|watched| watched.peer == *peer, now);
     }
 
-    /// Removes a closed connection.
-    pub(crate) fn closed(&mut self, connection: ConnectionId) {
-        self.connections.remove(&connection);
+    /// Adds a new connection, and pings it to learn its round trip.
+    pub(crate) fn connected(&mut self, peer: PeerId, id: ConnectionId, kind: Kind, now: Timestamp) {
+        self.doubt(&peer, now);
+        self.connections.push(Watched {
+            id,
+            peer,
+            kind,
+            state: State::Idle,
+            until: now,
+            allowed: Duration::ZERO,
+            is_extended: false,
+            expected_by: None,
+            arrivals: (now, now),
+            rtt: None,
+        });
+    }
+
+    /// Removes a connection that is closed, or whose other end does not support pings.
+    pub(crate) fn remove(&mut self, id: ConnectionId, now: Timestamp) {
+        if let Some(at) = self.connections.iter().position(|watched| watched.id == id) {
+            self.actions.extend(self.connections.remove(at).revive(now));
+        }
     }
 
     /// Handles an answer to a ping.
-    pub(crate) fn answered(&mut self, connection: ConnectionId, now: Timestamp) {
-        self.set(connection, State::quiet(now));
-    }
-
-    /// Stops pinging a connection whose other end does not support pings.
-    pub(crate) fn unsupported(&mut self, connection: ConnectionId) {
-        self.set(connection, State::PingUnsupported);
-    }
-
-    /// Pings all connections at once, because the machine has slept or the network has changed.
-    pub(crate) fn woke(&mut self, now: Timestamp) {
-        for (_, state) in self.connections.values_mut() {
-            match state {
-                State::Quiet { ping_at, patience } => (*ping_at, *patience) = (now, TIMEOUT_AFTER_SLEEP),
-                State::Asked { .. } => state.respite(now + TIMEOUT_AFTER_SLEEP),
-                State::PingUnsupported => {}
-            }
+    pub(crate) fn answered(&mut self, id: ConnectionId, rtt: Duration, now: Timestamp) {
+        if let Some(watched) = self.revive(id, now) {
+            (watched.state, watched.until) = (State::Idle, now + watched.kind.interval());
+            watched.rtt = Some(rtt);
         }
+    }
+
+    /// Handles the arrival of a frame or a gossip message.
+    pub(crate) fn received(&mut self, id: ConnectionId, now: Timestamp) {
+        if let Some(watched) = self.revive(id, now) {
+            let (first, last) = watched.arrivals;
+            let first = if last + QUIET < now { now } else { first };
+            watched.arrivals = (first, now);
+            watched.expected_by = (first + STEADY <= now).then(|| now + QUIET);
+        }
+    }
+
+    /// Handles a sent gossip message, after which data is expected.
+    pub(crate) fn sent(&mut self, id: ConnectionId, now: Timestamp) {
+        if let Some(watched) = self.connections.iter_mut().find(|watched| watched.id == id) {
+            watched.expected_by.get_or_insert(now + QUIET);
+        }
+    }
+
+    /// Pings all connections at once, because the network has changed.
+    pub(crate) fn network_changed(&mut self, now: Timestamp) {
+        self.ping(&|_| true, now);
+    }
+
+    /// Records that a relay's connection was replaced.
+    pub(crate) fn replaced(&mut self, now: Timestamp) {
+        self.patience = Some(((2 * self.patience(now)).min(PATIENCE_MAX), now + PATIENT_FOR));
+    }
+
+    /// Returns an unresponsive connection to a peer, if there is one.
+    pub(crate) fn unresponsive(&self, peer: &PeerId) -> Option<ConnectionId> {
+        let is_it = |watched: &&Watched| watched.state == State::Unresponsive && watched.peer == *peer;
+        self.connections.iter().find(is_it).map(|watched| watched.id)
+    }
+
+    /// Returns the last round trip of a connection.
+    pub(crate) fn rtt(&self, id: ConnectionId) -> Option<Duration> {
+        self.connections.iter().find(|watched| watched.id == id)?.rtt
     }
 
     /// Returns the actions that are due.
-    pub(crate) fn tick(&mut self, now: Timestamp) -> Vec<LivenessAction> {
-        // `timeout` is the earliest deadline. If it passed long ago, this node was asleep or busy.
-        match self.timeout() {
-            Some(due) if due + MISSED <= now => self.woke(now),
-            Some(due) if due + LATE <= now => {
-                let states = self.connections.values_mut();
-                states.for_each(|(_, state)| state.respite(now + TIMEOUT));
-            }
-            _ => {}
-        }
-        let mut actions = Vec::new();
-        for (&connection, (peer, state)) in &mut self.connections {
-            match *state {
-                State::Quiet { ping_at, patience } if ping_at <= now => {
-                    let until = now + patience;
-                    *state = State::Asked { until, extended: false };
-                    actions.push(LivenessAction::Ping {
-                        peer: *peer,
-                        connection,
-                    });
-                }
-                State::Asked { until, .. } if until <= now => {
-                    *state = State::PingUnsupported;
-                    actions.push(LivenessAction::Close { connection });
-                }
+    pub(crate) fn tick(&mut self, now: Timestamp) -> Vec<(PeerId, ConnectionId, LivenessAction)> {
+        let patience = self.patience(now);
+        while let Some(watched) = self.connections.iter_mut().find(|watched| watched.due() <= now) {
+            let has_slept = watched.due() + DEAD_AFTER <= now;
+            let action = watched.expire(patience, now);
+            self.actions
+                .extend(action.map(|action| (watched.peer, watched.id, action)));
+            match (watched.state, watched.kind) {
+                _ if has_slept => self.network_changed(now),
+                (State::Unresponsive, Kind::Relay) => self.network_changed(now),
+                (State::Late, _) => self.ping(&|other| other.kind == Kind::Relay, now),
                 _ => {}
             }
         }
-        actions
+        mem::take(&mut self.actions)
     }
 
     /// Returns when [`Self::tick`] has to be called next, if no event comes before.
     pub(crate) fn timeout(&self) -> Option<Timestamp> {
-        self.connections.values().filter_map(|(_, state)| state.due()).min()
+        self.connections.iter().map(Watched::due).min()
     }
 
-    fn set(&mut self, connection: ConnectionId, state: State) {
-        if let Some((_, old)) = self.connections.get_mut(&connection) {
-            *old = state;
+    /// Handles a sign of life on a connection. That of a circuit also counts for its relay.
+    fn revive(&mut self, id: ConnectionId, now: Timestamp) -> Option<&mut Watched> {
+        let at = self.connections.iter().position(|watched| watched.id == id)?;
+        if let Kind::Circuit(relay) = self.connections[at].kind
+            && let Some(relay) = self
+                .connections
+                .iter_mut()
+                .find(|other| other.kind == Kind::Relay && other.peer == relay)
+        {
+            self.actions.extend(relay.revive(now));
         }
+        self.actions.extend(self.connections[at].revive(now));
+        Some(&mut self.connections[at])
+    }
+
+    fn ping(&mut self, is_pinged: &dyn Fn(&Watched) -> bool, now: Timestamp) {
+        for watched in &mut self.connections {
+            if watched.state == State::Idle && is_pinged(watched) {
+                watched.until = now;
+            }
+        }
+    }
+
+    fn patience(&self, now: Timestamp) -> u32 {
+        self.patience
+            .filter(|(_, until)| now < *until)
+            .map_or(1, |(factor, _)| factor)
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    struct Bench {
-        liveness: Liveness,
-        peer: PeerId,
-        now: Timestamp,
-    }
-
-    const CONNECTION: usize = 7;
-
-    impl Bench {
-        fn new() -> Self {
-            let (peer, now) = (PeerId::random(), Timestamp(1_000_000));
-            let mut liveness = Liveness::default();
-            liveness.connected(peer, connection(), now);
-            Self { liveness, peer, now }
-        }
-
-        /// Advances the time to the next deadline and further by `late`. Returns how long the wait
-        /// was, and the actions due then.
-        fn wait(&mut self, late: Duration) -> (Duration, Vec<LivenessAction>) {
-            let due = self.liveness.timeout().expect("something is due").max(self.now);
-            let waited = Duration::from_millis(due.0 - self.now.0);
-            self.now = due + late;
-            (waited, self.liveness.tick(self.now))
-        }
-
-        fn ping(&self) -> Vec<LivenessAction> {
-            vec![LivenessAction::Ping {
-                peer: self.peer,
-                connection: connection(),
-            }]
-        }
-    }
-
-    fn connection() -> ConnectionId {
-        ConnectionId::new_unchecked(CONNECTION)
-    }
-
-    fn close() -> Vec<LivenessAction> {
-        vec![LivenessAction::Close {
-            connection: connection(),
-        }]
-    }
-
-    const IN_TIME: Duration = Duration::ZERO;
-
-    #[test]
-    fn pings_a_live_connection_at_intervals() {
-        let mut bench = Bench::new();
-        assert_eq!(bench.liveness.tick(bench.now), []);
-        for _ in 0..5 {
-            assert_eq!(bench.wait(IN_TIME), (PING_EVERY, bench.ping()));
-            bench.liveness.answered(connection(), bench.now);
-        }
-    }
-
-    #[test]
-    fn closes_a_dead_connection_once() {
-        let mut bench = Bench::new();
-        bench.wait(IN_TIME);
-        assert_eq!(bench.wait(IN_TIME), (TIMEOUT, close()));
-        assert_eq!(bench.liveness.timeout(), None);
-        bench.liveness.closed(connection());
-        bench.liveness.answered(connection(), bench.now);
-        assert_eq!(bench.liveness.timeout(), None);
-    }
-
-    #[test]
-    fn pings_again_after_sleep_before_closing_connections() {
-        let night = Duration::from_secs(8 * 60 * 60);
-        // The machine sleeps between two pings.
-        let mut bench = Bench::new();
-        assert_eq!(bench.wait(night).1, bench.ping());
-        assert_eq!(bench.wait(IN_TIME), (TIMEOUT_AFTER_SLEEP, close()));
-        // The machine sleeps while an answer is pending. The answer may be in the queue.
-        let mut bench = Bench::new();
-        bench.wait(IN_TIME);
-        assert_eq!(bench.wait(night).1, []);
-        bench.liveness.answered(connection(), bench.now);
-        assert_eq!(bench.wait(IN_TIME), (PING_EVERY, bench.ping()));
-        assert_eq!(bench.wait(IN_TIME), (TIMEOUT, close()));
-    }
-
-    #[test]
-    fn extends_the_timeout_once_after_a_busy_period() {
-        let busy = Duration::from_secs(5);
-        let mut bench = Bench::new();
-        assert_eq!(bench.wait(busy).1, bench.ping());
-        assert_eq!(
-            bench.wait(busy),
-            (TIMEOUT, vec![]),
-            "the answer may have arrived in the meantime"
-        );
-        assert_eq!(bench.wait(busy), (TIMEOUT, close()));
-    }
-
-    #[test]
-    fn distinguishes_live_and_dead_connections_in_a_tab_with_late_timers() {
-        let minute = Duration::from_secs(60);
-        let mut bench = Bench::new();
-        for _ in 0..10 {
-            assert_eq!(bench.wait(minute).1, bench.ping());
-            bench.liveness.answered(connection(), bench.now);
-        }
-        assert_eq!(bench.wait(minute).1, bench.ping());
-        assert_eq!(bench.wait(minute).1, [], "the timeout is extended once");
-        assert_eq!(bench.wait(minute).1, close());
-    }
-
-    #[test]
-    fn pings_all_connections_when_the_network_changes() {
-        let mut bench = Bench::new();
-        bench.liveness.woke(bench.now);
-        assert_eq!(bench.wait(IN_TIME), (Duration::ZERO, bench.ping()));
-        assert_eq!(bench.wait(IN_TIME), (TIMEOUT_AFTER_SLEEP, close()));
-        // A pending ping gets the shorter timeout from now on, but only once.
-        let mut bench = Bench::new();
-        bench.wait(IN_TIME);
-        bench.liveness.woke(bench.now);
-        bench.now = bench.now + TIMEOUT_AFTER_SLEEP / 2;
-        bench.liveness.woke(bench.now);
-        assert_eq!(bench.wait(IN_TIME), (TIMEOUT_AFTER_SLEEP / 2, close()));
-    }
-
-    #[test]
-    fn does_not_close_a_connection_without_support_for_pings() {
-        let mut bench = Bench::new();
-        bench.wait(IN_TIME);
-        bench.liveness.unsupported(connection());
-        bench.liveness.woke(bench.now);
-        assert_eq!(bench.liveness.timeout(), None);
-        assert_eq!(bench.liveness.tick(bench.now + TIMEOUT), []);
-    }
-}
+mod tests;

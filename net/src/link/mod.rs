@@ -1,10 +1,8 @@
-//! Links to members: choosing one connection to each member, and exchanging frames over it.
+//! Links to members: which connections are accepted, and the exchange of frames over them.
 //!
-//! Two members that discover each other at the same moment dial each other, which makes two
-//! connections. Both ends keep the same one without negotiation. A direct connection is preferred
-//! to a circuit, then the connection dialled by the lower peer id. A better connection is accepted
-//! while the worse one still exists, which is then closed. A worse connection is refused while a
-//! better one exists.
+//! A link has a circuit, a direct connection, or both for a while; see [`multipath`]. Two members
+//! that discover each other at the same moment dial each other, which makes two connections on one
+//! path. Both ends keep the one that the lower peer id has dialled.
 //!
 //! A circuit through another member is not a link. It is accepted only if there is no other
 //! connection to that member, is used to set up a direct connection, and is closed when that
@@ -13,15 +11,21 @@
 //! Architecture invariant: this behaviour comes before all others that keep state about
 //! connections, so that a refused connection leaves no trace in them.
 
+mod connection;
+mod control;
 pub(crate) mod flow_control;
 pub(crate) mod framing;
 pub(crate) mod handler;
 pub(crate) mod handshake;
 pub(crate) mod liveness;
+pub(crate) mod multipath;
+mod outbox;
 pub(crate) mod peer_numbers;
 pub(crate) mod peers;
 pub(crate) mod ping;
 pub(crate) mod rate_limit;
+mod throughput;
+mod window;
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -38,13 +42,16 @@ use libp2p::{
         THandler, THandlerInEvent, THandlerOutEvent, ToSwarm, behaviour::ConnectionEstablished,
     },
 };
-use rand::{Rng as _, rngs::StdRng};
+use rand::{RngExt as _, rngs::StdRng};
+use web_time::Instant;
 
 use crate::{
     limits::LINKS_MAX,
     link::{
+        connection::Connection,
         handler::{FromLink, Handler, LinkError, ToLink},
-        handshake::{Challenge, Handshake},
+        handshake::{Handshake, LinkId},
+        multipath::{Link, Output, Route},
         ping::Answer,
     },
     status::Path,
@@ -56,50 +63,35 @@ use crate::{
 /// counted separately from links, so that silent peers cannot take the places of members.
 const UNPROVEN_MAX: usize = 16;
 
-/// An event of a link.
+/// An event of a link. The behaviour reports it with the peer at the other end.
 #[derive(Debug)]
 pub(crate) enum LinkEvent {
-    /// The link is ready: the connection is the chosen one, the outgoing streams are open, and the
-    /// other end has authenticated as a member.
-    Opened {
+    /// The link is ready, or its route has changed. The other end has authenticated as a member.
+    Routed(Route),
+    /// A frame of this length has arrived. It is `None` if it was a copy or for the link itself.
+    Received {
         connection: ConnectionId,
-        member: PeerId,
-        path: Path,
+        frame: Option<Vec<u8>>,
+        bytes: usize,
     },
-    /// A frame has arrived.
-    Received { connection: ConnectionId, frame: Vec<u8> },
     /// A gossip message has arrived.
     Heard { connection: ConnectionId, message: Vec<u8> },
     /// The result of a ping, on any connection.
     Pinged { connection: ConnectionId, answer: Answer },
     /// All frames given to [`Links::send`] for this link have been sent.
-    Drained { connection: ConnectionId },
-    /// The connection is closed, or is being closed because it is no longer usable.
+    Drained,
+    /// A connection is being closed because it is no longer usable.
+    Failed(LinkError),
+    /// The link has ended.
     Lost {
-        connection: ConnectionId,
-        member: PeerId,
-        error: Option<LinkError>,
+        /// The relay, if the last connection was a circuit.
+        relay: Option<PeerId>,
         /// Whether the other end closed the connection, or the network in between did.
         is_ended: bool,
     },
 }
 
-/// The rank of a connection. The connection with the greater rank is kept.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-struct Rank {
-    direct: bool,
-    dialled_by_lower: bool,
-}
-
-#[derive(Debug)]
-struct Connection {
-    id: ConnectionId,
-    rank: Rank,
-    /// Whether the other end has dialled and has not yet authenticated as a member.
-    is_unproven: bool,
-    /// The number of frames given to the link that have not been sent yet.
-    waiting: usize,
-}
+type Action = ToSwarm<(PeerId, LinkEvent), ToLink>;
 
 /// The network behaviour for links.
 #[derive(Debug)]
@@ -109,12 +101,12 @@ pub(crate) struct Links {
     random: StdRng,
     /// Relays are not members. No data is exchanged with them.
     relays: KnownRelays,
-    /// The chosen connection to each member.
-    connections: HashMap<PeerId, Connection>,
-    members: HashMap<ConnectionId, PeerId>,
+    links: HashMap<PeerId, Link>,
+    /// The id of the next new link.
+    next_id: LinkId,
     /// Circuits through other members, used only for signalling.
     signalling_circuits: HashMap<ConnectionId, PeerId>,
-    actions: VecDeque<ToSwarm<LinkEvent, ToLink>>,
+    actions: VecDeque<Action>,
 }
 
 /// Why a connection was refused.
@@ -142,14 +134,14 @@ impl std::error::Error for Denied {}
 
 impl Links {
     /// Makes the behaviour without any links. Peers in `relays` never become links.
-    pub(crate) fn new(local: PeerId, relays: KnownRelays, prover: Prover, random: StdRng) -> Self {
+    pub(crate) fn new(local: PeerId, relays: KnownRelays, prover: Prover, mut random: StdRng) -> Self {
         Self {
             local,
             prover,
+            next_id: random.random(),
             random,
             relays,
-            connections: HashMap::new(),
-            members: HashMap::new(),
+            links: HashMap::new(),
             signalling_circuits: HashMap::new(),
             actions: VecDeque::new(),
         }
@@ -157,26 +149,27 @@ impl Links {
 
     /// Sends a frame over a link. Does nothing if the link is gone; [`LinkEvent::Lost`] reports
     /// that.
-    pub(crate) fn send(&mut self, connection: ConnectionId, frame: Vec<u8>) {
-        if let Some(waiting) = self.get_mut(connection).map(|connection| &mut connection.waiting) {
-            *waiting += 1;
-            self.tell(connection, ToLink::Send(frame));
-        }
+    pub(crate) fn send(&mut self, member: PeerId, frame: Vec<u8>) {
+        self.change(member, |link, _| link.send(frame));
     }
 
-    /// Sends a gossip message over a link. It is dropped if too many are waiting.
-    pub(crate) fn gossip(&mut self, connection: ConnectionId, message: Vec<u8>) {
-        self.tell(connection, ToLink::Gossip(message));
+    /// Sends a gossip message over a link. It is dropped if too many are waiting. Returns the
+    /// connection that carries it.
+    pub(crate) fn gossip(&mut self, member: PeerId, message: Vec<u8>) -> Option<ConnectionId> {
+        let connection = self.links.get(&member)?.best()?;
+        self.actions
+            .push_back(command(member, connection, ToLink::Gossip(message)));
+        Some(connection)
     }
 
-    /// Starts reading the frames and the gossip of a link, or resumes reading frames.
-    pub(crate) fn read(&mut self, connection: ConnectionId) {
-        self.tell(connection, ToLink::Read);
+    /// Pauses or resumes reading frames. Incoming data stays in the streams meanwhile.
+    pub(crate) fn set_paused(&mut self, member: PeerId, is_paused: bool) {
+        self.change(member, |link, now| link.set_paused(is_paused, now));
     }
 
-    /// Pauses reading frames until [`Self::read`] is called. Incoming data stays in the stream.
-    pub(crate) fn pause(&mut self, connection: ConnectionId) {
-        self.tell(connection, ToLink::Pause);
+    /// Tells whether a connection answers pings. A link avoids those that do not.
+    pub(crate) fn set_unresponsive(&mut self, member: PeerId, connection: ConnectionId, is_unresponsive: bool) {
+        self.change(member, |link, _| link.set_unresponsive(connection, is_unresponsive));
     }
 
     /// Pings the other end of a connection, which may also be a relay. Does nothing if a ping is
@@ -185,84 +178,67 @@ impl Links {
         self.actions.push_back(command(peer, connection, ToLink::Ping));
     }
 
-    fn tell(&mut self, connection: ConnectionId, event: ToLink) {
-        if let Some(&member) = self.members.get(&connection) {
-            self.actions.push_back(command(member, connection, event));
+    fn change(&mut self, member: PeerId, change: impl FnOnce(&mut Link, Instant)) {
+        if let Some(link) = self.links.get_mut(&member) {
+            let now = Instant::now();
+            change(link, now);
+            link.advance(now);
+            forward(member, link, &mut self.actions);
+            if link.connections().is_empty() {
+                self.links.remove(&member);
+            }
         }
     }
 
-    fn get_mut(&mut self, connection: ConnectionId) -> Option<&mut Connection> {
-        let member = self.members.get(&connection)?;
-        self.connections.get_mut(member)
-    }
-
-    fn rank(&self, peer: &PeerId, path: Path, dialled: bool) -> Rank {
-        let lower = if dialled {
-            self.local < *peer
-        } else {
-            *peer < self.local
-        };
-        Rank {
-            direct: path == Path::Direct,
-            dialled_by_lower: lower,
-        }
-    }
-
-    fn accept(&mut self, peer: &PeerId, path: Option<Path>, dialled: bool) -> Result<Handler, ConnectionDenied> {
+    fn accept(&mut self, peer: &PeerId, path: Option<Path>, is_dialled: bool) -> Result<Handler, ConnectionDenied> {
         if self.relays.contains(peer) {
             return Ok(Handler::idle());
         }
-        let standing = self.connections.get(peer);
+        let link = self.links.get(peer);
         let Some(path) = path else {
-            return match standing {
+            return match link {
                 Some(_) => Err(ConnectionDenied::new(Denied::Redundant)),
-                None if self.connections.len() + self.signalling_circuits.len() >= LINKS_MAX => {
+                None if self.links.len() + self.signalling_circuits.len() >= LINKS_MAX => {
                     Err(ConnectionDenied::new(Denied::Full))
                 }
                 None => Ok(Handler::idle()),
             };
         };
-        match standing {
-            // If the ranks are equal, the newer connection is accepted: the same end has dialled
-            // again, so it knows that the older connection is gone.
-            Some(standing) if standing.rank > self.rank(peer, path, dialled) => {
-                Err(ConnectionDenied::new(Denied::Redundant))
-            }
-            None if self.is_full(dialled) => Err(ConnectionDenied::new(Denied::Full)),
+        // If the same end has dialled again, it knows that the older connection is gone.
+        let is_from_lower = |is_dialled| is_dialled == (self.local < *peer);
+        let is_better = |old: &Connection| {
+            old.path() == path && !old.is_unresponsive && is_from_lower(old.is_dialled) && !is_from_lower(is_dialled)
+        };
+        match link {
+            Some(link) if link.connections().iter().any(is_better) => Err(ConnectionDenied::new(Denied::Redundant)),
+            None if self.is_full(is_dialled) => Err(ConnectionDenied::new(Denied::Full)),
             _ => {
-                let mut challenge = Challenge::default();
-                self.random.fill_bytes(&mut challenge);
+                let challenge = handshake::challenge(link.map_or(self.next_id, |link| link.id), &mut self.random);
                 let handshake = Handshake::new(self.prover.clone(), &self.local, peer, challenge);
-                Ok(Handler::new(handshake))
+                Ok(Handler::new(handshake, window::bytes_max(path) as usize))
             }
         }
     }
 
-    /// Returns whether there is no room for another connection, dialled from here or by the other
-    /// end.
-    fn is_full(&self, dialled: bool) -> bool {
-        let unproven = self.connections.values().filter(|connection| connection.is_unproven);
-        let unproven = unproven.count();
-        self.connections.len() - unproven >= LINKS_MAX || !dialled && unproven >= UNPROVEN_MAX
+    /// Adds the connection that [`Self::accept`] has just accepted.
+    fn add(&mut self, member: PeerId, id: ConnectionId, relay: Option<PeerId>, is_dialled: bool) {
+        let link_id = std::mem::replace(&mut self.next_id, self.random.random());
+        self.links.entry(member).or_insert_with(|| Link::new(link_id));
+        self.change(member, |link, now| {
+            link.add(Connection::new(id, relay, is_dialled, now))
+        });
     }
 
-    /// Removes a link and reports its loss. Ignores connections that are not the chosen one.
-    fn lose(&mut self, connection: ConnectionId, error: Option<LinkError>, is_ended: bool) {
-        if let Some(member) = self.members.remove(&connection) {
-            self.connections.remove(&member);
-            self.actions.push_back(ToSwarm::GenerateEvent(LinkEvent::Lost {
-                connection,
-                member,
-                error,
-                is_ended,
-            }));
-        }
+    /// Returns whether there is no room for another link, dialled from here or by the other end.
+    fn is_full(&self, is_dialled: bool) -> bool {
+        let unproven = self.links.values().filter(|link| link.is_stranger()).count();
+        self.links.len() - unproven >= LINKS_MAX || !is_dialled && unproven >= UNPROVEN_MAX
     }
 }
 
 impl NetworkBehaviour for Links {
     type ConnectionHandler = Handler;
-    type ToSwarm = LinkEvent;
+    type ToSwarm = (PeerId, LinkEvent);
 
     fn handle_established_inbound_connection(
         &mut self,
@@ -296,77 +272,36 @@ impl NetworkBehaviour for Links {
                 if self.relays.contains(&peer_id) {
                     return;
                 }
-                let Some(path) = transport::path_of(endpoint) else {
+                if transport::path_of(endpoint).is_none() {
                     self.signalling_circuits.insert(connection_id, peer_id);
                     return;
-                };
+                }
                 // The member is connected now, so the circuits for signalling are no longer needed.
                 let met = self.signalling_circuits.extract_if(|_, member| *member == peer_id);
                 self.actions
                     .extend(met.map(|(connection, peer_id)| close(connection, peer_id)));
-                if let Some(worse) = self.connections.get(&peer_id).map(|connection| connection.id) {
-                    self.lose(worse, None, false);
-                    self.actions.push_back(close(worse, peer_id));
-                }
-                let rank = self.rank(&peer_id, path, endpoint.is_dialer());
-                self.connections.insert(
-                    peer_id,
-                    Connection {
-                        id: connection_id,
-                        rank,
-                        is_unproven: endpoint.is_listener(),
-                        waiting: 0,
-                    },
-                );
-                self.members.insert(connection_id, peer_id);
+                let relay = self.relays.carrier(endpoint);
+                self.add(peer_id, connection_id, relay, endpoint.is_dialer());
             }
             FromSwarm::ConnectionClosed(ConnectionClosed {
-                connection_id, cause, ..
+                peer_id,
+                connection_id,
+                cause,
+                ..
             }) => {
                 self.signalling_circuits.remove(&connection_id);
-                self.lose(connection_id, None, cause.is_some());
+                self.change(peer_id, |link, _| link.remove(connection_id, cause.is_some()));
             }
             _ => {}
         }
     }
 
-    fn on_connection_handler_event(&mut self, member: PeerId, connection: ConnectionId, event: THandlerOutEvent<Self>) {
-        let event = match (event, self.get_mut(connection)) {
-            (FromLink::Pinged(answer), _) => LinkEvent::Pinged { connection, answer },
-            // Another connection has replaced this one, which is being closed.
-            (_, None) => return,
-            (FromLink::Opened, Some(counting)) => {
-                counting.is_unproven = false;
-                let path = if counting.rank.direct {
-                    Path::Direct
-                } else {
-                    Path::Relayed
-                };
-                LinkEvent::Opened {
-                    connection,
-                    member,
-                    path,
-                }
-            }
-            (FromLink::Received(frame), _) => LinkEvent::Received { connection, frame },
-            (FromLink::Heard(message), _) => LinkEvent::Heard { connection, message },
-            (FromLink::Written(frames), Some(counting)) => {
-                // More frames may have been sent to the handler since it reported that its queue is
-                // empty.
-                counting.waiting -= frames;
-                if counting.waiting > 0 {
-                    return;
-                }
-                LinkEvent::Drained { connection }
-            }
-            (FromLink::Failed(error), _) => {
-                let is_ended = error.is_end();
-                self.lose(connection, Some(error), is_ended);
-                self.actions.push_back(close(connection, member));
-                return;
-            }
-        };
-        self.actions.push_back(ToSwarm::GenerateEvent(event));
+    fn on_connection_handler_event(&mut self, peer: PeerId, connection: ConnectionId, event: THandlerOutEvent<Self>) {
+        if let FromLink::Pinged(answer) = event {
+            self.actions
+                .push_back(ToSwarm::GenerateEvent((peer, LinkEvent::Pinged { connection, answer })));
+        }
+        self.change(peer, |link, now| link.handle(connection, event, now));
     }
 
     fn poll(&mut self, _: &mut Context<'_>) -> Poll<ToSwarm<Self::ToSwarm, THandlerInEvent<Self>>> {
@@ -375,7 +310,17 @@ impl NetworkBehaviour for Links {
     }
 }
 
-fn command(peer_id: PeerId, connection: ConnectionId, event: ToLink) -> ToSwarm<LinkEvent, ToLink> {
+fn forward(member: PeerId, link: &mut Link, actions: &mut VecDeque<Action>) {
+    while let Some(output) = link.outputs.pop_front() {
+        actions.push_back(match output {
+            Output::Report(event) => ToSwarm::GenerateEvent((member, event)),
+            Output::Tell(connection, event) => command(member, connection, event),
+            Output::Close(connection) => close(connection, member),
+        });
+    }
+}
+
+fn command(peer_id: PeerId, connection: ConnectionId, event: ToLink) -> Action {
     ToSwarm::NotifyHandler {
         peer_id,
         handler: NotifyHandler::One(connection),
@@ -383,7 +328,7 @@ fn command(peer_id: PeerId, connection: ConnectionId, event: ToLink) -> ToSwarm<
     }
 }
 
-fn close(connection: ConnectionId, peer_id: PeerId) -> ToSwarm<LinkEvent, ToLink> {
+fn close(connection: ConnectionId, peer_id: PeerId) -> Action {
     ToSwarm::CloseConnection {
         peer_id,
         connection: CloseConnection::One(connection),

@@ -17,10 +17,9 @@ pub(crate) struct PeerNumbering {
 }
 
 impl PeerNumbering {
-    /// Returns the member's number. If another link of the same member still uses it (`taken`), the
-    /// member gets a new one.
-    pub(crate) fn of(&mut self, member: &PeerId, taken: impl Fn(Peer) -> bool) -> Peer {
-        if let Some(peer) = self.members.get(member).filter(|peer| !taken(**peer)) {
+    /// Returns the member's number.
+    pub(crate) fn of(&mut self, member: &PeerId) -> Peer {
+        if let Some(peer) = self.members.get(member) {
             return *peer;
         }
         if self.members.len() >= MEMBERS_MAX {
@@ -41,20 +40,14 @@ mod tests {
     fn a_returning_member_keeps_its_number() {
         let mut numbers = PeerNumbering::default();
         let first = PeerId::random();
-        let free = |_| false;
-        let number = numbers.of(&first, free);
-        assert_eq!(numbers.of(&first, free), number);
-        let mut others: Vec<_> = (0..2 * MEMBERS_MAX)
-            .map(|_| numbers.of(&PeerId::random(), free))
-            .collect();
+        let number = numbers.of(&first);
+        assert_eq!(numbers.of(&first), number);
+        let mut others: Vec<_> = (0..2 * MEMBERS_MAX).map(|_| numbers.of(&PeerId::random())).collect();
         assert!(!others.contains(&number));
         others.dedup();
         assert_eq!(others.len(), 2 * MEMBERS_MAX);
 
-        let again = numbers.of(&first, free);
+        let again = numbers.of(&first);
         assert_ne!(again, number, "the member was forgotten");
-        let other = numbers.of(&first, |peer| peer == again);
-        assert_ne!(other, again, "a second link gets another number");
-        assert_eq!(numbers.of(&first, free), other);
     }
 }

@@ -11,6 +11,8 @@ use futures::{AsyncReadExt as _, AsyncWriteExt as _, FutureExt as _, future::Box
 use libp2p::Stream;
 use web_time::Instant;
 
+use crate::transport::dial_error::is_unsupported;
+
 const PING_BYTES: usize = 32;
 
 /// How many streams one ping may use. The stream of an earlier ping may turn out to be broken.
@@ -111,7 +113,7 @@ impl Pings {
                     }
                     Err(error) => {
                         tracing::debug!(%error, "a ping stream broke");
-                        self.broken();
+                        self.failed(!is_unsupported(&error));
                     }
                 },
                 Outgoing::Unsupported => {

@@ -48,7 +48,7 @@ impl Side {
         }
     }
 
-    fn on(&mut self, event: SwarmEvent<LinkEvent>) {
+    fn on(&mut self, event: SwarmEvent<(PeerId, LinkEvent)>) {
         match event {
             SwarmEvent::ConnectionEstablished { connection_id, .. } => {
                 self.connected.insert(connection_id);
@@ -56,15 +56,9 @@ impl Side {
             SwarmEvent::ConnectionClosed { connection_id, .. } => {
                 self.connected.remove(&connection_id);
             }
-            SwarmEvent::Behaviour(LinkEvent::Opened { connection, .. }) => {
-                self.opened = Some(connection);
-                self.swarm.behaviour_mut().read(connection);
-            }
-            SwarmEvent::Behaviour(LinkEvent::Lost { connection, error, .. }) => {
-                self.opened = self.opened.filter(|opened| *opened != connection);
-                self.failed.extend(error);
-            }
-            SwarmEvent::Behaviour(LinkEvent::Heard { message, .. }) => self.heard.push(message),
+            SwarmEvent::Behaviour((_, LinkEvent::Routed(route))) => self.opened = Some(route.connection),
+            SwarmEvent::Behaviour((_, LinkEvent::Failed(error))) => self.failed.push(error),
+            SwarmEvent::Behaviour((_, LinkEvent::Heard { message, .. })) => self.heard.push(message),
             _ => {}
         }
     }
@@ -75,8 +69,8 @@ impl Side {
     }
 
     fn gossip(&mut self, message: &[u8]) {
-        let link = self.opened.expect("a link is open");
-        self.swarm.behaviour_mut().gossip(link, message.to_vec());
+        let member = *self.swarm.connected_peers().next().expect("a link is open");
+        self.swarm.behaviour_mut().gossip(member, message.to_vec());
     }
 }
 
@@ -148,20 +142,24 @@ async fn closes_the_connection_to_a_member_of_another_store() {
     assert!(sides.iter().all(|side| side.opened.is_none()));
 }
 
+/// Adds circuits to new members. Returns the member of connection 0.
+fn add_circuits(links: &mut Links, count: usize, is_dialled: bool) -> PeerId {
+    let members = Vec::from_iter((0..count).map(|_| PeerId::random()));
+    for (at, member) in members.iter().enumerate() {
+        links.add(
+            *member,
+            ConnectionId::new_unchecked(at),
+            Some(PeerId::random()),
+            is_dialled,
+        );
+    }
+    members[0]
+}
+
 #[tokio::test]
 async fn refuses_connections_above_the_limit() {
     let mut full = links("links", PeerId::random());
-    let filler = |at| Connection {
-        id: ConnectionId::new_unchecked(at),
-        rank: full.rank(&full.local, Path::Relayed, true),
-        is_unproven: false,
-        waiting: 0,
-    };
-    let connections = (0..LINKS_MAX)
-        .map(|at| (PeerId::random(), filler(at)))
-        .collect::<HashMap<_, _>>();
-    let linked = *connections.keys().next().unwrap();
-    full.connections = connections;
+    let linked = add_circuits(&mut full, LINKS_MAX, true);
     for path in [Some(Path::Direct), None] {
         let refused = full.accept(&PeerId::random(), path, true).err().unwrap();
         assert!(matches!(refused.downcast::<Denied>(), Ok(Denied::Full)));
@@ -177,32 +175,25 @@ async fn refuses_connections_above_the_limit() {
 #[test]
 fn unauthenticated_connections_do_not_take_the_places_of_members() {
     let mut crowded = links("links", PeerId::random());
-    let silent = |at| Connection {
-        id: ConnectionId::new_unchecked(at),
-        rank: crowded.rank(&crowded.local, Path::Relayed, false),
-        is_unproven: true,
-        waiting: 0,
-    };
-    let connections = (0..UNPROVEN_MAX).map(|at| (PeerId::random(), silent(at)));
-    crowded.connections = connections.collect();
+    let one = add_circuits(&mut crowded, UNPROVEN_MAX, false);
     let mut let_in = |dialled| crowded.accept(&PeerId::random(), Some(Path::Relayed), dialled).is_ok();
     assert!(!let_in(false), "another unauthenticated connection is refused");
     assert!(let_in(true), "an outgoing connection is accepted");
-    let one = *crowded.connections.keys().next().unwrap();
-    crowded.connections.get_mut(&one).unwrap().is_unproven = false;
+    crowded.on_connection_handler_event(one, ConnectionId::new_unchecked(0), FromLink::Opened([0; 8]));
     assert!(crowded.accept(&PeerId::random(), Some(Path::Relayed), false).is_ok());
 }
 
 #[test]
-fn both_ends_rank_a_connection_alike_and_prefer_direct_ones() {
-    let (one, other) = (PeerId::random(), PeerId::random());
-    let (mine, theirs) = (links("links", one), links("links", other));
-    for path in [Path::Relayed, Path::Direct] {
-        for dialled in [true, false] {
-            assert_eq!(mine.rank(&other, path, dialled), theirs.rank(&one, path, !dialled));
-        }
-        assert_ne!(mine.rank(&other, path, true), mine.rank(&other, path, false));
+fn keeps_the_connection_of_the_lower_peer_id_while_it_answers() {
+    for is_dialled in [true, false].repeat(10) {
+        let mut links = links("links", PeerId::random());
+        let member = add_circuits(&mut links, 1, is_dialled);
+        let is_from_lower = is_dialled == (links.local < member);
+        assert_eq!(
+            links.accept(&member, Some(Path::Relayed), !is_dialled).is_err(),
+            is_from_lower
+        );
+        links.set_unresponsive(member, ConnectionId::new_unchecked(0), true);
+        assert!(links.accept(&member, Some(Path::Relayed), !is_dialled).is_ok());
     }
-    assert!(mine.rank(&other, Path::Direct, false) > mine.rank(&other, Path::Relayed, true));
-    assert!(mine.rank(&other, Path::Direct, true) > mine.rank(&other, Path::Relayed, false));
 }

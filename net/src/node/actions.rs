@@ -1,9 +1,12 @@
 //! Actions that the state machines of relays, discovery and liveness request.
 
-use gossipstore_core::{id::Peer, time::Timestamp};
+use gossipstore_core::{id::Peer, time::Timestamp, wire::Gossip};
 use libp2p::{
     PeerId, rendezvous,
-    swarm::dial_opts::{DialOpts, PeerCondition},
+    swarm::{
+        ConnectionId,
+        dial_opts::{DialOpts, PeerCondition},
+    },
 };
 use web_time::Instant;
 
@@ -15,6 +18,7 @@ use crate::{
         registrations::{MEMBERS_ASKED, RegistrationAction},
         relays::RelayAction,
     },
+    gossip::message_in,
     link::liveness::LivenessAction,
     replica::Outgoing,
     transport::{
@@ -30,7 +34,7 @@ impl Node {
             RelayAction::Dial(address) => {
                 let dial = match address.peer {
                     Some(peer) => DialOpts::peer_id(peer)
-                        .condition(PeerCondition::DisconnectedAndNotDialing)
+                        .condition(PeerCondition::Disconnected)
                         .addresses(vec![address.address.clone()])
                         .build(),
                     None => DialOpts::unknown_peer_id().address(address.address.clone()).build(),
@@ -60,7 +64,11 @@ impl Node {
             }
             RelayAction::Ready(peer) => {
                 self.update_ice_servers();
-                self.registrations.relay_ready(&peer, now);
+                let time = self.relays.known().time(&peer, Instant::now()).unwrap_or(now);
+                if !self.namespaces.are_current(&peer, time) {
+                    self.registrations.repeat(&peer, now);
+                }
+                self.alternatives.retry_now(now);
                 self.members.relay_is_back(&peer, now);
             }
             RelayAction::Gone(peer) => {
@@ -90,17 +98,10 @@ impl Node {
                     .into_iter()
                     .try_for_each(|name| registrar.register(name, relay, seconds));
                 if let Err(error) = registered {
-                    // Without a circuit address there is nothing to register. The relay sent none
-                    // with the reservation.
+                    tracing::debug!(%relay, %error, "could not register");
                     let unavailable = rendezvous::ErrorCode::Unavailable;
                     self.registrations
                         .register_failed(&relay, unavailable, now, &mut self.random);
-                    self.relays.note(
-                        &relay,
-                        Some(format!(
-                            "it gave no address under which members can connect to this node: {error}"
-                        )),
-                    );
                 }
             }
             RegistrationAction::Discover { relay } => {
@@ -118,8 +119,9 @@ impl Node {
                     let circuit = self.relays.circuit_to(peer, member);
                     circuit.unwrap_or_else(|| address::circuit_through(peer, member))
                 });
+                // Another dial may be in progress, such as an upgrade whose circuit is gone.
                 let dial = DialOpts::peer_id(member)
-                    .condition(PeerCondition::DisconnectedAndNotDialing)
+                    .condition(PeerCondition::Disconnected)
                     .addresses(circuits.collect())
                     .build();
                 if let Err(error) = self.swarm.dial(dial) {
@@ -134,10 +136,47 @@ impl Node {
         }
     }
 
-    pub(super) fn act_on_liveness(&mut self, action: LivenessAction) {
+    /// Dials a second connection to a relay, or a circuit to a directly linked member.
+    pub(super) fn dial_alternative(&mut self, peer: PeerId, now: Timestamp) {
+        let addresses = match self.relays.address_of(&peer) {
+            Some(address) => vec![address],
+            None => self.relays.circuits_to(peer),
+        };
+        let dial = DialOpts::peer_id(peer)
+            .condition(PeerCondition::Always)
+            .addresses(addresses)
+            .build();
+        self.alternatives.begun(&peer, dial.connection_id());
+        if self.swarm.dial(dial).is_err() {
+            self.alternatives.failed(&peer, now, &mut self.random);
+        }
+    }
+
+    /// Begins or ends the attempts of [`Self::dial_alternative`].
+    pub(super) fn want_alternative(&mut self, peer: PeerId, is_wanted: bool, now: Timestamp) {
+        self.attend = true;
+        if is_wanted {
+            self.alternatives.add(peer, now);
+        } else {
+            self.alternatives.remove(&peer);
+        }
+    }
+
+    pub(super) fn act_on_liveness(
+        &mut self,
+        peer: PeerId,
+        connection: ConnectionId,
+        action: LivenessAction,
+        now: Timestamp,
+    ) {
+        let links = &mut self.swarm.behaviour_mut().links;
         match action {
-            LivenessAction::Ping { peer, connection } => self.swarm.behaviour_mut().links.ping(peer, connection),
-            LivenessAction::Close { connection } => {
+            LivenessAction::Ping => links.ping(peer, connection),
+            LivenessAction::Unresponsive(is_so) if self.relays.known().contains(&peer) => {
+                self.want_alternative(peer, is_so, now)
+            }
+            LivenessAction::Unresponsive(is_so) => links.set_unresponsive(peer, connection, is_so),
+            LivenessAction::Close => {
                 tracing::debug!(%connection, "closing a dead connection");
                 self.swarm.close_connection(connection);
             }
@@ -146,6 +185,14 @@ impl Node {
 
     /// Requests a reservation from a member, so that other members can connect through it.
     pub(super) fn request_reservation(&mut self, member: PeerId, now: Timestamp) {
+        if !self
+            .peers
+            .iter()
+            .any(|(_, linked, route)| *linked == member && route.relay.is_none())
+        {
+            self.reservations.remove(&member);
+            return;
+        }
         match self.swarm.listen_on(address::circuit_of(member)) {
             Ok(listener) => self.reservations.begun(&member, listener),
             Err(error) => {
@@ -172,25 +219,31 @@ impl Node {
 
     /// Sends a frame to a peer, if it is still linked.
     pub(super) fn send_to(&mut self, peer: Peer, frame: Vec<u8>) {
-        if let Some(connection) = self.peers.connection_of(peer) {
+        if let Some(member) = self.peers.member(peer) {
             self.replica
                 .note_peer(peer, |linked| linked.bytes_out += frame.len() as u64);
-            self.swarm.behaviour_mut().links.send(connection, frame);
+            self.swarm.behaviour_mut().links.send(member, frame);
         }
     }
 
     /// Sends a gossip message to a peer, if it is still linked.
-    pub(super) fn gossip_to(&mut self, peer: Peer, bytes: Vec<u8>) {
-        if let Some(connection) = self.peers.connection_of(peer) {
+    pub(super) fn gossip_to(&mut self, peer: Peer, bytes: Vec<u8>, now: Timestamp) {
+        if let Some(member) = self.peers.member(peer) {
             self.replica
                 .note_peer(peer, |linked| linked.bytes_out += bytes.len() as u64);
-            self.swarm.behaviour_mut().links.gossip(connection, bytes);
+            // Presences get no answer.
+            let is_answered = !Gossip::is_present(message_in(&bytes));
+            if let Some(connection) = self.swarm.behaviour_mut().links.gossip(member, bytes)
+                && is_answered
+            {
+                self.liveness.sent(connection, now);
+            }
         }
     }
 
     /// Starts the loads that the replica has requested. Sends its frames and gossip messages, up to
     /// [`BROADCASTS_PER_TURN`] messages.
-    pub(super) fn flush_outgoing(&mut self) {
+    pub(super) fn flush_outgoing(&mut self, now: Timestamp) {
         self.loads.begin(self.replica.take_loads());
         let mut broadcasts = 0;
         while let Some(outgoing) = self.replica.next_outgoing() {
@@ -198,8 +251,8 @@ impl Node {
                 Outgoing::Send { peer, frame } => self.send_to(peer, frame),
                 Outgoing::Broadcast { message } => {
                     let bytes = self.gossip.publish(&message);
-                    for (peer, _) in self.peers.peers().collect::<Vec<_>>() {
-                        self.gossip_to(peer, bytes.clone());
+                    for peer in self.peers.iter().map(|(peer, ..)| peer).collect::<Vec<_>>() {
+                        self.gossip_to(peer, bytes.clone(), now);
                     }
                     broadcasts += 1;
                     if broadcasts == BROADCASTS_PER_TURN.get() {

@@ -1,13 +1,18 @@
 //! The network behaviours of a node. Their order matters.
 
 use gossipstore_core::membership::Secret;
-use libp2p::{identity::Keypair, relay, rendezvous, swarm::NetworkBehaviour};
+use libp2p::{
+    identity::Keypair,
+    multiaddr::Protocol,
+    relay, rendezvous,
+    swarm::{FromSwarm, NetworkBehaviour, behaviour::ExternalAddrConfirmed},
+};
 use rand::{SeedableRng as _, rngs::StdRng};
 
 use crate::{
     link::Links,
     node::out_of_line::Apart,
-    transport::{address, address_filter::AddressFilter, direct, known_relays::KnownRelays},
+    transport::{address_filter::AddressFilter, direct, known_relays::KnownRelays},
 };
 
 /// All protocols that a node speaks on its connections.
@@ -32,12 +37,20 @@ impl Behaviour {
     ) -> Self {
         let local = keypair.public().to_peer_id();
         Self {
-            links: Links::new(local, relays.clone(), secret.prover(), StdRng::from_rng(random)),
+            links: Links::new(local, relays, secret.prover(), StdRng::from_rng(random)),
             relay: Apart(relay),
             direct,
-            registrar: AddressFilter::new(rendezvous::client::Behaviour::new(keypair.clone()), move |address| {
-                address::relay_of(address).is_some_and(|relay| relays.contains(&relay))
-            }),
+            registrar: registrar(keypair),
         }
     }
+}
+
+/// Returns a rendezvous client with one fixed address. Members dial each other through the relay
+/// that lists them, so the address is not used. Thus a registration need not wait for the
+/// reservation, and is not repeated whenever an address changes.
+fn registrar(keypair: &Keypair) -> AddressFilter<rendezvous::client::Behaviour> {
+    let mut client = rendezvous::client::Behaviour::new(keypair.clone());
+    let addr = &Protocol::P2pCircuit.into();
+    client.on_swarm_event(FromSwarm::ExternalAddrConfirmed(ExternalAddrConfirmed { addr }));
+    AddressFilter::new(client, |_| false)
 }

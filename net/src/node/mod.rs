@@ -2,6 +2,7 @@
 
 mod actions;
 pub(crate) mod behaviour;
+mod link_events;
 pub(crate) mod out_of_line;
 mod persistence;
 pub(crate) mod swarm;
@@ -16,7 +17,7 @@ use gossipstore_core::{
     time::Timestamp,
 };
 use libp2p::{
-    Swarm,
+    PeerId, Swarm,
     core::transport::ListenerId,
     swarm::{ConnectionId, SwarmEvent},
 };
@@ -29,23 +30,33 @@ use web_time::Instant;
 use crate::{
     checked::ValidatedOptions,
     discovery::{
-        members::Members, namespaces::Namespaces, peer_exchange::Introductions, registrations::Registrations,
-        relays::Relays, upgrades::Upgrades,
+        members::{MEMBERS_WANTED, Members},
+        namespaces::Namespaces,
+        peer_exchange::Introductions,
+        registrations::Registrations,
+        relays::Relays,
+        upgrades::Upgrades,
     },
     error::{OpenError, refused},
     gossip::Gossip,
     handle::Handle,
-    link::{liveness::Liveness, peer_numbers::PeerNumbering, peers::PeerConnections, rate_limit::Cost},
+    link::{liveness::Liveness, multipath::Route, peer_numbers::PeerNumbering, peers::Peers, rate_limit::Cost},
     node::{
         behaviour::{Behaviour, BehaviourEvent},
         out_of_line::Apart,
     },
     options::IceServer,
-    replica::{SharedReplica, StorageAccess},
+    replica::{PathReport, SharedReplica, StorageAccess},
     runtime::{
-        attempts::Attempts, clock, clock::Clock, random::random_bytes, timer::Timer, wake_gate::WakeGated,
+        attempts::{Attempts, Retries},
+        clock,
+        clock::Clock,
+        random::random_bytes,
+        timer::Timer,
+        wake_gate::WakeGated,
         yield_now::YieldNow,
     },
+    status::Path,
     storage::{
         reads::Loads,
         writer::{StorageEvent, StorageWriter},
@@ -92,7 +103,8 @@ pub(crate) fn start(
         registrations: Registrations::default(),
         members: Members::new(*swarm.local_peer_id()),
         upgrades: Upgrades::new(*swarm.local_peer_id(), unable),
-        reservations: Attempts::default(),
+        reservations: Attempts::new(Retries::PATIENT),
+        alternatives: Attempts::new(Retries::URGENT),
         introductions: Introductions::default(),
         liveness: Liveness::default(),
         relays: Relays::new(addresses, known_relays, now),
@@ -102,7 +114,7 @@ pub(crate) fn start(
         replica: replica.clone(),
         gossip: Gossip::new(swarm.local_peer_id()),
         swarm: WakeGated::new(swarm),
-        peers: PeerConnections::default(),
+        peers: Peers::default(),
         peer_numbers: PeerNumbering::default(),
         random: SmallRng::from_rng(&mut random),
         timer: Timer::default(),
@@ -128,11 +140,13 @@ pub struct Node {
     /// Reservations with directly linked members, so that other members can reach this node through
     /// them. `discovery::peer_exchange` tells the others about it.
     reservations: Attempts<ListenerId>,
+    /// Second connections to relays and members whose first one is unresponsive or slow.
+    alternatives: Attempts<ConnectionId>,
     introductions: Introductions,
     liveness: Liveness,
     writer: Option<StorageWriter>,
     loads: Loads,
-    peers: PeerConnections,
+    peers: Peers,
     gossip: Gossip,
     peer_numbers: PeerNumbering,
     random: SmallRng,
@@ -234,29 +248,27 @@ impl Node {
         self.find_faults();
         if self.replica.has_network_changed() {
             self.attend = true;
-            self.liveness.woke(now);
+            self.liveness.network_changed(now);
             self.relays.retry_now(now);
             self.members.retry_now(now);
+            self.upgrades.retry_now(now);
+            self.alternatives.retry_now(now);
+        }
+        for (peer, connection, action) in self.liveness.tick(now) {
+            self.act_on_liveness(peer, connection, action, now);
         }
         if let Some(referred) = self.replica.take_referred() {
             self.attend = true;
             self.relays.refer(referred, now, &mut self.random);
         }
-        let due = |at: Option<Timestamp>| at.is_some_and(|at| at <= now);
         // Discovery and connections are checked only when one of their deadlines has passed or an
         // event concerns them.
-        if std::mem::take(&mut self.attend)
-            || due(self.relays.timeout())
-            || due(self.registrations.timeout())
-            || due(self.members.timeout())
-            || due(self.upgrades.timeout())
-            || due(self.reservations.timeout())
-            || due(self.peers.timeout())
-        {
+        if std::mem::take(&mut self.attend) || self.discovery_timeout().is_some_and(|at| at <= now) {
             self.relays.tick(now, &mut self.random);
             while let Some(action) = self.relays.next_action() {
                 self.act_on_relay(action, now);
             }
+            self.registrations.has_enough_members = self.peers.iter().count() >= MEMBERS_WANTED;
             for action in self.registrations.tick(now) {
                 self.act_on_registration(action, now);
             }
@@ -269,35 +281,41 @@ impl Node {
             for member in self.reservations.due(now) {
                 self.request_reservation(member, now);
             }
-            self.give_up_joining(now);
-            for connection in self.peers.resumable(now) {
-                self.swarm.behaviour_mut().links.read(connection);
+            for peer in self.alternatives.due(now) {
+                self.dial_alternative(peer, now);
+            }
+            for member in self.peers.resumable(now) {
+                self.swarm.behaviour_mut().links.set_paused(member, false);
             }
             self.show();
         }
-        if due(self.liveness.timeout()) {
-            for action in self.liveness.tick(now) {
-                self.act_on_liveness(action);
-            }
-        }
         self.persist(now);
-        self.flush_outgoing();
+        self.flush_outgoing(now);
         let work_left = self.replica.has_work_left();
         if work_left {
             self.yield_now.request();
         }
         let times = [
             self.replica.timeout_to_wait_for().filter(|_| !work_left),
+            self.discovery_timeout(),
+            self.liveness.timeout(),
+            self.writer.as_ref().and_then(StorageWriter::timeout),
+        ];
+        self.timer.set(times.into_iter().flatten().min(), now);
+    }
+
+    /// Returns the next deadline of discovery and connections.
+    fn discovery_timeout(&self) -> Option<Timestamp> {
+        let times = [
             self.relays.timeout(),
             self.registrations.timeout(),
             self.members.timeout(),
             self.upgrades.timeout(),
             self.reservations.timeout(),
-            self.liveness.timeout(),
+            self.alternatives.timeout(),
             self.peers.timeout(),
-            self.writer.as_ref().and_then(StorageWriter::timeout),
         ];
-        self.timer.set(times.into_iter().flatten().min(), now);
+        times.into_iter().flatten().min()
     }
 
     /// Continues the unfinished work of the replica. Its cost counts towards the rate limit of the
@@ -307,10 +325,8 @@ impl Node {
             return self.replica.feed(Input::Tick);
         };
         let Cost { work, .. } = self.replica.feed_of(peer, Input::Tick);
-        if let Some(connection) = self.peers.connection_of(peer)
-            && self.peers.keeps_busy(connection, work, now)
-        {
-            self.pause(connection);
+        if self.peers.keeps_busy(peer, work, now) {
+            self.pause(peer);
         }
         self.keeps_busy = self.keeps_busy.filter(|_| self.replica.has_work_left());
     }
@@ -327,18 +343,38 @@ impl Node {
 
     /// Pauses reading from a member that has exceeded its rate limit. Its data stays in the stream,
     /// and flow control slows the sender down.
-    fn pause(&mut self, connection: ConnectionId) {
-        self.replica.refuse(|refused| refused.throttled += 1);
-        self.swarm.behaviour_mut().links.pause(connection);
+    fn pause(&mut self, peer: Peer) {
+        if let Some(member) = self.peers.member(peer) {
+            self.replica.refuse(|refused| refused.throttled += 1);
+            self.swarm.behaviour_mut().links.set_paused(member, true);
+        }
     }
 
-    /// Updates the status of the relays, and the reasons why members are connected through them.
-    fn show(&mut self) {
-        self.replica
-            .show_relays(self.relays.status(clock::wall(), Instant::now()));
+    /// Updates the status of the relays, and of the paths to members.
+    fn show(&self) {
+        let mut relays = self.relays.status(clock::wall(), Instant::now());
+        for relay in &mut relays {
+            relay.unresponsive = relay
+                .peer
+                .is_some_and(|peer| self.liveness.unresponsive(&peer).is_some());
+        }
+        self.replica.show_relays(relays);
         self.replica.refuse(|refused| refused.members = self.members.given_up());
-        for (peer, member) in self.peers.peers() {
-            self.replica.show_relayed(peer, self.upgrades.why(&member));
+        for (peer, member, route) in self.peers.iter() {
+            self.replica.show_path(peer, self.path_report(member, route));
+        }
+    }
+
+    fn path_report(&self, member: &PeerId, route: &Route) -> PathReport {
+        PathReport {
+            path: match route.relay {
+                Some(_) => Path::Relayed,
+                None if direct::uses_turn(&self.swarm.behaviour().direct, member) => Path::Turn,
+                None => Path::Direct,
+            },
+            relayed_because: self.upgrades.why(member).map(Into::into),
+            rtt: self.liveness.rtt(route.connection),
+            is_unresponsive: route.is_unresponsive,
         }
     }
 
@@ -348,7 +384,7 @@ impl Node {
         if self.swarm.network_info().num_peers() == 0 {
             return;
         }
-        self.flush_outgoing();
+        self.flush_outgoing(self.replica.now());
         let registrar = &mut self.swarm.behaviour_mut().registrar.inner;
         for relay in self.registrations.registered_at() {
             for name in self.namespaces.registered_at(&relay) {
@@ -377,7 +413,7 @@ impl Node {
                 LoopEvent::Other => {}
             }
             self.persist(self.replica.now());
-            self.flush_outgoing();
+            self.flush_outgoing(self.replica.now());
         }
     }
 }

@@ -5,7 +5,7 @@ use std::{io, time::Duration};
 use gossipstore_core::membership::Secret;
 use libp2p::{
     Swarm, Transport as _,
-    core::{ConnectedPoint, muxing::StreamMuxerBox},
+    core::{ConnectedPoint, muxing::StreamMuxerBox, upgrade::Version},
     identity::Keypair,
     relay,
     swarm::Config,
@@ -52,6 +52,8 @@ pub(crate) fn build(secret: &Secret, random: &mut StdRng, relays: KnownRelays) -
         Apart(behaviour),
         peer,
         config
+            // Saves a round trip for each stream.
+            .with_substream_upgrade_protocol_override(Version::V1Lazy)
             .with_idle_connection_timeout(IDLE_TIMEOUT)
             .with_notify_handler_buffer_size(BROADCASTS_PER_TURN),
     ))

@@ -12,24 +12,39 @@ use crate::{
     status::{Path, PeerStatus, Refusals, RelayStatus, Role, Status, StorageKind, StorageStatus},
 };
 
-/// A linked peer, with the details that the status shows.
-#[derive(Debug)]
-pub(crate) struct Linked {
-    pub(crate) id: PeerId,
+/// The facts about the path to a peer.
+#[derive(PartialEq, Eq, Debug)]
+pub(crate) struct PathReport {
     pub(crate) path: Path,
     pub(crate) relayed_because: Option<String>,
     pub(crate) rtt: Option<Duration>,
+    pub(crate) is_unresponsive: bool,
+}
+
+impl PathReport {
+    /// The path to a peer on this device.
+    pub(crate) const LOCAL: Self = Self {
+        path: Path::Direct,
+        relayed_because: None,
+        rtt: None,
+        is_unresponsive: false,
+    };
+}
+
+/// A linked peer, with the details that the status shows.
+#[derive(Debug)]
+pub(crate) struct Linked {
+    pub(super) id: PeerId,
+    report: PathReport,
     pub(crate) bytes_in: u64,
     pub(crate) bytes_out: u64,
 }
 
 impl Linked {
-    pub(crate) fn new(id: PeerId, path: Path) -> Self {
+    pub(crate) fn new(id: PeerId, report: PathReport) -> Self {
         Self {
             id,
-            path,
-            relayed_because: None,
-            rtt: None,
+            report,
             bytes_in: 0,
             bytes_out: 0,
         }
@@ -41,15 +56,6 @@ impl SharedReplica {
     pub(crate) fn note_peer(&self, peer: Peer, note: impl FnOnce(&mut Linked)) {
         if let Some(linked) = self.lock().peers.get_mut(&peer) {
             note(linked);
-        }
-    }
-
-    /// Updates the round-trip time of a peer.
-    pub(crate) fn note_rtt(&self, peer: Peer, rtt: Duration) {
-        let mut state = self.lock();
-        if let Some(linked) = state.peers.get_mut(&peer) {
-            linked.rtt = Some(rtt);
-            state.subscribers.tell(&NodeEvent::StatusChanged);
         }
     }
 
@@ -78,14 +84,13 @@ impl SharedReplica {
         }
     }
 
-    /// Updates the reason why a peer is connected through a relay. `None` if the connection is
-    /// direct.
-    pub(crate) fn show_relayed(&self, peer: Peer, why: Option<&str>) {
+    /// Updates the path to a peer.
+    pub(crate) fn show_path(&self, peer: Peer, report: PathReport) {
         let mut state = self.lock();
         if let Some(linked) = state.peers.get_mut(&peer)
-            && linked.relayed_because.as_deref() != why
+            && linked.report != report
         {
-            linked.relayed_because = why.map(Into::into);
+            linked.report = report;
             state.subscribers.tell(&NodeEvent::StatusChanged);
         }
     }
@@ -93,18 +98,23 @@ impl SharedReplica {
 
 impl State {
     pub(super) fn status(&self) -> Status {
+        let responsive = self.peers.values().filter(|linked| !linked.report.is_unresponsive);
         Status {
             role: Role::Leader,
-            network: status::network(self.peers.values().map(|linked| linked.path), &self.relays),
+            network: status::network(responsive.map(|linked| linked.report.path), &self.relays),
             peers: self
                 .peers
                 .iter()
                 .map(|(peer, linked)| PeerStatus {
                     id: linked.id.to_string(),
-                    path: linked.path,
-                    relayed_because: linked.relayed_because.clone(),
+                    path: linked.report.path,
+                    relayed_because: linked.report.relayed_because.clone(),
                     // One decimal: browsers measure no more precisely than 0.1 ms.
-                    rtt_ms: linked.rtt.map(|rtt| (rtt.as_secs_f64() * 10_000.0).round() / 10.0),
+                    rtt_ms: linked
+                        .report
+                        .rtt
+                        .map(|rtt| (rtt.as_secs_f64() * 10_000.0).round() / 10.0),
+                    unresponsive: linked.report.is_unresponsive,
                     in_sync: self.replica.in_sync(*peer) == Some(true),
                     bytes_in: linked.bytes_in,
                     bytes_out: linked.bytes_out,

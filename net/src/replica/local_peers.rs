@@ -17,8 +17,8 @@ use gossipstore_core::{
 };
 use libp2p::PeerId;
 
-use super::{Linked, Phase, SharedReplica, State};
-use crate::{error::StoreError, replica::events::NodeEvent, runtime::yield_now::YieldNow, status::Path};
+use super::{Linked, PathReport, Phase, SharedReplica, State};
+use crate::{error::StoreError, replica::events::NodeEvent, runtime::yield_now::YieldNow};
 
 /// What waits for a replica in this process.
 #[derive(Debug, Default)]
@@ -179,7 +179,7 @@ impl SharedReplica {
             messages: Some(VecDeque::new()),
             ..LocalPeer::default()
         })?;
-        let linked = Linked::new(PeerId::random(), Path::Direct);
+        let linked = Linked::new(PeerId::random(), PathReport::LOCAL);
         self.peer_up(peer, linked);
         self.node.wake();
         Ok(peer)

@@ -31,7 +31,10 @@ use gossipstore_core::{
 };
 use web_time::Instant;
 
-pub(crate) use self::{board::Linked, outgoing::Outgoing};
+pub(crate) use self::{
+    board::{Linked, PathReport},
+    outgoing::Outgoing,
+};
 use self::{loads::Lacking, local_peers::LocalPeer, mailboxes::MailboxReport, outgoing::OutgoingQueue};
 use crate::{
     error::StoreError,

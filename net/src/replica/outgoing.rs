@@ -67,16 +67,15 @@ mod tests {
 
     use super::*;
     use crate::{
-        replica::{Linked, SharedReplica},
+        replica::{Linked, PathReport, SharedReplica},
         runtime::clock::Clock,
-        status::Path,
     };
 
     fn replica_with_a_peer() -> SharedReplica {
         let mut clock = Clock::new();
         let replica = Replica::new(Config::new(StoreId::from_name("list"), [1; 32]), clock.now());
         let replica = SharedReplica::new(replica, clock, None, Vec::new());
-        let linked = Linked::new(PeerId::random(), Path::Direct);
+        let linked = Linked::new(PeerId::random(), PathReport::LOCAL);
         replica.peer_up(Peer(0), linked);
         replica
     }

@@ -8,16 +8,48 @@ use rand::rngs::SmallRng;
 
 use crate::runtime::backoff::Backoff;
 
-/// The backoff between attempts. It can be long, because members are also connected in other ways.
-const BACKOFF: Backoff = Backoff {
-    base: Duration::from_secs(2),
-    cap: Duration::from_secs(60),
-};
+/// The pause after too many failures. By then the network may have changed unnoticed.
+const RESTED_AFTER: Duration = Duration::from_secs(60 * 60);
+
+/// When attempts are repeated.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Retries {
+    backoff: Backoff,
+    /// After this many failures, only [`Attempts::retry_now`] or a long pause leads to another.
+    failures_max: u32,
+}
+
+impl Retries {
+    /// For cheap attempts that nobody waits for.
+    pub(crate) const PATIENT: Self = Self {
+        backoff: Backoff {
+            base: Duration::from_secs(2),
+            cap: Duration::from_secs(60),
+        },
+        failures_max: u32::MAX,
+    };
+
+    /// For expensive attempts whose result depends on the network.
+    pub(crate) const FEW: Self = Self {
+        failures_max: 3,
+        ..Self::PATIENT
+    };
+
+    /// For attempts during an outage.
+    pub(crate) const URGENT: Self = Self {
+        backoff: Backoff {
+            base: Duration::from_millis(500),
+            cap: Duration::from_secs(1),
+        },
+        failures_max: 16,
+    };
+}
 
 /// The members with whom something is attempted. `Id` identifies an attempt that has begun.
 #[derive(Debug)]
 pub(crate) struct Attempts<Id> {
     members: HashMap<PeerId, Attempt<Id>>,
+    retries: Retries,
 }
 
 #[derive(Debug)]
@@ -36,15 +68,23 @@ enum State<Id> {
     Begun(Id),
 }
 
-impl<Id> Default for Attempts<Id> {
-    fn default() -> Self {
+impl<Id: PartialEq> Attempts<Id> {
+    pub(crate) fn new(retries: Retries) -> Self {
         Self {
             members: HashMap::new(),
+            retries,
         }
     }
-}
 
-impl<Id: PartialEq> Attempts<Id> {
+    /// Ends all pauses, because the network has changed.
+    pub(crate) fn retry_now(&mut self, now: Timestamp) {
+        for attempt in self.members.values_mut() {
+            if let State::Waiting { until } = &mut attempt.state {
+                *until = now;
+            }
+        }
+    }
+
     /// Adds a member, unless it was added before. Its first attempt is due at once.
     pub(crate) fn add(&mut self, member: PeerId, now: Timestamp) {
         self.members.entry(member).or_insert(Attempt {
@@ -91,7 +131,11 @@ impl<Id: PartialEq> Attempts<Id> {
     pub(crate) fn failed(&mut self, member: &PeerId, now: Timestamp, random: &mut SmallRng) {
         if let Some(attempt) = self.members.get_mut(member) {
             attempt.failures = attempt.failures.saturating_add(1);
-            let until = now + BACKOFF.delay(attempt.failures, random);
+            let until = if attempt.failures < self.retries.failures_max {
+                now + self.retries.backoff.delay(attempt.failures, random)
+            } else {
+                now + RESTED_AFTER
+            };
             attempt.state = State::Waiting { until };
         }
     }
@@ -127,7 +171,7 @@ mod tests {
     fn runs_one_attempt_with_each_member_and_repeats_it_with_backoff() {
         let member = PeerId::random();
         let mut random = SmallRng::seed_from_u64(3);
-        let mut attempts = Attempts::default();
+        let mut attempts = Attempts::new(Retries::PATIENT);
         attempts.add(member, NOW);
         assert_eq!(attempts.due(NOW), [member]);
         attempts.begun(&member, 1);
@@ -139,22 +183,22 @@ mod tests {
         assert_eq!(attempts.timeout(), None, "other ids are ignored");
         assert_eq!(attempts.ended(&1, NOW, &mut random), Some(member));
         let first = attempts.timeout().expect("the attempt is repeated");
-        assert!(first > NOW && first <= NOW + BACKOFF.base);
+        assert!(first > NOW && first <= NOW + Retries::PATIENT.backoff.base);
         assert_eq!(attempts.due(NOW), []);
         assert_eq!(attempts.due(first), [member]);
         for _ in 0..10 {
             attempts.failed(&member, NOW, &mut random);
         }
-        assert!(attempts.timeout().expect("the attempt is repeated") >= NOW + BACKOFF.cap / 2);
+        assert!(attempts.timeout().expect("the attempt is repeated") >= NOW + Retries::PATIENT.backoff.cap / 2);
         attempts.succeeded(&member);
         attempts.failed(&member, NOW, &mut random);
-        assert!(attempts.timeout().expect("the attempt is repeated") <= NOW + BACKOFF.base);
+        assert!(attempts.timeout().expect("the attempt is repeated") <= NOW + Retries::PATIENT.backoff.base);
     }
 
     #[test]
     fn attempts_nothing_with_removed_members() {
         let members = [PeerId::random(), PeerId::random()];
-        let mut attempts = Attempts::default();
+        let mut attempts = Attempts::new(Retries::PATIENT);
         members.iter().for_each(|member| attempts.add(*member, NOW));
         attempts.begun(&members[0], 1);
         assert_eq!(attempts.remove(&members[0]), Some(1));

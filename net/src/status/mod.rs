@@ -61,7 +61,9 @@ pub enum Network {
 pub enum Path {
     /// Through a relay's circuit.
     Relayed,
-    /// Without a relay.
+    /// By WebRTC through a TURN server.
+    Turn,
+    /// Without a server in between.
     Direct,
 }
 
@@ -77,6 +79,10 @@ pub struct PeerStatus {
     pub relayed_because: Option<String>,
     /// The round-trip time of the last ping in milliseconds. `None` before the first answer.
     pub rtt_ms: Option<f64>,
+    /// Whether the answer to a ping is overdue. A new connection is being tried, and the present
+    /// one is closed after some ten seconds.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub unresponsive: bool,
     /// Whether the member is known to hold exactly the same data.
     pub in_sync: bool,
     /// Bytes of session frames and gossip messages received over this link, without protocol
@@ -134,6 +140,10 @@ pub struct RelayStatus {
     pub address: String,
     /// The state of the connection to the relay.
     pub state: RelayState,
+    /// Whether the answer to a ping is overdue. A new connection is being tried, and the present
+    /// one is closed after some ten seconds.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub unresponsive: bool,
     /// Why the last attempt failed, or which service the relay refuses.
     pub error: Option<String>,
     /// By how many milliseconds the relay's clock is ahead of this device's clock (negative:
@@ -202,14 +212,18 @@ pub enum RelayState {
 pub(crate) fn network<'a>(paths: impl Iterator<Item = Path>, relays: &'a [RelayStatus]) -> Network {
     let linked = paths.fold(Network::Offline, |best, path| match (best, path) {
         (Network::Direct, _) | (_, Path::Direct) => Network::Direct,
-        (_, Path::Relayed) => Network::Relayed,
+        (_, Path::Relayed | Path::Turn) => Network::Relayed,
     });
     // `Connecting` is shown only for a relay whose last attempt did not fail, so that retries do
     // not make the status flicker.
-    let fresh = |relay: &&'a RelayStatus| relay.state == RelayState::Connecting && relay.error.is_none();
+    let fresh =
+        |relay: &&'a RelayStatus| relay.state == RelayState::Connecting && relay.error.is_none() || relay.unresponsive;
     if linked != Network::Offline {
         linked
-    } else if relays.iter().any(|relay| relay.state == RelayState::Connected) {
+    } else if relays
+        .iter()
+        .any(|relay| relay.state == RelayState::Connected && !relay.unresponsive)
+    {
         Network::Relayed
     } else if relays.iter().find(fresh).is_some() {
         Network::Connecting
@@ -224,6 +238,7 @@ mod tests {
 
     fn relay(state: RelayState, error: Option<&str>) -> RelayStatus {
         RelayStatus {
+            unresponsive: false,
             address: "a".into(),
             state,
             error: error.map(Into::into),
@@ -274,6 +289,7 @@ mod tests {
             role: Role::Leader,
             network: Network::Direct,
             peers: vec![PeerStatus {
+                unresponsive: false,
                 id: "p".into(),
                 path: Path::Direct,
                 relayed_because: None,

@@ -2,7 +2,13 @@
 
 use std::{error::Error, io};
 
-use libp2p::swarm::DialError;
+use libp2p::{core::upgrade::NegotiationError, swarm::DialError};
+
+/// Returns whether a stream failed because the other end does not support its protocol.
+pub(crate) fn is_unsupported(error: &io::Error) -> bool {
+    let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
+    matches!(inner, Some(NegotiationError::Failed))
+}
 
 /// Returns why a dial failed.
 pub(crate) fn explain_dial(error: &DialError) -> String {

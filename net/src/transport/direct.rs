@@ -6,7 +6,7 @@ use libp2p::{
     PeerId, Swarm,
     core::{muxing::StreamMuxerBox, transport::Boxed},
 };
-pub(crate) use platform::{Behaviour, listen, reservation_event, set_ice_servers, with_webrtc};
+pub(crate) use platform::{Behaviour, listen, reservation_event, set_ice_servers, uses_turn, with_webrtc};
 
 use crate::options::IceServer;
 
@@ -109,6 +109,11 @@ mod platform {
         behaviour.arranging.set_ice_servers(servers.collect());
     }
 
+    /// Returns whether a TURN server carries the connection to a member.
+    pub(crate) fn uses_turn(behaviour: &Behaviour, member: &PeerId) -> bool {
+        behaviour.arranging.uses_turn(member)
+    }
+
     /// Adds WebRTC to the other transports.
     pub(crate) fn with_webrtc(circuits: Transport, local: PeerId) -> (Transport, Behaviour) {
         let (direct, arranging) = webrtc::new(local, webrtc::Config::default());
@@ -150,6 +155,10 @@ mod platform {
     pub(crate) type Behaviour = dummy::Behaviour;
 
     pub(crate) fn set_ice_servers(_: &mut Behaviour, _: Vec<IceServer>) {}
+
+    pub(crate) fn uses_turn(_: &Behaviour, _: &PeerId) -> bool {
+        false
+    }
 
     pub(crate) fn with_webrtc(circuits: Transport, _: PeerId) -> (Transport, Behaviour) {
         (circuits, dummy::Behaviour)

@@ -10,10 +10,16 @@ use std::{
 };
 
 use gossipstore_core::time::Timestamp;
-use libp2p::{Multiaddr, PeerId};
+use libp2p::{Multiaddr, PeerId, core::ConnectedPoint, multiaddr::Protocol};
 use web_time::Instant;
 
-use crate::{status::Services, transport::address::RelayAddress};
+use crate::{
+    status::Services,
+    transport::{
+        address::{RelayAddress, relay_of},
+        address_of,
+    },
+};
 
 /// The difference from which a relay's clock is reported as wrong. Relays of other vendors may
 /// grant reservations for two hours instead of one, which looks like a clock that is one hour
@@ -106,6 +112,20 @@ impl KnownRelays {
         {
             (relay.peer, relay.clock) = (Some(peer), Clock::default());
         }
+    }
+
+    /// Returns the relay or member that carries a connection. `None` if it is no circuit.
+    pub(crate) fn carrier(&self, endpoint: &ConnectedPoint) -> Option<PeerId> {
+        let circuit = address_of(endpoint);
+        // An incoming circuit has the address at which the relay was dialled, and a URL names no
+        // identity.
+        relay_of(circuit).or_else(|| {
+            let relays = self.lock();
+            relays
+                .iter()
+                .find(|relay| relay.address.clone().with(Protocol::P2pCircuit) == *circuit)?
+                .peer
+        })
     }
 
     /// Stores the time that a relay has reported.

@@ -10,6 +10,7 @@ mod apart;
 mod catching_up;
 mod hostile;
 mod hostile_peer;
+mod large_group;
 mod local;
 mod mailbox;
 mod meeting;

@@ -1,6 +1,13 @@
 //! Helpers to start relays and members and to wait for conditions.
 
-use std::{net::SocketAddr, sync::Once, time::Duration};
+use std::{
+    net::SocketAddr,
+    sync::{
+        Arc, Once,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
 use futures::{Stream, StreamExt as _, channel::oneshot};
 use gossipstore_core::{
@@ -119,6 +126,8 @@ pub(crate) struct Cable {
     /// The address at which the relay can be reached through this connection.
     pub(crate) address: String,
     whole: watch::Sender<bool>,
+    /// The bytes of both directions.
+    pub(crate) bytes: Arc<AtomicU64>,
 }
 
 impl Cable {
@@ -130,20 +139,22 @@ impl Cable {
             .replace(&format!("/{}/", relay.socket.port()), &format!("/{port}/"));
         let (whole, is_whole) = watch::channel(true);
         let socket = relay.socket;
+        let bytes = Arc::<AtomicU64>::default();
+        let counted = bytes.clone();
         tokio::spawn(async move {
             while let Ok((near, _)) = listener.accept().await {
-                let is_whole = is_whole.clone();
+                let (is_whole, counted) = (is_whole.clone(), counted.clone());
                 tokio::spawn(async move {
                     let far = TcpStream::connect(socket).await.unwrap();
                     let (near, far) = (near.into_split(), far.into_split());
-                    let there = carry(near.0, far.1, is_whole.clone());
-                    let back = carry(far.0, near.1, is_whole);
+                    let there = carry(near.0, far.1, is_whole.clone(), &counted);
+                    let back = carry(far.0, near.1, is_whole, &counted);
                     // When one direction ends, both end.
                     tokio::select! { () = there => {}, () = back => {} }
                 });
             }
         });
-        Self { address, whole }
+        Self { address, whole, bytes }
     }
 
     pub(crate) fn pull(&self) {
@@ -155,9 +166,15 @@ impl Cable {
     }
 }
 
-async fn carry(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut is_whole: watch::Receiver<bool>) {
+async fn carry(
+    mut from: OwnedReadHalf,
+    mut to: OwnedWriteHalf,
+    mut is_whole: watch::Receiver<bool>,
+    bytes: &AtomicU64,
+) {
     let mut buffer = [0; 16 * 1024];
     while let Ok(count @ 1..) = from.read(&mut buffer).await {
+        bytes.fetch_add(count as u64, Ordering::Relaxed);
         if is_whole.wait_for(|whole| *whole).await.is_err() || to.write_all(&buffer[..count]).await.is_err() {
             return;
         }

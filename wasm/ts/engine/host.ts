@@ -85,8 +85,13 @@ export interface Refusals {
 export interface PeerStatus {
   /** The member's network id, new each time it opens the store. */
   readonly id: string;
-  /** Whether the data passes a relay. */
-  readonly path: 'relayed' | 'direct';
+  /**
+   * Whether the data passes a relay, a TURN server or neither. A large transfer also passes the
+   * relay while that is faster.
+   */
+  readonly path: 'relayed' | 'turn' | 'direct';
+  /** Set while the peer does not answer. It leaves the list after some ten seconds. */
+  readonly unresponsive?: true;
   /** For a relayed connection: what prevents a direct one, or that one is being tried. */
   readonly relayedBecause?: string;
   /** The last round trip in milliseconds; `undefined` until the first is measured. */
@@ -128,6 +133,8 @@ export interface StorageStatus {
 }
 
 export interface RelayStatus {
+  /** Set while a connected relay does not answer, and a new connection is being tried. */
+  readonly unresponsive?: true;
   /** The relay's address, as it was given. */
   readonly address: string;
   /** `waiting`: the last attempt failed, and another one follows after a pause. */

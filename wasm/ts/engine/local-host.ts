@@ -8,6 +8,7 @@ import { keepRunning } from './keep-running.js';
 import { LastKnown } from './last-known.js';
 import { type Bindings, loadWasm, onDefect } from './load.js';
 import { LastWrites, post } from './mailbox.js';
+import { onNetworkChange } from './network-changes.js';
 import { offlineStatus } from './offline-status.js';
 import { recoveryInvitationOf, saveRecoveryInvitation } from './recovery-invitation.js';
 import { StorageQuota } from './storage-quota.js';
@@ -24,9 +25,6 @@ const STATUS_INTERVAL_MS = 100;
  */
 const EARLY_KEYS_MAX = 16;
 
-/** Pages and workers have an `online` event. Other environments may have no event target here. */
-const surroundings: Partial<Pick<EventTarget, 'addEventListener' | 'removeEventListener'>> = globalThis;
-
 export class LocalHost implements StoreHost {
   /** See `EngineHost`. */
   readonly local = this;
@@ -42,6 +40,7 @@ export class LocalHost implements StoreHost {
   /** The error of calls while no store is open. */
   #gone: Failure = { code: 'Closed', message: 'the store is not open; open it first' };
   #isOver = false;
+  #ignoreNetwork: (() => void) | undefined;
   #forgetDefects: () => void = () => {};
   /** The reasons for which this store keeps a Node process running. Each function ends one. */
   readonly #reasons = new Set<() => void>();
@@ -181,7 +180,7 @@ export class LocalHost implements StoreHost {
       throw superseded;
     }
     this.#store = store;
-    surroundings.addEventListener?.('online', this.#online);
+    this.#ignoreNetwork = onNetworkChange(() => store.networkChanged());
     this.#forgetDefects = onDefect((failure) => this.#fail(failure));
     this.#problem = request.problem;
     if (isKept) this.#quota = new StorageQuota(() => this.#tellStatus());
@@ -340,8 +339,6 @@ export class LocalHost implements StoreHost {
     return this.#store?.revision ?? 0;
   }
 
-  readonly #online = (): void => this.#store?.networkChanged();
-
   async #close(store: WasmStore): Promise<string | undefined> {
     const lastWrites = this.#lastWrites;
     this.#leave({ code: 'Closed', message: 'the store is closed; open it again' });
@@ -396,7 +393,7 @@ export class LocalHost implements StoreHost {
 
   /** Detaches the engine. Later calls, and those that wait for loading, fail with `gone`. */
   #leave(gone: Failure): void {
-    surroundings.removeEventListener?.('online', this.#online);
+    this.#ignoreNetwork?.();
     this.#gone = gone;
     this.#isOver = true;
     this.#store = undefined;

@@ -1,0 +1,166 @@
+//! Simulates a large group with the real choice of members and the real forwarding of gossip.
+//! Connections take no time, and the relay answers with a sample of all members.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    time::Duration,
+};
+
+use gossipstore_core::{id::Peer, time::Timestamp};
+use libp2p::{PeerId, multihash::Multihash};
+use rand::{
+    RngExt as _, SeedableRng as _,
+    rngs::SmallRng,
+    seq::{IndexedRandom as _, SliceRandom as _},
+};
+
+use super::members::{MEMBERS_MAX, MemberAction, Members};
+use crate::gossip::{Gossip, message_in};
+
+const WRITES: usize = 20;
+
+struct Node {
+    id: PeerId,
+    members: Members,
+    gossip: Gossip,
+    links: BTreeSet<usize>,
+}
+
+struct Group {
+    relay: PeerId,
+    nodes: Vec<Node>,
+    online: BTreeMap<PeerId, usize>,
+    /// The same members, in a list to choose from.
+    registered: Vec<PeerId>,
+    now: Timestamp,
+    random: SmallRng,
+}
+
+impl Group {
+    fn new() -> Self {
+        Self {
+            relay: PeerId::random(),
+            nodes: Vec::new(),
+            online: BTreeMap::new(),
+            registered: Vec::new(),
+            now: Timestamp(0),
+            random: SmallRng::seed_from_u64(1),
+        }
+    }
+
+    fn join(&mut self) {
+        let id = PeerId::from_multihash(Multihash::wrap(0, &self.random.random::<[u8; 32]>()).unwrap()).unwrap();
+        let at = self.nodes.len();
+        let mut members = Members::new(id);
+        members.relay_reached(self.relay, self.now);
+        self.nodes.push(Node {
+            id,
+            members,
+            gossip: Gossip::new(&id),
+            links: BTreeSet::new(),
+        });
+        self.online.insert(id, at);
+        self.registered.push(id);
+        self.discover(at);
+    }
+
+    fn discover(&mut self, at: usize) {
+        let sample = self.registered.sample(&mut self.random, 16).map(|id| (*id, 300));
+        self.nodes[at].members.discovered(&self.relay, sample, self.now);
+        let mut changed = vec![at];
+        while let Some(at) = changed.pop() {
+            for action in self.nodes[at].members.tick(self.now, &mut self.random) {
+                let (MemberAction::Dial { member, .. } | MemberAction::Disconnect { member }) = action;
+                match self.online.get(&member).copied() {
+                    Some(other) => {
+                        self.set_linked(at, other, matches!(action, MemberAction::Dial { .. }));
+                        changed.push(other);
+                    }
+                    None => {
+                        self.nodes[at].members.disconnected(&member, self.now, &mut self.random);
+                        changed.push(at);
+                    }
+                }
+            }
+        }
+    }
+
+    fn set_linked(&mut self, one: usize, other: usize, is_linked: bool) {
+        for (at, to) in [(one, other), (other, one)] {
+            let id = self.nodes[to].id;
+            let node = &mut self.nodes[at];
+            if is_linked && node.links.insert(to) {
+                node.members.connected(id, Some(self.relay), self.now);
+                node.gossip.linked(&id);
+            } else if !is_linked && node.links.remove(&to) {
+                node.members.disconnected(&id, self.now, &mut self.random);
+                node.gossip.unlinked(Peer(to as u64), &id);
+            }
+        }
+    }
+
+    fn halve(&mut self) {
+        self.registered.shuffle(&mut self.random);
+        for id in self.registered.split_off(self.registered.len() / 2) {
+            let at = self.online.remove(&id).unwrap();
+            self.nodes[at]
+                .links
+                .clone()
+                .into_iter()
+                .for_each(|other| self.set_linked(at, other, false));
+        }
+        self.now = self.now + Duration::from_secs(1);
+        self.online.clone().into_values().for_each(|at| self.discover(at));
+    }
+
+    /// Gossips one message. Returns the hops to each member that it has reached, and its copies.
+    fn write(&mut self) -> (Vec<usize>, usize) {
+        let author = self.online[self.registered.choose(&mut self.random).unwrap()];
+        let bytes = self.nodes[author].gossip.publish(&self.random.random::<[u8; 16]>());
+        let mut queue = VecDeque::from_iter(self.nodes[author].links.iter().map(|to| (author, *to, 1)));
+        let (mut reached, mut copies) = (vec![0], 0);
+        while let Some((from, at, hops)) = queue.pop_front() {
+            copies += 1;
+            let node = &mut self.nodes[at];
+            if node.gossip.is_new(Peer(from as u64), message_in(&bytes)) {
+                reached.push(hops);
+                let others = node.links.iter().filter(|to| **to != from).map(|to| Peer(*to as u64));
+                let chosen = node.gossip.forward_to(&bytes, others, &mut self.random);
+                queue.extend(chosen.into_iter().map(|to| (at, to.0 as usize, hops + 1)));
+            }
+        }
+        (reached, copies)
+    }
+
+    fn check(&mut self, label: &str) {
+        let count = self.online.len();
+        let (reached, copies): (Vec<_>, Vec<_>) = (0..WRITES).map(|_| self.write()).unzip();
+        let hops = *reached.iter().flatten().max().unwrap();
+        let share = reached.concat().len() as f64 / (WRITES * count) as f64;
+        let copies = copies.iter().sum::<usize>() as f64 / (WRITES * count) as f64;
+        let links = self.nodes.iter().map(|node| node.links.len()).max().unwrap();
+        println!(
+            "| {count}{label} | {links} | {copies:.1} | {hops} | {:.3} % |",
+            share * 100.0
+        );
+        assert!(links <= MEMBERS_MAX && copies < 10.0 && share > 0.995);
+        assert!(hops <= count.ilog2() as usize + 1);
+    }
+}
+
+#[test]
+fn gossip_in_a_large_group_takes_logarithmic_time_at_a_constant_cost() {
+    println!(
+        "\n| simulated members | most links | copies of a write for each | most hops | reached without a session |"
+    );
+    println!("|---|---:|---:|---:|---:|");
+    let mut group = Group::new();
+    for count in [100, 1_000, 10_000] {
+        (group.online.len()..count).for_each(|_| group.join());
+        group.check("");
+    }
+    group.halve();
+    group.check(", after the others left at once");
+    (0..5_000).for_each(|_| group.join());
+    group.check(", half of them new");
+}

@@ -1,0 +1,61 @@
+//! One connection of a link.
+
+use std::time::Duration;
+
+use libp2p::{PeerId, swarm::ConnectionId};
+use web_time::Instant;
+
+use crate::{link::window::Window, status::Path};
+
+#[derive(Debug)]
+pub(super) struct Connection {
+    pub(super) id: ConnectionId,
+    /// The relay, if the connection is a circuit.
+    pub(super) relay: Option<PeerId>,
+    /// Whether this node has dialled.
+    pub(super) is_dialled: bool,
+    /// Whether the other end has authenticated as a member.
+    pub(super) is_proven: bool,
+    /// Whether the answer to a ping is overdue.
+    pub(super) is_unresponsive: bool,
+    /// The shortest round trip of a ping.
+    pub(super) rtt: Option<Duration>,
+    pub(super) window: Window,
+    /// The number of frames that its handler has not sent yet.
+    pub(super) waiting: usize,
+    /// The number of the next frame in each direction.
+    pub(super) next_out: u64,
+    pub(super) next_in: u64,
+    /// The weight of the frames that arrived since the last acknowledgement.
+    pub(super) unacknowledged: u64,
+    /// When it last carried data.
+    pub(super) used_at: Instant,
+}
+
+impl Connection {
+    pub(super) fn new(id: ConnectionId, relay: Option<PeerId>, is_dialled: bool, now: Instant) -> Self {
+        Self {
+            id,
+            relay,
+            is_dialled,
+            is_proven: false,
+            is_unresponsive: false,
+            rtt: None,
+            window: Window::new(path_through(relay)),
+            waiting: 0,
+            next_out: 0,
+            next_in: 0,
+            unacknowledged: 0,
+            used_at: now,
+        }
+    }
+
+    pub(super) fn path(&self) -> Path {
+        path_through(self.relay)
+    }
+}
+
+/// Returns the path through a relay, or without one.
+fn path_through(relay: Option<PeerId>) -> Path {
+    relay.map_or(Path::Direct, |_| Path::Relayed)
+}

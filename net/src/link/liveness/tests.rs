@@ -1,0 +1,114 @@
+use LivenessAction::{Close, Ping, Unresponsive};
+
+use super::*;
+
+const RTT: Duration = Duration::from_millis(100);
+const RELAY: usize = 0;
+const MEMBER: usize = 1;
+
+fn id(n: usize) -> ConnectionId {
+    ConnectionId::new_unchecked(n)
+}
+
+/// Returns a node whose relay and whose member have answered a ping at time 0.
+fn connected(kind: fn(PeerId) -> Kind) -> Liveness {
+    let (mut liveness, relay) = (Liveness::default(), PeerId::random());
+    liveness.connected(relay, id(RELAY), Kind::Relay, Timestamp(0));
+    liveness.connected(PeerId::random(), id(MEMBER), kind(relay), Timestamp(0));
+    assert_eq!(
+        run(&mut liveness, 0, &[RELAY, MEMBER]),
+        [(0, RELAY, Ping), (0, MEMBER, Ping)]
+    );
+    liveness
+}
+
+fn tick(liveness: &mut Liveness, ms: u64) -> Vec<(u64, usize, LivenessAction)> {
+    let actions = liveness.tick(Timestamp(ms)).into_iter();
+    actions
+        .map(|(_, connection, action)| (ms, usize::from(connection == id(MEMBER)), action))
+        .collect()
+}
+
+/// Returns all actions until a time. The connections in `alive` answer at once.
+fn run(liveness: &mut Liveness, until: u64, alive: &[usize]) -> Vec<(u64, usize, LivenessAction)> {
+    let mut actions = Vec::new();
+    while let Some(now) = liveness.timeout().filter(|due| due.0 <= until) {
+        for action in tick(liveness, now.0) {
+            if alive.contains(&action.1) {
+                liveness.answered(id(action.1), RTT, now);
+            }
+            actions.push(action);
+        }
+    }
+    actions
+}
+
+#[test]
+fn an_idle_member_with_a_circuit_sends_six_pings_a_minute() {
+    assert_eq!(run(&mut connected(Kind::Circuit), 60_000, &[RELAY, MEMBER]).len(), 6);
+}
+
+#[test]
+fn reports_a_vanished_member_long_before_it_is_closed() {
+    assert_eq!(
+        run(&mut connected(|_| Kind::Direct), 15_000, &[RELAY]),
+        [
+            (3_000, MEMBER, Ping),
+            (3_500, MEMBER, Ping),
+            (3_500, RELAY, Ping),
+            (4_200, MEMBER, Unresponsive(true)),
+            (13_200, MEMBER, Close)
+        ]
+    );
+}
+
+#[test]
+fn a_write_without_an_answer_reveals_a_new_address() {
+    let mut liveness = connected(Kind::Circuit);
+    liveness.sent(id(MEMBER), Timestamp(0));
+    assert_eq!(
+        run(&mut liveness, 1_500, &[]),
+        [
+            (500, MEMBER, Ping),
+            (1_000, MEMBER, Ping),
+            (1_000, RELAY, Ping),
+            (1_500, RELAY, Unresponsive(true))
+        ]
+    );
+    liveness.received(id(MEMBER), Timestamp(1_600));
+    assert_eq!(tick(&mut liveness, 1_600), [(1_600, RELAY, Unresponsive(false))]);
+}
+
+#[test]
+fn pings_when_steady_data_stops_but_not_after_single_messages() {
+    for (every, pings) in [(100, 1), (1_000, 0)] {
+        let mut liveness = connected(Kind::Circuit);
+        (0..=2_000)
+            .step_by(every)
+            .for_each(|ms| liveness.received(id(MEMBER), Timestamp(ms)));
+        assert_eq!(run(&mut liveness, 2_500, &[]).len(), pings);
+    }
+}
+
+#[test]
+fn a_late_timer_extends_each_ping_once() {
+    let mut liveness = connected(|_| Kind::Direct);
+    liveness.remove(id(MEMBER), Timestamp(0));
+    let actions = [1, 2, 3, 4].map(|minute| tick(&mut liveness, minute * 60_000).pop().map(|(.., action)| action));
+    assert_eq!(actions, [Some(Ping), None, Some(Unresponsive(true)), Some(Close)]);
+}
+
+#[test]
+fn pings_all_connections_after_sleep() {
+    assert_eq!(tick(&mut connected(Kind::Circuit), 30_000).len(), 2);
+}
+
+#[test]
+fn each_replacement_gives_the_relay_more_time() {
+    for (replacements, ms) in [(0, 500), (1, 800), (3, 2_600)] {
+        let mut liveness = connected(|_| Kind::Direct);
+        (0..replacements).for_each(|_| liveness.replaced(Timestamp(0)));
+        liveness.network_changed(Timestamp(0));
+        assert!(run(&mut liveness, ms, &[MEMBER]).contains(&(ms, RELAY, Unresponsive(true))));
+    }
+}

@@ -1,0 +1,342 @@
+//! The link to one member: one sequence of frames in each direction, over changing connections.
+//!
+//! Frames are kept until they are acknowledged. A sender that changes the connection repeats them
+//! there, and the receiver drops the copies. So each end chooses its path alone, and the replica
+//! does not notice a change. The link ends with its last connection.
+
+use std::{collections::VecDeque, time::Duration};
+
+use libp2p::{PeerId, swarm::ConnectionId};
+use web_time::Instant;
+
+use crate::{
+    link::{
+        LinkEvent,
+        connection::Connection,
+        control::Control,
+        handler::{FromLink, LinkError, ToLink},
+        handshake::LinkId,
+        outbox::{Outbox, weight},
+        ping::Answer,
+        throughput::Throughput,
+    },
+    status::Path,
+};
+
+/// After how many bytes on a connection frames are acknowledged.
+const ACKNOWLEDGED_BYTES: u64 = 32 * 1024;
+
+/// While this many frames wait in a handler, it gets no more: the other end does not read.
+const WAITING_MAX: usize = 1_024;
+
+/// How long a circuit stays unused beside a direct connection before it is closed. By then the
+/// other end uses the direct one too.
+const CIRCUIT_LINGERS: Duration = Duration::from_secs(2);
+
+/// How a member is reached.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Route {
+    /// The best connection. It carries everything except large transfers.
+    pub(crate) connection: ConnectionId,
+    /// The relay, if that connection is a circuit.
+    pub(crate) relay: Option<PeerId>,
+    /// Whether none of the connections answers.
+    pub(crate) is_unresponsive: bool,
+    /// Whether a circuit should be dialled, because the direct connection is unresponsive or slow.
+    pub(crate) wants_circuit: bool,
+}
+
+/// A request to the behaviour.
+#[derive(Debug)]
+pub(super) enum Output {
+    Report(LinkEvent),
+    Tell(ConnectionId, ToLink),
+    Close(ConnectionId),
+}
+
+#[derive(Debug)]
+pub(super) struct Link {
+    pub(super) id: LinkId,
+    /// The id at the other end, once a handshake is complete.
+    theirs: Option<LinkId>,
+    /// Oldest first. Each path has at most one that is proven, and one that is not.
+    connections: Vec<Connection>,
+    outbox: Outbox,
+    /// The number of frames that have arrived, without copies.
+    received: u64,
+    throughput: Throughput,
+    /// The last route that was reported.
+    route: Option<Route>,
+    is_paused: bool,
+    /// Whether [`LinkEvent::Drained`] was reported after the last new frame.
+    is_drained: bool,
+    pub(super) outputs: VecDeque<Output>,
+}
+
+impl Link {
+    pub(super) fn new(id: LinkId) -> Self {
+        Self {
+            id,
+            theirs: None,
+            connections: Vec::new(),
+            outbox: Outbox::default(),
+            received: 0,
+            throughput: Throughput::default(),
+            route: None,
+            is_paused: false,
+            is_drained: true,
+            outputs: VecDeque::new(),
+        }
+    }
+
+    pub(super) fn connections(&self) -> &[Connection] {
+        &self.connections
+    }
+
+    /// Returns whether the other end has dialled and has not yet authenticated as a member.
+    pub(super) fn is_stranger(&self) -> bool {
+        self.theirs.is_none() && self.connections.iter().all(|connection| !connection.is_dialled)
+    }
+
+    /// Adds a connection whose handshake begins.
+    pub(super) fn add(&mut self, new: Connection) {
+        self.close(&|old| !old.is_proven && old.path() == new.path());
+        self.connections.push(new);
+    }
+
+    /// Removes a connection. `is_ended` says whether the other end or the network closed it.
+    pub(super) fn remove(&mut self, id: ConnectionId, is_ended: bool) {
+        let Some(at) = self.position(id) else { return };
+        let relay = self.connections.remove(at).relay;
+        if self.connections.is_empty() && self.theirs.is_some() {
+            self.report(LinkEvent::Lost { relay, is_ended });
+        }
+    }
+
+    pub(super) fn send(&mut self, frame: Vec<u8>) {
+        self.outbox.push(frame);
+        self.is_drained = false;
+    }
+
+    pub(super) fn set_paused(&mut self, is_paused: bool, now: Instant) {
+        self.is_paused = is_paused;
+        for connection in self.connections.iter_mut().filter(|connection| connection.is_proven) {
+            connection.used_at = now;
+            self.outputs
+                .push_back(Output::Tell(connection.id, ToLink::Read { frames: !is_paused }));
+        }
+    }
+
+    pub(super) fn set_unresponsive(&mut self, id: ConnectionId, is_unresponsive: bool) {
+        if let Some(at) = self.position(id) {
+            self.connections[at].is_unresponsive = is_unresponsive;
+        }
+    }
+
+    /// Returns the connection for gossip.
+    pub(super) fn best(&self) -> Option<ConnectionId> {
+        self.choose(Path::Direct).map(|at| self.connections[at].id)
+    }
+
+    /// Handles an event of a connection's handler.
+    pub(super) fn handle(&mut self, connection: ConnectionId, event: FromLink, now: Instant) {
+        // The connection may have been replaced, and be closing.
+        let Some(at) = self.position(connection) else { return };
+        let found = &mut self.connections[at];
+        match event {
+            FromLink::Opened(theirs) => self.proven(at, theirs, now),
+            FromLink::Received(frame) => {
+                let bytes = frame.len();
+                match self.receive(at, frame, now) {
+                    Ok(frame) => self.report(LinkEvent::Received {
+                        connection,
+                        frame,
+                        bytes,
+                    }),
+                    Err(error) => self.fail(connection, error),
+                }
+            }
+            FromLink::Heard(message) => {
+                found.used_at = now;
+                self.report(LinkEvent::Heard { connection, message });
+            }
+            FromLink::Written(frames) => found.waiting -= frames,
+            FromLink::Pinged(Answer::Pong { rtt }) => found.rtt = Some(found.rtt.unwrap_or(rtt).min(rtt)),
+            FromLink::Pinged(Answer::Unsupported) => {}
+            FromLink::Failed(error) => self.fail(connection, error),
+        }
+    }
+
+    /// Chooses the connections, and sends the frames that are due. Call it after each change. It
+    /// needs no timer, because a direct connection is pinged every few seconds.
+    pub(super) fn advance(&mut self, now: Instant) {
+        let Some(best) = self.choose(Path::Direct) else {
+            return self.show(self.route.map(|route| Route {
+                is_unresponsive: true,
+                ..route
+            }));
+        };
+        let Connection {
+            id,
+            relay,
+            is_unresponsive,
+            rtt,
+            ..
+        } = self.connections[best];
+        let prefers_circuit = self.throughput.prefers_circuit(rtt, now);
+        let needs_circuit = relay.is_some() || is_unresponsive || prefers_circuit;
+        let has_circuit = self
+            .connections
+            .iter()
+            .any(|other| other.relay.is_some() && other.is_proven);
+        self.show(Some(Route {
+            connection: id,
+            relay,
+            is_unresponsive,
+            wants_circuit: needs_circuit && !has_circuit,
+        }));
+        self.acknowledge();
+        let carrier = self.choose(Path::Relayed).filter(|_| prefers_circuit);
+        self.transmit(carrier.unwrap_or(best), now);
+        if !needs_circuit && !self.is_paused {
+            self.close(&|old| old.relay.is_some() && old.is_proven && now - old.used_at >= CIRCUIT_LINGERS);
+        }
+    }
+
+    fn proven(&mut self, at: usize, theirs: LinkId, now: Instant) {
+        let (id, path) = (self.connections[at].id, self.connections[at].path());
+        if self.theirs.is_some_and(|known| known != theirs) {
+            // The other end has given up this link, and counts from 0 again.
+            self.close(&|old| old.is_proven);
+            self.report(LinkEvent::Lost {
+                relay: None,
+                is_ended: false,
+            });
+            let old = std::mem::replace(self, Self::new(self.id));
+            (self.connections, self.outputs) = (old.connections, old.outputs);
+        }
+        self.theirs = Some(theirs);
+        self.close(&|old| old.is_proven && old.path() == path);
+        for connection in &mut self.connections {
+            connection.is_proven |= connection.id == id;
+            connection.used_at = now;
+        }
+        self.outputs.push_back(Output::Tell(
+            id,
+            ToLink::Read {
+                frames: !self.is_paused,
+            },
+        ));
+    }
+
+    /// Returns the frame, unless it is a copy or for the link itself.
+    fn receive(&mut self, at: usize, frame: Vec<u8>, now: Instant) -> Result<Option<Vec<u8>>, LinkError> {
+        let connection = &mut self.connections[at];
+        connection.used_at = now;
+        match Control::decode(&frame) {
+            Some(Control::Resume(number)) if number <= self.received => connection.next_in = number,
+            Some(Control::Received(count)) if count <= self.outbox.end() => {
+                let bytes = self.outbox.bytes_before(count);
+                let in_flight = self.outbox.bytes_before(connection.next_out);
+                if let Some(sent_at) = self.outbox.acknowledge(count) {
+                    let queued = (now - sent_at).saturating_sub(connection.rtt.unwrap_or_default());
+                    connection.window.acknowledged(bytes, in_flight, queued);
+                    self.throughput.acknowledged(connection.path(), bytes);
+                }
+            }
+            Some(_) => return Err(LinkError::OutOfSequence),
+            None => {
+                connection.unacknowledged += weight(&frame);
+                connection.next_in += 1;
+                if connection.next_in > self.received {
+                    self.received += 1;
+                    return Ok(Some(frame));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Acknowledges frames on the connection that brought them, so that the sender measures that.
+    fn acknowledge(&mut self) {
+        for connection in &mut self.connections {
+            if connection.unacknowledged >= ACKNOWLEDGED_BYTES && connection.waiting < WAITING_MAX {
+                connection.unacknowledged = 0;
+                self.outputs
+                    .push_back(hand_over(connection, Control::Received(self.received).encode()));
+            }
+        }
+    }
+
+    /// Fills the window of a connection with the frames that it has not carried yet.
+    fn transmit(&mut self, at: usize, now: Instant) {
+        let Self { outbox, outputs, .. } = self;
+        let connection = &mut self.connections[at];
+        while connection.waiting < WAITING_MAX
+            && outbox.bytes_before(connection.next_out) < connection.window.bytes
+            && let Some(frame) = outbox.send(connection.next_out, now)
+        {
+            if connection.next_out < outbox.first() {
+                connection.next_out = outbox.first();
+                outputs.push_back(hand_over(connection, Control::Resume(outbox.first()).encode()));
+            }
+            outputs.push_back(hand_over(connection, frame));
+            connection.next_out += 1;
+            connection.used_at = now;
+        }
+        self.throughput
+            .update(connection.path(), outbox.bytes_before(outbox.end()), now);
+        if !self.is_drained && connection.waiting == 0 && connection.next_out.max(outbox.first()) == outbox.end() {
+            self.is_drained = true;
+            self.report(LinkEvent::Drained);
+        }
+    }
+
+    /// Returns the position of a proven connection: one that answers, on this path if possible.
+    fn choose(&self, path: Path) -> Option<usize> {
+        let proven = (0..self.connections.len()).filter(|at| self.connections[*at].is_proven);
+        proven.min_by_key(|at| {
+            (
+                self.connections[*at].is_unresponsive,
+                self.connections[*at].path() != path,
+            )
+        })
+    }
+
+    fn show(&mut self, route: Option<Route>) {
+        if let Some(route) = route.filter(|_| !self.connections.is_empty())
+            && self.route.replace(route) != Some(route)
+        {
+            self.report(LinkEvent::Routed(route));
+        }
+    }
+
+    fn fail(&mut self, id: ConnectionId, error: LinkError) {
+        let is_ended = error.is_end();
+        self.report(LinkEvent::Failed(error));
+        self.remove(id, is_ended);
+        self.outputs.push_back(Output::Close(id));
+    }
+
+    fn close(&mut self, is_closed: &dyn Fn(&Connection) -> bool) {
+        while let Some(at) = self.connections.iter().position(is_closed) {
+            self.outputs.push_back(Output::Close(self.connections.remove(at).id));
+        }
+    }
+
+    fn position(&self, id: ConnectionId) -> Option<usize> {
+        self.connections.iter().position(|connection| connection.id == id)
+    }
+
+    fn report(&mut self, event: LinkEvent) {
+        self.outputs.push_back(Output::Report(event));
+    }
+}
+
+fn hand_over(connection: &mut Connection, frame: Vec<u8>) -> Output {
+    connection.waiting += 1;
+    Output::Tell(connection.id, ToLink::Send(frame))
+}
+
+#[cfg(test)]
+mod tests;
