@@ -17,6 +17,7 @@ const BENCHES = {
   relay: ['cargo', 'bench', '--locked', '-p', 'gossipstore-relay', '--bench', 'load', '--'],
   members: script('members'),
   direct: script('direct'),
+  networks: script('networks'),
   durable: script('durable'),
   crossing: script('crossing'),
   codec: script('codec'),

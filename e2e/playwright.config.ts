@@ -28,7 +28,7 @@ export default defineConfig<object, Settings>({
     {
       name: 'firefox',
       use: { browsers: ['firefox'] },
-      testIgnore: ['deploy.spec.ts', 'sleep.spec.ts'],
+      testIgnore: ['deploy.spec.ts', 'routers.spec.ts', 'sleep.spec.ts'],
       ...inOtherBrowsers,
     },
     // Projects with two browsers test that they are compatible. The person who joins later starts

@@ -2,7 +2,7 @@
 // second. It requires only Node and Rust with rustup. It installs exact versions (see
 // `versions.mjs`), and keeps tools that take minutes to compile outside the checkout (see
 // `paths.mjs`).
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { ask, dim, duration, Failure, green, heading, isMain, main, run } from './console.mjs';
 import { isLong } from './form.mjs';
@@ -223,12 +223,20 @@ async function needLaboratory() {
     ask('nft', ['-v']),
     ask('openssl', ['version']),
     ask('curl', ['-V']),
+    ask('python3', ['-V']),
+    ask(join(SERVERS, 'usr', 'bin', 'turnserver'), ['--version']),
   ]);
-  if (!found.includes(undefined) && existsSync(SERVERS)) return;
-  await aptInstall('tools for network namespaces', ['iproute2', 'nftables', 'openssl', 'curl']);
+  if (!found.includes(undefined)) return;
+  await aptInstall('tools for network namespaces', ['iproute2', 'nftables', 'openssl', 'curl', 'python3']);
+  // The names of these packages differ between the versions of Debian.
+  const dependencies = (await ask('apt-cache', ['depends', '--important', 'coturn'])) ?? '';
+  await aptInstall('libraries of coturn', dependencies.match(/(?<=: )lib\S+/g) ?? []);
   const cwd = `${SERVERS}.new`;
   mkdirSync(cwd, { recursive: true });
-  await run('nginx, Caddy and Pebble', 'apt-get', ['download', 'nginx', 'caddy', 'pebble'], { cwd, remedy: RETRY });
+  await run('nginx, Caddy, Pebble and coturn', 'apt-get', ['download', 'nginx', 'caddy', 'pebble', 'coturn'], {
+    cwd,
+    remedy: RETRY,
+  });
   for (const file of readdirSync(cwd).filter((name) => name.endsWith('.deb'))) {
     await run(file, 'dpkg-deb', ['--extract', file, '.'], { cwd });
   }

@@ -4,54 +4,27 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { GossipStore, OpenOptions } from '@gossipstore/core';
-import { type Browser, test as base, expect, type Page } from '@playwright/test';
-import { CHROMIUM_FLAGS } from '../../scripts/chromium.mjs';
-import { findChromium, PACKAGE_DIST, ROOT } from '../../scripts/paths.mjs';
-import { DOMAIN, hasNamespaces, INTERNET, Network } from '../netlab/network.ts';
+import type { OpenOptions } from '@gossipstore/core';
+import { expect, type Page } from '@playwright/test';
+import { ROOT } from '../../scripts/paths.mjs';
+import { DOMAIN, INTERNET } from '../netlab/addresses.mjs';
+import { test as base } from '../netlab/fixture.ts';
+import type { Network } from '../netlab/network.mjs';
+import { Tab } from '../netlab/tab.mjs';
 import { get, set, status, synced } from '../store.ts';
 
 /** Opens the store in a new home. */
 type Visit = (options: OpenOptions) => Promise<Page>;
 
-const test = base.extend<{ network: Network; visit: Visit }>({
-  // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's needs from its pattern.
-  network: async ({}, use, info) => {
-    const network = new Network();
-    await use(network);
-    network.remove();
-    if (info.status !== info.expectedStatus) console.log(network.server.log.slice(-4_000));
-  },
-
-  visit: async ({ network, playwright }, use) => {
-    const browsers: Browser[] = [];
-    await use(async (options) => {
-      const home = network.home();
-      home.start(`node -e "import('${ROOT}/scripts/serve.mjs').then(({ serve }) => serve('${PACKAGE_DIST}', 80))"`);
-      const executablePath = network.write(
-        `chromium${browsers.length}`,
-        `#!/bin/sh\nexec ${home.enter} ${findChromium()} "$@"`,
-      );
-      // The tests check certificates with curl.
-      const args = [...CHROMIUM_FLAGS, '--no-proxy-server', '--ignore-certificate-errors'];
-      const browser = await playwright.chromium.launch({ executablePath, args });
-      browsers.push(browser);
-      const page = await browser.newPage();
-      await expect.poll(() => home.listens(80)).toBe(true);
-      await page.goto('http://localhost/package.json');
-      await page.evaluate(async (options) => {
-        const core: { GossipStore: typeof GossipStore } = await import(`${location.origin}/index.js`);
-        window.gossipstore = {
-          store: await core.GossipStore.open('list', { secret: new Uint8Array(32), ...JSON.parse(options) }),
-        };
-      }, JSON.stringify(options));
-      return page;
-    });
-    for (const browser of browsers) await browser.close();
-  },
+const test = base.extend<{ visit: Visit }>({
+  visit: ({ network }, use) =>
+    use(async (options) => {
+      // Its browser accepts any certificate. The tests check them with curl.
+      const tab = await Tab.on(network, network.router().computer());
+      await tab.open(options);
+      return tab.page;
+    }),
 });
-
-test.skip(!hasNamespaces(), 'network namespaces need root on Linux');
 
 /** Returns the first block of code in a language after a heading of the guide. */
 function guide(heading: string, language: string): string {
@@ -60,14 +33,6 @@ function guide(heading: string, language: string): string {
   if (block === undefined) throw new Error(`no ${language} under "${heading}"`);
   // `relay.spec.ts` tests the npm package. Files of the guide lie in the network's folder.
   return block.replace(/(sudo )?npx @gossipstore\/relay/, 'gossipstore-relay').replaceAll('/etc/ssl/relay/', '');
-}
-
-/** Makes a self-signed certificate for the server. */
-function certify({ server }: Network): void {
-  const names = `-subj /CN=${DOMAIN} -addext subjectAltName=DNS:${DOMAIN} -addext basicConstraints=CA:false`;
-  server.run(
-    `openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes ${names} -keyout privkey.pem -out fullchain.pem`,
-  );
 }
 
 /** Waits until the relay answers with a certificate that the file `roots` vouches for. */
@@ -93,7 +58,7 @@ async function checkRelay(visit: Visit, url: string): Promise<void> {
 
 /** Starts a certificate authority. Returns the environment that makes the relay use it. */
 async function startPebble(network: Network, seconds: number): Promise<Record<string, string>> {
-  certify(network);
+  network.certify();
   const pebble = {
     listenAddress: ':14000',
     managementListenAddress: ':15000',
@@ -139,13 +104,13 @@ test('the relay renews its certificate', async ({ network }) => {
 });
 
 test('the relay reloads a certificate from files, unless they are invalid', async ({ network }) => {
-  certify(network);
+  network.certify();
   network.server.start(guide('Your own certificate', 'sh'));
   await untilTrusted(network, 'fullchain.pem');
   network.write('privkey.pem', 'half written');
   await expect.poll(() => network.server.log).toContain('keeping the previous certificate');
   await untilTrusted(network, 'fullchain.pem');
-  certify(network);
+  network.certify();
   await untilTrusted(network, 'fullchain.pem');
   expect(() => network.server.run(`curl -sf http://${DOMAIN}:443/healthz`)).toThrow();
   expect(network.server.run('curl -sf http://localhost:443/metrics')).toContain('gossipstore_relay');
@@ -153,7 +118,7 @@ test('the relay reloads a certificate from files, unless they are invalid', asyn
 
 const PROXIES = {
   nginx(network: Network) {
-    certify(network);
+    network.certify();
     const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi']
       .map((kind) => `${kind}_temp_path ${kind};`)
       .join('');

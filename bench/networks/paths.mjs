@@ -1,0 +1,54 @@
+/** Finds out which path people get behind each kind of router, and what their status says. */
+
+import { LINE } from '../../e2e/netlab/people.mjs';
+import { Tab } from '../../e2e/netlab/tab.mjs';
+import { inLaboratory } from './contenders.mjs';
+
+const SYMMETRIC = { kind: 'symmetric' };
+const OFFICE = { kind: 'office' };
+
+/** Each returns a scene, given the ICE servers of coturn and the laboratory. */
+const SCENES = {
+  'one home': () => ({ routers: [{}] }),
+  'two homes, Firefox and Chromium': () => ({ browser: 'firefox' }),
+  'five people in five homes': () => ({ others: 3 }),
+  'two homes, `ice: []`': () => ({ options: { ice: [] } }),
+  "one home behind a carrier's NAT": (_, network) => ({ routers: [{}, { behind: network.router() }] }),
+  "both behind one carrier's NAT without hairpinning": (_, network) => ({
+    routers: Array(2).fill({ behind: network.router() }),
+  }),
+  'home and symmetric router': () => ({ routers: [{}, SYMMETRIC] }),
+  'symmetric routers with IPv6, STUN on both families': ({ stun }) => ({
+    routers: Array(2).fill({ ...SYMMETRIC, ipv6: true }),
+    options: { ice: [stun] },
+  }),
+  'symmetric routers, TURN': ({ udp }) => ({ routers: [SYMMETRIC, SYMMETRIC], options: { ice: [udp] } }),
+  'the same with a wrong password': ({ udp }) => ({
+    routers: [SYMMETRIC, SYMMETRIC],
+    options: { ice: [{ ...udp, credential: 'wrong' }] },
+  }),
+  'home and office (only TCP 80 and 443)': () => ({ routers: [{}, OFFICE] }),
+  'the same with TURN on TCP 443': ({ tcp }) => ({ routers: [{}, OFFICE], options: { ice: [tcp] } }),
+};
+
+/** Yields the rows of the table. Different answers of the people would all be listed. */
+export async function* paths(contender) {
+  yield '| who | `path` | `relayedBecause` |\n|---|---|---|';
+  for (const [who, sceneOf] of Object.entries(SCENES)) {
+    const peers = await inLaboratory(contender, async (meet, network, options) => {
+      const { others = 0, ...scene } = sceneOf(await network.startTurn(), network);
+      const { ada, ben } = await meet(scene);
+      const readers = [ben];
+      while (readers.length <= others) {
+        readers.push(await Tab.on(network, network.router({ line: LINE }).computer()));
+        await readers.at(-1).open(options);
+      }
+      const settled = await Promise.all([ada, ...readers].map((tab) => tab.settled(readers.length)));
+      await ada.fill(1);
+      for (const tab of readers) await tab.holding(1);
+      return settled.flat();
+    });
+    const all = (field) => (peers ? [...new Set(peers.map((peer) => peer[field]))].join(' / ') : '**no data**');
+    yield `| ${who} | ${all('path')} | ${all('relayedBecause')} |`;
+  }
+}
