@@ -42,5 +42,10 @@ export async function openBrowser(network, computer, site, name = 'chromium') {
   const browser = await LAUNCHERS[name](script, computer);
   network.cleanups.push(() => browser.close());
   await computer.listening(80);
-  return browser.newPage({ ignoreHTTPSErrors: true });
+  const page = await browser.newPage({ ignoreHTTPSErrors: true });
+  // Playwright gets a copy of each WebSocket message, which slows transfers down. It has no public
+  // switch for that.
+  if (name === 'chromium')
+    await page._connection.toImpl(page).delegate._mainFrameSession._client.send('Network.disable');
+  return page;
 }

@@ -103,9 +103,9 @@ pub(crate) const REGISTRATIONS_PER_PEER: usize = 16;
 pub(crate) const RECORD_BYTES_MAX: usize = 4 * 1024;
 
 /// Maximum number of registration and discovery requests of one member per minute. For each open
-/// store, a member registers every few minutes, asks for others twice a minute, and sends two more
+/// store, a member registers every few minutes, asks for others as often, and sends two more
 /// requests when it connects, each time under the namespaces of two days. With 16 stores, that
-/// makes about 150 requests.
+/// makes fewer than 150 requests.
 pub(crate) const REQUESTS_PER_MINUTE: u32 = 192;
 
 /// Maximum number of concurrent rendezvous requests on one connection. A member sends three when

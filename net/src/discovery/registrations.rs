@@ -17,7 +17,7 @@ pub(crate) const REGISTERED_FOR_SECONDS: u64 = 5 * 60;
 pub(crate) const MEMBERS_ASKED: u64 = 256;
 
 /// The interval at which the node asks a relay for members. New members dial by themselves.
-const DISCOVER_EVERY: Duration = Duration::from_secs(60);
+const DISCOVER_EVERY: Duration = Duration::from_secs(90);
 
 /// The delay before a request that a relay has refused is repeated.
 const RETRY_AFTER: Duration = Duration::from_secs(10);
@@ -39,7 +39,7 @@ pub(crate) enum RegistrationAction {
 pub(crate) struct Registrations {
     relays: OrderedMap<PeerId, Registration>,
     /// While this is set, requests for members wait. In a large group the answers are long.
-    pub(crate) has_enough_members: bool,
+    has_enough_members: bool,
 }
 
 /// The registration at one relay. A time of `None` means that the request is in progress.
@@ -74,6 +74,16 @@ impl Registrations {
         if let Some(registration) = self.relays.get_mut(relay) {
             registration.register_at = Some(now);
             registration.announcing += 1;
+        }
+    }
+
+    /// Sets whether the node has enough links. If it has just lost some, it asks for members at
+    /// once, because all that it knows may have left.
+    pub(crate) fn set_enough_members(&mut self, has_enough: bool, now: Timestamp) {
+        if std::mem::replace(&mut self.has_enough_members, has_enough) && !has_enough {
+            for registration in self.relays.values_mut() {
+                registration.discover_at = registration.discover_at.map(|_| now);
+            }
         }
     }
 
@@ -291,9 +301,13 @@ mod tests {
     #[test]
     fn asks_for_members_only_while_more_are_needed() {
         let mut bench = Bench::new();
-        bench.registrations.has_enough_members = true;
+        bench.registrations.set_enough_members(true, bench.now);
         assert_eq!((bench.tick().len(), bench.registrations.timeout()), (1, None));
-        bench.registrations.has_enough_members = false;
+        bench.registrations.set_enough_members(false, bench.now);
+        assert_eq!(bench.tick(), [bench.discover()]);
+        bench.discovered();
+        bench.registrations.set_enough_members(true, bench.now);
+        bench.registrations.set_enough_members(false, bench.now);
         assert_eq!(bench.tick(), [bench.discover()]);
     }
 

@@ -59,8 +59,8 @@ impl Kind {
     fn interval(self) -> Duration {
         Duration::from_secs(match self {
             Self::Direct => 3,
-            Self::Relay => 12,
-            Self::Circuit(_) => 60,
+            Self::Relay => 15,
+            Self::Circuit(_) => 120,
         })
     }
 }

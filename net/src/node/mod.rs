@@ -268,7 +268,8 @@ impl Node {
             while let Some(action) = self.relays.next_action() {
                 self.act_on_relay(action, now);
             }
-            self.registrations.has_enough_members = self.peers.iter().count() >= MEMBERS_WANTED;
+            self.registrations
+                .set_enough_members(self.peers.iter().count() >= MEMBERS_WANTED, now);
             for action in self.registrations.tick(now) {
                 self.act_on_registration(action, now);
             }

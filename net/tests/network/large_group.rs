@@ -1,6 +1,6 @@
 //! Many members of one store at once: 24, or 200 in the long form. Prints what a write costs.
 
-use std::{sync::atomic::Ordering, time::Instant};
+use std::{collections::HashMap, sync::atomic::Ordering, time::Instant};
 
 use futures::future::join_all;
 
@@ -14,8 +14,8 @@ const WRITES: usize = 10;
 async fn until_settled(members: &[Member]) {
     for member in members {
         member
-            .until_status("six peers in sync", |status| {
-                status.peers.len() >= 6 && status.peers.iter().all(|peer| peer.in_sync)
+            .until_status("peers in sync", |status| {
+                status.peers.len() >= 3 && status.peers.iter().all(|peer| peer.in_sync)
             })
             .await;
     }
@@ -36,7 +36,12 @@ async fn join(members: &mut Vec<Member>, count: usize, cable: &Cable) {
 async fn write(members: &[Member], cable: &Cable, label: &str) {
     until_settled(members).await;
     let peers = || members.iter().map(|member| member.handle.status().peers);
-    let received = || peers().flatten().map(|peer| peer.bytes_in).sum::<u64>();
+    let received = || -> HashMap<_, _> {
+        let links = peers()
+            .enumerate()
+            .flat_map(|(at, peers)| peers.into_iter().map(move |peer| (at, peer)));
+        links.map(|(at, peer)| ((at, peer.id), peer.bytes_in)).collect()
+    };
     let before = (received(), cable.bytes.load(Ordering::Relaxed));
     let mut times = Vec::new();
     for writer in &members[..WRITES] {
@@ -52,7 +57,8 @@ async fn write(members: &[Member], cable: &Cable, label: &str) {
     times.sort();
     let (count, each) = (members.len(), times.len() as u64);
     let links = peers().map(|peers| peers.len()).max().unwrap();
-    let payload = received().saturating_sub(before.0) / each;
+    let added = |(link, bytes): (_, u64)| bytes.saturating_sub(before.0.get(&link).copied().unwrap_or_default());
+    let payload = received().into_iter().map(added).sum::<u64>() / each;
     // Each byte crosses the cable twice: to the relay, and from it.
     let wire = (cable.bytes.load(Ordering::Relaxed) - before.1) / 2 / each;
     println!(

@@ -37,9 +37,9 @@ use crate::{
     tasks::Seat,
 };
 
-/// Time in which the next request must arrive with all its headers. It covers the pause between two
-/// requests.
-const NEXT_PATIENCE: Duration = Duration::from_secs(30);
+/// Time in which the next request must arrive with all its headers. Members read their mailbox once
+/// a minute, and a new TLS connection would cost three times as many bytes as that request.
+const NEXT_PATIENCE: Duration = Duration::from_secs(75);
 
 /// The same for proxies. They keep connections open for up to two minutes (Caddy's default), and
 /// lose a request if the relay closes such a connection first.

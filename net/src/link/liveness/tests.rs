@@ -44,8 +44,8 @@ fn run(liveness: &mut Liveness, until: u64, alive: &[usize]) -> Vec<(u64, usize,
 }
 
 #[test]
-fn an_idle_member_with_a_circuit_sends_six_pings_a_minute() {
-    assert_eq!(run(&mut connected(Kind::Circuit), 60_000, &[RELAY, MEMBER]).len(), 6);
+fn an_idle_member_with_a_circuit_sends_four_pings_a_minute() {
+    assert_eq!(run(&mut connected(Kind::Circuit), 60_000, &[RELAY, MEMBER]).len(), 4);
 }
 
 #[test]
