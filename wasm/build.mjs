@@ -205,7 +205,7 @@ function keepSizes(sizes) {
   const readme = readFileSync(path, 'utf8');
   const updated = Object.entries(sizes).reduce((text, [name, bytes]) => {
     const rounded = Number((bytes / 1_000).toPrecision(2));
-    return text.replace(new RegExp(`(<!-- ${name} -->)\\d+`), `$1${rounded}`);
+    return text.replace(new RegExp(`(<!-- ${name} -->)[\\d.]+`), `$1${rounded}`);
   }, readme);
   if (updated !== readme) writeFileSync(path, updated);
 }
