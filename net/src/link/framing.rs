@@ -211,6 +211,21 @@ mod tests {
     }
 
     #[test]
+    fn skipping_keeps_the_first_and_the_last_frame() {
+        let mut writer = Writer::new(Vec::new());
+        for frame in 5..10 {
+            writer.push(&[frame]);
+            writer.skip_to_last();
+        }
+        assert!(
+            writer
+                .poll(&mut Context::from_waker(std::task::Waker::noop()))
+                .is_ready()
+        );
+        assert_eq!(writer.stream, [1, 5, 1, 9]);
+    }
+
+    #[test]
     fn reads_the_frames_that_were_written() {
         let frames = [vec![], vec![1], vec![2; 300], vec![3; FRAME_BYTES_MAX]];
         let mut writer = Writer::new(Cursor::new(Vec::new()));

@@ -229,6 +229,14 @@ impl Liveness {
         self.connections.iter().find(is_it).map(|watched| watched.id)
     }
 
+    /// Returns the circuits through a relay.
+    pub(crate) fn circuits(&self, relay: PeerId) -> impl Iterator<Item = ConnectionId> {
+        self.connections
+            .iter()
+            .filter(move |watched| watched.kind == Kind::Circuit(relay))
+            .map(|watched| watched.id)
+    }
+
     /// Returns the last round trip of a connection.
     pub(crate) fn rtt(&self, id: ConnectionId) -> Option<Duration> {
         self.connections.iter().find(|watched| watched.id == id)?.rtt
@@ -242,10 +250,11 @@ impl Liveness {
             let action = watched.expire(patience, now);
             self.actions
                 .extend(action.map(|action| (watched.peer, watched.id, action)));
+            let peer = watched.peer;
             match (watched.state, watched.kind) {
                 _ if has_slept => self.network_changed(now),
                 (State::Unresponsive, Kind::Relay) => self.network_changed(now),
-                (State::Late, _) => self.ping(&|other| other.kind == Kind::Relay, now),
+                (State::Late, _) => self.ping(&|other| other.kind == Kind::Relay || other.peer == peer, now),
                 _ => {}
             }
         }

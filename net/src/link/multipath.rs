@@ -42,7 +42,7 @@ pub(crate) struct Route {
     pub(crate) relay: Option<PeerId>,
     /// Whether none of the connections answers.
     pub(crate) is_unresponsive: bool,
-    /// Whether a circuit should be dialled, because the direct connection is unresponsive or slow.
+    /// Whether a circuit should be dialled, because the best connection is unresponsive or slow.
     pub(crate) wants_circuit: bool,
 }
 
@@ -188,7 +188,7 @@ impl Link {
         let has_circuit = self
             .connections
             .iter()
-            .any(|other| other.relay.is_some() && other.is_proven);
+            .any(|other| other.relay.is_some() && other.is_proven && !other.is_unresponsive);
         self.show(Some(Route {
             connection: id,
             relay,

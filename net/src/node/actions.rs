@@ -72,6 +72,10 @@ impl Node {
                 self.members.relay_is_back(&peer, now);
             }
             RelayAction::Gone(peer) => {
+                // yamux does not wake the readers of a connection that this end closes.
+                for circuit in self.liveness.circuits(peer) {
+                    self.swarm.close_connection(circuit);
+                }
                 self.namespaces.forget(&peer);
                 self.registrations.relay_gone(&peer);
                 self.members.relay_gone(&peer);
@@ -136,7 +140,7 @@ impl Node {
         }
     }
 
-    /// Dials a second connection to a relay, or a circuit to a directly linked member.
+    /// Dials a second connection to a relay, or a circuit to a linked member.
     pub(super) fn dial_alternative(&mut self, peer: PeerId, now: Timestamp) {
         let addresses = match self.relays.address_of(&peer) {
             Some(address) => vec![address],

@@ -54,3 +54,19 @@ fn registrar(keypair: &Keypair) -> AddressFilter<rendezvous::client::Behaviour> 
     client.on_swarm_event(FromSwarm::ExternalAddrConfirmed(ExternalAddrConfirmed { addr }));
     AddressFilter::new(client, |_| false)
 }
+
+#[cfg(test)]
+mod tests {
+    use libp2p::{PeerId, swarm::behaviour::ExternalAddrExpired};
+
+    use super::*;
+
+    #[test]
+    fn registrations_do_not_depend_on_the_addresses_of_the_node() {
+        let mut registrar = registrar(&Keypair::generate_ed25519());
+        let addr = &Protocol::P2pCircuit.into();
+        registrar.on_swarm_event(FromSwarm::ExternalAddrExpired(ExternalAddrExpired { addr }));
+        let name = rendezvous::Namespace::from_static("store");
+        assert!(registrar.inner.register(name, PeerId::random(), None).is_ok());
+    }
+}

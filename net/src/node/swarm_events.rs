@@ -164,7 +164,10 @@ impl Node {
             BehaviourEvent::Direct(event) => {
                 let has_changed = match direct::reservation_event(event) {
                     Some(ReservationEvent::Came(member)) => self.introductions.add(member),
-                    Some(ReservationEvent::Left(member)) => self.introductions.remove(member),
+                    // libp2p reports this for any connection, also for a circuit.
+                    Some(ReservationEvent::Left(member)) => {
+                        !self.swarm.is_connected(&member) && self.introductions.remove(member)
+                    }
                     None => false,
                 };
                 if has_changed {

@@ -29,6 +29,7 @@ use libp2p::{
         THandlerInEvent, THandlerOutEvent, ToSwarm,
     },
 };
+use tokio::sync::watch;
 
 pub(crate) use self::wire::{Services, Status};
 use self::{
@@ -73,6 +74,9 @@ pub(crate) struct Circuits {
     limits: Limits,
     services: Services,
     connections: HashMap<ConnectionId, Source>,
+    /// Tells the circuits of a connection when the relay has closed it. yamux does not wake their
+    /// readers then.
+    closings: HashMap<ConnectionId, watch::Sender<()>>,
     members: HashMap<PeerId, Member>,
     places: Shares<PeerId>,
     sites: HashMap<Site, Traffic>,
@@ -108,6 +112,7 @@ impl Circuits {
     pub(crate) fn new(limits: Limits, services: Services) -> Self {
         Self {
             connections: HashMap::new(),
+            closings: HashMap::new(),
             members: HashMap::new(),
             places: Shares::new(limits.reservations, limits.connections_per_address),
             sites: HashMap::new(),
@@ -213,10 +218,16 @@ impl Circuits {
         let counted = [member, other].map(|member| Arc::clone(&member.circuits));
         let buckets = [source, self.connections.get(&connection).copied().unwrap_or(source)]
             .map(|source| self.buckets(source, now));
+        let [mut one, mut other] =
+            [asked.connection, connection].map(|end| self.closings.entry(end).or_default().subscribe());
         let (opened, stream) = oneshot::channel();
         let circuit = circuit(asked, stream, buckets, self.limit(), self.limits.clone());
         let spawned = self.running.spawn(source, |_| async move {
-            circuit.await;
+            tokio::select! {
+                () = circuit => {}
+                Ok(()) = one.changed() => {}
+                Ok(()) = other.changed() => {}
+            }
             drop(counted);
         });
         self.events.extend(spawned.is_ok().then_some(ToSwarm::NotifyHandler {
@@ -380,7 +391,15 @@ impl NetworkBehaviour for Circuits {
                 });
                 member.connections.push(established.connection_id);
             }
-            FromSwarm::ConnectionClosed(closed) => self.ended(&closed.peer_id, closed.connection_id),
+            FromSwarm::ConnectionClosed(closed) => {
+                // If the member has closed it, its last data is still forwarded.
+                if let Some(closing) = self.closings.remove(&closed.connection_id)
+                    && closed.cause.is_none()
+                {
+                    closing.send_replace(());
+                }
+                self.ended(&closed.peer_id, closed.connection_id);
+            }
             FromSwarm::ListenFailure(failure) => drop(self.connections.remove(&failure.connection_id)),
             _ => {}
         }

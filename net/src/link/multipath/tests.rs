@@ -185,6 +185,9 @@ fn asks_for_a_circuit_if_the_direct_connection_is_slow_or_unresponsive() {
         let circuit = pair.connect(Path::Relayed, 6_000_000, 100);
         pair.run(4_000);
         assert_eq!((pair.received, pair.links[0].best()), (400, Some(circuit)));
+        pair.links[0].set_unresponsive(circuit, true);
+        pair.run(1);
+        assert!(pair.wants_circuit());
     }
 }
 
