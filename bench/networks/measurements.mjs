@@ -14,7 +14,7 @@ const GIVEN_UP_MS = 40_000;
 const VALUES = 2_000;
 const SYMMETRIC = [{ kind: 'symmetric' }, { kind: 'symmetric' }];
 
-/** Ben opens the store with filled caches, while Ada is online. */
+/** Ben joins the store with filled caches, while Ada is online. */
 async function meeting(meet, mailbox) {
   const before = async (ada, ben) => {
     await ada.fill(1);
@@ -80,11 +80,13 @@ async function writing(meet) {
 
 /** Returns the kilobytes in a minute between the server and one home, after the first attempts. */
 async function idling(meet, routers) {
-  const { ben, router } = await meet({ routers, options: { mailbox: true } });
-  await ben.settled();
-  await setTimeout(55_000);
+  const { ada, ben, router } = await meet({ routers, options: { mailbox: true } });
+  await ada.fill(1);
+  await ben.holding(1, GIVEN_UP_MS);
+  await setTimeout(75_000);
   const before = router.serverBytes;
   await setTimeout(120_000);
+  if ((await ben.status()).peers.length === 0) return undefined;
   return [(router.serverBytes - before) / 2_000];
 }
 

@@ -17,6 +17,9 @@ class Store extends EventTarget {
     });
   }
 
+  /** y-webrtc has no invitations: members open the same name. */
+  invite() {}
+
   changes() {
     const start = (queue) => this.#map.observe((_, { local }) => queue.enqueue({ origin: local ? 'local' : 'remote' }));
     return new ReadableStream({ start });

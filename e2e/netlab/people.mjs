@@ -28,6 +28,7 @@ export async function couple(network, { routers = [{}, {}], options, site, brows
     Tab.on(network, computer, { site, browser }),
   ]);
   await ada.open(all);
+  const invitation = await ada.page.evaluate(() => window.gossipstore.store.invite());
   await before?.(ada, ben);
-  return { ada, ben, router, computer, openedAt: await ben.open(all) };
+  return { ada, ben, router, computer, openedAt: await ben.open({ ...all, invitation }) };
 }

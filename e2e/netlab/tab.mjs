@@ -29,11 +29,14 @@ export class Tab {
     await this.#load();
   }
 
-  /** Opens the store. Returns the time of the call. */
+  /** Opens the store, or joins it if there is an invitation. Returns the time of the call. */
   open(options) {
-    return this.page.evaluate(async (options) => {
+    return this.page.evaluate(async ({ invitation, ...options }) => {
+      const { GossipStore } = window.library;
       const calledAt = Date.now();
-      const store = await window.library.GossipStore.open('list', { secret: new Uint8Array(32), ...options });
+      const store = await (invitation
+        ? GossipStore.join(invitation, options)
+        : GossipStore.open('list', { secret: new Uint8Array(32), ...options }));
       Object.assign(window, { gossipstore: { store }, arrivals: [], statuses: [] });
       void (async () => {
         for await (const { origin } of store.changes({ prefix: 'beat/' })) {
