@@ -61,9 +61,8 @@ pub(crate) enum RelayAction {
     /// Listen on the relay's circuit, which requests a reservation. Report the listener with
     /// [`Relays::reserving`], or a failure with [`Relays::failed`].
     Reserve { relay: PeerId, circuit: Multiaddr },
-    /// Stop listening on the relay's circuit.
-    Release(ListenerId),
-    /// Close the connection to the relay.
+    /// Close the connection to the relay, which ends the listener. Do not remove the listener:
+    /// libp2p panics if its reservation still arrives.
     Disconnect(PeerId),
     /// The relay is connected: members can be dialled through it, and it can be asked for members.
     Reached(PeerId),
@@ -404,21 +403,15 @@ impl Relays {
     fn fail(&mut self, at: usize, error: String, now: Timestamp, random: &mut SmallRng) {
         let relay = &mut self.relays[at];
         tracing::debug!(relay = %relay.address.given, %error, "a relay failed");
-        let listener = match relay.state {
-            State::Reserving { listener, .. } => Some(listener),
-            State::Reserved { listener, since } => {
-                if since + SOUND_AFTER <= now {
-                    relay.failures = 0;
-                }
-                Some(Some(listener))
-            }
-            State::Dialling { .. } | State::Waiting { .. } => None,
-        };
+        if matches!(relay.state, State::Reserved { since, .. } if since + SOUND_AFTER <= now) {
+            relay.failures = 0;
+        }
         // A relay that was connected has an identity.
-        if let (Some(listener), Some(peer)) = (listener, self.known.peer(at)) {
-            self.actions.push_back(RelayAction::Gone(peer));
-            self.actions.extend(listener.map(RelayAction::Release));
-            self.actions.push_back(RelayAction::Disconnect(peer));
+        if matches!(relay.state, State::Reserving { .. } | State::Reserved { .. })
+            && let Some(peer) = self.known.peer(at)
+        {
+            self.actions
+                .extend([RelayAction::Gone(peer), RelayAction::Disconnect(peer)]);
         }
         relay.failures = relay.failures.saturating_add(1);
         relay.error = Some(error);

@@ -141,7 +141,7 @@ fn retries_for_ever_with_a_bounded_backoff() {
 }
 
 #[test]
-fn releases_a_lost_relay_and_dials_it_again_soon() {
+fn disconnects_from_a_lost_relay_and_dials_it_again_soon() {
     let mut bench = Bench::new();
     bench.wait();
     bench.actions();
@@ -151,11 +151,7 @@ fn releases_a_lost_relay_and_dials_it_again_soon() {
     bench
         .relays
         .failed(&peer, "it closed the connection".into(), bench.now, &mut bench.random);
-    let expected = [
-        RelayAction::Gone(peer),
-        RelayAction::Release(listener),
-        RelayAction::Disconnect(peer),
-    ];
+    let expected = [RelayAction::Gone(peer), RelayAction::Disconnect(peer)];
     assert_eq!(bench.actions(), expected);
     assert_eq!(
         bench.state(),
@@ -188,11 +184,7 @@ fn disconnects_after_a_refused_or_unanswered_reservation() {
         } else {
             assert_eq!(bench.wait(), TIMEOUT);
         }
-        let expected = [
-            RelayAction::Gone(peer),
-            RelayAction::Release(listener),
-            RelayAction::Disconnect(peer),
-        ];
+        let expected = [RelayAction::Gone(peer), RelayAction::Disconnect(peer)];
         assert_eq!(bench.actions(), expected);
         assert_eq!(bench.state().0, RelayState::Waiting);
     }
