@@ -155,7 +155,7 @@ fn name(input: &Input) -> &'static str {
         | Input::Loaded { .. } => "storage",
         Input::Present { .. } | Input::Recalled { .. } => "presence",
         Input::GuestUp { .. } | Input::Replay { .. } => "guest",
-        Input::Mailbox { .. } => "mailbox",
+        Input::Mailbox { .. } | Input::Uploaded { .. } => "mailbox",
         Input::Await { .. } => "await",
         Input::Tick => "tick",
     }

@@ -35,7 +35,7 @@ use crate::{
     causality::{Dots, Entry, Equivocation, Frontier},
     id::{AuthorId, Dot},
     ordered::OrderedSet,
-    store::{Batch, ClientId, RequestId, Totals},
+    store::{Batch, ClientId, Delivery, RequestId, Totals},
     wire::{
         AuthorTable, EventReader, EventRecord, EventWriter, STAMP_ORIGIN, WireError,
         bytes::{Reader, Writer as _},
@@ -141,7 +141,7 @@ pub(super) struct Committed {
     pub(super) vector: Vec<(AuthorId, u64)>,
     pub(super) frontier: Frontier,
     pub(super) forks: Vec<Equivocation>,
-    pub(super) own_authors: Vec<(AuthorId, u64)>,
+    pub(super) own_authors: Vec<(AuthorId, Delivery)>,
     pub(super) call: Option<RequestId>,
     /// `None` in all but the last part of a batch that is split into several commits.
     pub(super) totals: Option<Totals>,

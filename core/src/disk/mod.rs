@@ -135,7 +135,7 @@ impl Default for Sizes {
 
 /// The version of the format. Any other one is rejected with its number, before anything else is
 /// read.
-pub const FORMAT: u8 = 6;
+pub const FORMAT: u8 = 7;
 
 /// The longest value in bytes that is stored in a commit or page. A longer one gets a record of its
 /// own. It is then written once, and not again with every change of its page.

@@ -5,9 +5,7 @@
 //! state       = format (1 byte), store (16 bytes),
 //!               varint number of the first commit that still counts,
 //!               varint number of the commit after the last one that is included here,
-//!               vector, frontier, calls,
-//!               from format 2 on: totals; from format 4 on: hashes, forks;
-//!               from format 5 on: own authors
+//!               vector, frontier, calls, totals, hashes, forks, own authors
 //! vector      = varint count, then per author 16 bytes and varint n
 //! frontier    = varint count, then per dot 16 bytes and varint n
 //! calls       = varint count, then per client, the one with the latest request last:
@@ -20,7 +18,7 @@
 //!               0 and two hashes of transactions (16 bytes each), or
 //!               1 and two fingerprints of events (8 bytes each)
 //! own authors = varint count, then per author under which this replica has written 16 bytes and
-//!               varint: 0 if all of its events have been sent, else 1 + how many
+//!               two varints, for its sent and its acknowledged events: 0 for all, else 1 + how many
 //! ```
 
 use alloc::vec::Vec;
@@ -33,7 +31,7 @@ use crate::{
     causality::{Equivocation, Frontier, Tip, VersionVector},
     id::{AuthorId, Dot, StoreId, TxnHash},
     limits::FORKS_MAX,
-    store::{CALLERS_MAX, Calls, ClientId, ClientWindow, OwnAuthors, Totals},
+    store::{CALLERS_MAX, Calls, ClientId, ClientWindow, Delivery, OwnAuthors, Totals},
     wire::{
         WireError,
         bytes::{Reader, Writer as _},
@@ -217,18 +215,26 @@ pub(super) fn read_forks(from: &mut Reader<'_>) -> Result<Vec<Equivocation>, Wir
     (0..count).map(|_| fork()).collect()
 }
 
-pub(super) fn write_own_authors(authors: impl Iterator<Item = (AuthorId, u64)> + Clone, out: &mut Vec<u8>) {
+pub(super) fn write_own_authors(authors: impl Iterator<Item = (AuthorId, Delivery)> + Clone, out: &mut Vec<u8>) {
     out.varint(authors.clone().count() as u64);
-    for (author, sent) in authors {
+    for (author, delivery) in authors {
         out.extend(author.0);
-        // `ALL_SENT` is the greatest number, so it wraps around to 0.
-        out.varint(sent.wrapping_add(1));
+        // `Delivery::ALL` is the greatest number, so it wraps around to 0.
+        out.varint(delivery.sent.wrapping_add(1));
+        out.varint(delivery.acknowledged.wrapping_add(1));
     }
 }
 
 /// Reads the authors written by [`write_own_authors`].
-pub(super) fn read_own_authors(from: &mut Reader<'_>) -> Result<Vec<(AuthorId, u64)>, WireError> {
+pub(super) fn read_own_authors(from: &mut Reader<'_>) -> Result<Vec<(AuthorId, Delivery)>, WireError> {
     let count = from.length("own authors", usize::MAX)?;
-    let mut author = || Ok((AuthorId(from.array()?), from.varint()?.wrapping_sub(1)));
+    let mut author = || {
+        let author = AuthorId(from.array()?);
+        let delivery = Delivery {
+            sent: from.varint()?.wrapping_sub(1),
+            acknowledged: from.varint()?.wrapping_sub(1),
+        };
+        Ok((author, delivery))
+    };
     (0..count).map(|_| author()).collect()
 }

@@ -157,6 +157,12 @@ pub enum Input {
         /// Whether at least one mailbox accepts uploads.
         is_reachable: bool,
     },
+    /// Reports the events that a mailbox holds. The storage remembers which own events are among
+    /// them, so that a later opening knows it without a network.
+    Uploaded {
+        /// The version vector of the mailbox.
+        held: Arc<VersionVector>,
+    },
     /// All frames that [`Output::Send`] produced for this peer have left, so the replica may
     /// produce more (backpressure). Send this input whenever the peer's queue runs empty after a
     /// `Send`.

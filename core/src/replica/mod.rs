@@ -25,6 +25,7 @@ mod commands;
 mod config;
 mod crowded;
 mod deferred;
+mod delivery;
 mod digests;
 mod discarded;
 mod durability_gate;
@@ -337,6 +338,7 @@ impl Replica {
                 Input::Received { peer, frame } => self.received(peer, &frame, now),
                 Input::Replay { peer, since } => self.replay(peer, since, now),
                 Input::Mailbox { is_reachable } => self.mailbox_changed(is_reachable),
+                Input::Uploaded { held } => self.uploaded(&held),
                 Input::Drained { peer } => self.drained(peer),
                 Input::Gossiped { peer, message } => self.gossiped(peer, message, now),
                 Input::Tick => self.tick(now),

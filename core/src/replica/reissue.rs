@@ -20,7 +20,7 @@ use crate::{
     limits::{DOT_NUMBER_MAX, TXN_EVENTS_MAX},
     mutation::Mutation,
     ordered::{OrderedMap, OrderedSet},
-    store::ALL_SENT,
+    store::Delivery,
     time::Timestamp,
     wire::EventRecord,
 };
@@ -70,15 +70,19 @@ impl Replica {
             return;
         };
         let made = self.store.vector().get(&author);
-        let is_doubtful = |sent| confirmed < made.min(sent);
+        let is_doubtful = |delivery: Delivery| confirmed < made.min(delivery.sent);
         if claimed.get(&author) > made
-            && self.store.own_authors().sent(&author).is_some_and(is_doubtful)
+            && self.store.own_authors().get(&author).is_some_and(is_doubtful)
             && !self.config.mutated.is(Mutation::UnsentJudged)
         {
             // Once is enough: after the events are written again, the originals are removed, and no
             // claim can do harm.
             self.confirmed = None;
-            self.note_own([(author, confirmed)]);
+            self.update_deliveries(|own, delivery| {
+                if own == author {
+                    delivery.sent = confirmed;
+                }
+            });
         }
     }
 
@@ -201,32 +205,5 @@ impl Replica {
             events.push(EventRecord::Live(EntryRef { value, ..entry }.into()));
         }
         (events, absent, upto)
-    }
-
-    /// Records that all events of these authors have left this device.
-    pub(super) fn note_sent(&mut self, authors: impl IntoIterator<Item = AuthorId>) {
-        self.note_own(authors.into_iter().map(|author| (author, ALL_SENT)));
-    }
-
-    /// Handles [`Input::Mailbox`](super::Input::Mailbox).
-    pub(super) fn mailbox_changed(&mut self, is_reachable: bool) {
-        self.has_mailbox = is_reachable;
-        // Events that are being written again need their protection until that is done.
-        if is_reachable && self.reissue.is_none() {
-            let unsent: Vec<_> = self.store.own_authors().unsent().map(|(author, _)| author).collect();
-            self.note_sent(unsent);
-        }
-    }
-
-    /// Records how many events of each author have left this device.
-    fn note_own(&mut self, authors: impl IntoIterator<Item = (AuthorId, u64)>) {
-        let mut edit = self.store.edit();
-        authors
-            .into_iter()
-            .for_each(|(author, sent)| edit.own_author(author, sent));
-        let (batch, _) = edit.finish(super::Origin::Local);
-        if !batch.is_empty() {
-            self.persist(batch);
-        }
     }
 }

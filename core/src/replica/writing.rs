@@ -20,7 +20,7 @@ use crate::{
     id::{AuthorId, Dot},
     limits::{REMOVES_MAX, TXN_EVENTS_MAX},
     mutation::Mutation,
-    store::{ALL_SENT, Candidate, Scan, Store},
+    store::{Candidate, Scan, Store},
     time::{Hlc, Timestamp},
     wire::EventRecord,
 };
@@ -295,17 +295,11 @@ impl Replica {
         let Some(txn) = writing.txn.take() else { return };
         let (dot, hash) = (Dot::new(txn.next.author, txn.next.n - 1), self.hasher.finish());
         self.recent.note(Tip { dot, hash });
+        let delivery = self.delivery_after(dot.author, txn.first);
         let mut edit = self.store.edit();
         edit.conclude(Tip { dot, hash });
-        // Gossip reaches every connected peer at once. Events that were only announced, or made
-        // without a peer, have not left this device yet.
-        let is_heard = !self.reached.is_empty() || self.config.mutated.is_heard();
-        let is_sent = is_heard && self.message.is_whole() || self.has_mailbox;
-        let sent = edit.store().own_authors().sent(&dot.author);
-        if is_sent && sent.is_none() {
-            edit.own_author(dot.author, ALL_SENT);
-        } else if !is_sent && sent.is_none_or(|sent| sent == ALL_SENT) {
-            edit.own_author(dot.author, txn.first - 1);
+        if let Some(delivery) = delivery {
+            edit.own_author(dot.author, delivery);
         }
         let (mut batch, changes) = edit.publish();
         if is_last && let Some(call) = writing.call {

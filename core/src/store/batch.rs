@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::RequestId;
+use super::{Delivery, RequestId};
 use crate::{
     causality::{Dots, Entry, Equivocation, Frontier, Key, StoredValue},
     id::{AuthorId, Dot},
@@ -31,9 +31,8 @@ pub struct Batch {
     pub frontier: Frontier,
     /// Equivocations that became known.
     pub forks: Vec<Equivocation>,
-    /// The authors under which this replica writes, with how many events of each have been sent, as
-    /// far as that changed. See [`OwnAuthors`](super::OwnAuthors).
-    pub own_authors: Vec<(AuthorId, u64)>,
+    /// The authors under which this replica writes, if their [`Delivery`] changed.
+    pub own_authors: Vec<(AuthorId, Delivery)>,
     /// The request of another tab that this batch executes, if it may be retried.
     pub call: Option<RequestId>,
     /// The size of the store after the step.

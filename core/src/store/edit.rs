@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use core::mem;
 
 use super::{
-    Batch, Candidate, Change, Origin, Reading, Removed, Store, Winner,
+    Batch, Candidate, Change, Delivery, Origin, Reading, Removed, Store, Winner,
     cell::{EntrySlot, KeyNumber, NO_SLOT, Slot, State},
 };
 use crate::{
@@ -190,10 +190,9 @@ impl<'a> Edit<'a> {
         }
     }
 
-    /// Records that this replica writes as `author`, and that `sent` of the author's events have
-    /// left this device.
-    pub fn own_author(&mut self, author: AuthorId, sent: u64) {
-        self.store.step.batch.own_authors.push((author, sent));
+    /// Records that this replica writes as `author`, and how far the author's events have come.
+    pub fn own_author(&mut self, author: AuthorId, delivery: Delivery) {
+        self.store.step.batch.own_authors.push((author, delivery));
     }
 
     /// Merges the version vector and the frontier of another closed event set.

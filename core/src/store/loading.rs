@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use super::{
-    ALL_SENT, OwnAuthors, Store,
+    Delivery, OwnAuthors, Store,
     cell::{EntrySlot, KeyNumber, NO_SLOT, State},
 };
 use crate::{
@@ -152,7 +152,7 @@ impl Loading {
         }
         store.vector = vector;
         store.frontier = frontier;
-        // Own authors matter only for unsent events and live entries, so the others can be dropped.
+        // Own authors matter only for undelivered events and live entries. The others are dropped.
         let is_needed = |author: &AuthorId| {
             let log = store
                 .authors
@@ -162,7 +162,7 @@ impl Loading {
         };
         store.own_authors = own_authors
             .iter()
-            .filter(|(author, sent)| *sent != ALL_SENT || is_needed(author))
+            .filter(|(author, delivery)| *delivery != Delivery::COMPLETE || is_needed(author))
             .collect();
         store.forks = forks.into_iter().map(|fork| (fork.dot.author, fork)).collect();
         Ok(store)
@@ -196,10 +196,10 @@ fn number(dot: &Dot) -> Result<(), LoadError> {
 impl fmt::Display for LoadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::DotNumber(dot) => write!(f, "the event number of {dot:?} is out of range"),
-            Self::NotCovered(dot) => write!(f, "{dot:?} is stored but not covered by the version vector"),
-            Self::StoredBefore(dot) => write!(f, "{dot:?} is stored twice"),
-            Self::NotRemoved(dot) => write!(f, "{dot:?} is live although a stored event removes it"),
+            Self::DotNumber(dot) => write!(f, "the event number of {dot} is out of range"),
+            Self::NotCovered(dot) => write!(f, "{dot} is stored but not covered by the version vector"),
+            Self::StoredBefore(dot) => write!(f, "{dot} is stored twice"),
+            Self::NotRemoved(dot) => write!(f, "{dot} is live although a stored event removes it"),
         }
     }
 }

@@ -50,7 +50,7 @@ pub use edit::Edit;
 pub use keys::Scan;
 pub use loading::{LoadError, Loading};
 pub use log::{BLOCK_DOTS_MAX, Bitmap};
-pub use own_authors::{ALL_SENT, OwnAuthors};
+pub use own_authors::{Delivery, OwnAuthors};
 pub use shown::Winner;
 
 use self::{

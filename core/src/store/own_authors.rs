@@ -9,64 +9,88 @@ use crate::{
     ordered::OrderedMap,
 };
 
-/// All events of an author have been sent, and later ones are sent as soon as they are written.
-pub const ALL_SENT: u64 = u64::MAX;
+/// How far the events of an own author have come. Each field is a number of events, or
+/// [`Self::ALL`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Delivery {
+    /// The events that other replicas may have.
+    pub sent: u64,
+    /// The events that await no acknowledgement of a mailbox. Later ones count as sent, although
+    /// their upload may never have happened.
+    pub acknowledged: u64,
+}
 
-/// For each own author, how many of its events other replicas may have: [`ALL_SENT`], or the number
-/// of the last event that may have left this device.
+impl Delivery {
+    /// Stands for all events of the author, including later ones.
+    pub const ALL: u64 = u64::MAX;
+
+    /// All events have been sent, and no acknowledgement is awaited.
+    pub const COMPLETE: Self = Self {
+        sent: Self::ALL,
+        acknowledged: Self::ALL,
+    };
+
+    /// Returns the number of events that were handed to a peer, or that a mailbox has acknowledged.
+    pub fn delivered(self) -> u64 {
+        self.sent.min(self.acknowledged)
+    }
+}
+
+/// The own authors, each with the [`Delivery`] of its events.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct OwnAuthors {
-    sent: OrderedMap<AuthorId, u64>,
+    deliveries: OrderedMap<AuthorId, Delivery>,
 }
 
 impl OwnAuthors {
     /// Returns whether this replica has written as `author`.
     pub fn contains(&self, author: &AuthorId) -> bool {
-        self.sent.contains_key(author)
+        self.deliveries.contains_key(author)
     }
 
-    /// Returns how many events of `author` have been sent, or `None` if the author is another
+    /// Returns how far the events of `author` have come, or `None` if the author is another
     /// replica's.
-    pub fn sent(&self, author: &AuthorId) -> Option<u64> {
-        self.sent.get(author).copied()
+    pub fn get(&self, author: &AuthorId) -> Option<Delivery> {
+        self.deliveries.get(author).copied()
     }
 
     /// Returns whether `dot` is an event of this replica that never left this device.
     pub fn is_unsent(&self, dot: &Dot) -> bool {
-        self.sent(&dot.author).is_some_and(|sent| dot.n > sent)
+        self.get(&dot.author).is_some_and(|delivery| dot.n > delivery.sent)
     }
 
     /// Iterates over the authors with events that never left this device, with how many events of
     /// each were sent.
     pub fn unsent(&self) -> impl Iterator<Item = (AuthorId, u64)> + '_ {
-        self.iter().filter(|(_, sent)| *sent != ALL_SENT)
+        let sent = self.iter().map(|(author, delivery)| (author, delivery.sent));
+        sent.filter(|(_, sent)| *sent != Delivery::ALL)
     }
 
-    /// Iterates over all authors in order, with how many events of each were sent.
-    pub fn iter(&self) -> impl Iterator<Item = (AuthorId, u64)> + Clone + '_ {
-        self.sent.iter().map(|(author, sent)| (*author, *sent))
+    /// Iterates over all authors in order.
+    pub fn iter(&self) -> impl Iterator<Item = (AuthorId, Delivery)> + Clone + '_ {
+        self.deliveries.iter().map(|(author, delivery)| (*author, *delivery))
     }
 
     /// Returns the number of authors.
     pub fn len(&self) -> usize {
-        self.sent.len()
+        self.deliveries.len()
     }
 
     /// Returns whether this replica has never written.
     pub fn is_empty(&self) -> bool {
-        self.sent.is_empty()
+        self.deliveries.is_empty()
     }
 
-    /// Adds authors, or updates how many of their events were sent.
-    pub fn extend(&mut self, authors: impl IntoIterator<Item = (AuthorId, u64)>) {
-        self.sent.extend(authors);
+    /// Adds or updates authors.
+    pub fn extend(&mut self, authors: impl IntoIterator<Item = (AuthorId, Delivery)>) {
+        self.deliveries.extend(authors);
     }
 }
 
-impl FromIterator<(AuthorId, u64)> for OwnAuthors {
-    fn from_iter<I: IntoIterator<Item = (AuthorId, u64)>>(authors: I) -> Self {
+impl FromIterator<(AuthorId, Delivery)> for OwnAuthors {
+    fn from_iter<I: IntoIterator<Item = (AuthorId, Delivery)>>(authors: I) -> Self {
         Self {
-            sent: authors.into_iter().collect(),
+            deliveries: authors.into_iter().collect(),
         }
     }
 }

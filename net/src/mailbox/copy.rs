@@ -7,7 +7,7 @@ use std::{
 };
 
 use futures::FutureExt as _;
-use gossipstore_core::{causality::VersionVector, id::Digest, mailbox::Packs, time::Timestamp};
+use gossipstore_core::{causality::VersionVector, id::Digest, mailbox::Packs, replica::Input, time::Timestamp};
 use libp2p::PeerId;
 use rand::rngs::SmallRng;
 
@@ -121,7 +121,12 @@ impl RelayCopy {
         match outcome {
             Ok(Outcome::Located(relays)) => return Poll::Ready(relays),
             Ok(Outcome::Listed(packs)) => {
-                self.held = Some(Arc::new(packs.held().clone()));
+                let held = Arc::new(packs.held().clone());
+                self.held = Some(Arc::clone(&held));
+                if let Some(client) = &self.client {
+                    // This fails only if the store is closed.
+                    let _ = client.store.tell(Input::Uploaded { held });
+                }
                 if step == Step::Upload || packs.is_mixed() {
                     self.error = packs
                         .is_mixed()

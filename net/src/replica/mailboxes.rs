@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use gossipstore_core::{causality::VersionVector, id::AuthorId};
+use gossipstore_core::{causality::VersionVector, id::AuthorId, store::Delivery};
 
 use super::{Phase, SharedReplica, State, events::NodeEvent};
 use crate::{
@@ -76,15 +76,18 @@ impl State {
     }
 
     /// Returns the number of this device's events that no mailbox holds, or 0 without mailboxes.
-    /// Until a mailbox has been read, these are the events that never left the device.
+    /// Until a mailbox has been read, these are the events that were not delivered to anybody.
     pub(super) fn not_uploaded(&self) -> usize {
         if self.mailboxes.is_empty() {
             return 0;
         }
-        let missing = |(author, sent): (AuthorId, u64)| {
+        let missing = |(author, delivery): (AuthorId, Delivery)| {
             let held = self.mailboxes.iter().filter_map(|mailbox| mailbox.held.as_ref());
             let held = held.map(|held| held.get(&author)).max();
-            self.replica.vector().get(&author).saturating_sub(held.unwrap_or(sent))
+            self.replica
+                .vector()
+                .get(&author)
+                .saturating_sub(held.unwrap_or(delivery.delivered()))
         };
         let events = self.replica.store().own_authors().iter().map(missing);
         usize::try_from(events.fold(0, u64::saturating_add)).unwrap_or(usize::MAX)

@@ -124,6 +124,32 @@ async fn the_last_write_of_a_closing_page_arrives_and_does_not_return_after_its_
 }
 
 #[tokio::test]
+async fn writes_stay_pending_after_an_offline_opening_until_a_mailbox_has_acknowledged_them() {
+    let relay = start().await;
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("file");
+    let member = Member::stored("mailbox", &relay, &file).await;
+    let task = tokio::spawn(member.handle.mailboxes(Http::default()).run());
+    member.put("uploaded", "value").await;
+    until_saved(&member).await;
+    task.abort();
+    // No live entry remains of this author.
+    member.delete("uploaded").await;
+    member.close().await;
+
+    let member = Member::stored("mailbox", &relay, &file).await;
+    let mailboxes = member.handle.mailboxes(Http::default());
+    assert_eq!(member.handle.status().pending, 1);
+    tokio::spawn(mailboxes.run());
+    until_saved(&member).await;
+    member.close().await;
+
+    let member = Member::stored("mailbox", &relay, &file).await;
+    let _unread = member.handle.mailboxes(Http::default());
+    assert_eq!(member.handle.status().pending, 0);
+}
+
+#[tokio::test]
 async fn members_repair_a_damaged_or_lost_copy() {
     let flip = |path: &Path| {
         let mut bytes = fs::read(path).unwrap();

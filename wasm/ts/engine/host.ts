@@ -35,8 +35,8 @@ export interface Status {
   readonly mailboxes: readonly MailboxStatus[];
   /**
    * This device's writes that are not durable yet, or that no mailbox holds. Without mailboxes,
-   * only durability counts. The number may be too low until a mailbox has been read; the state
-   * `saved` in `mailboxes` tells that others get everything after this device is switched off.
+   * only durability counts. Until a mailbox has been read, writes that were only sent to other
+   * members may be left out.
    */
   readonly pending: number;
   /** How often each protective limit was reached since the leading tab opened the store. */
