@@ -137,7 +137,7 @@ impl fmt::Display for StoreError {
             Self::Unreadable { reason } => write!(f, "the stored data cannot be read at present: {reason}"),
             Self::ValueLost { key } => write!(
                 f,
-                "the value of {key:?} is damaged on this device; it will be fetched from the next peer that has it, or write a new value"
+                "the value of \"{key}\" is damaged on this device; it will be fetched from the next peer that has it, or write a new value"
             ),
             Self::PresenceTooLarge { bytes } => write!(
                 f,

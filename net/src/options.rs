@@ -5,7 +5,6 @@ use gossipstore_core::{
     id::Dot,
     membership::{Invitation, Secret},
 };
-use serde::Deserialize;
 
 /// The options for one opening of a store.
 #[derive(Clone, Debug, Default)]
@@ -40,8 +39,7 @@ pub struct Options {
 
 /// A STUN server (`stun:`), which tells a browser its public address, or a TURN server (`turn:`),
 /// which relays data when no direct path exists.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct IceServer {
     /// The URLs of the server, such as `stun:stun.example.org:3478`.
     pub urls: Vec<String>,

@@ -7,15 +7,15 @@
 //! day's namespace. Shortly after it they also ask for the previous day's, because some members may
 //! still be registered only there. See section 6 of core/PROTOCOL.md.
 
-use std::{collections::HashMap, time::Duration};
+use std::time::Duration;
 
-use gossipstore_core::{membership::Topics, time::Timestamp};
-use libp2p::{
-    PeerId,
+use gossipstore_core::{membership::Topics, ordered::OrderedMap, time::Timestamp};
+use libp2p::PeerId;
+
+use crate::discovery::{
+    registrations::REGISTERED_FOR_SECONDS,
     rendezvous::{Cookie, Namespace},
 };
-
-use crate::discovery::registrations::REGISTERED_FOR_SECONDS;
 
 /// How long before midnight members also register for the next day. This is the duration of a
 /// registration, within which every member renews its own.
@@ -29,8 +29,8 @@ const LINGER: Duration = Duration::from_secs(2 * REGISTERED_FOR_SECONDS);
 #[derive(Debug)]
 pub(crate) struct Namespaces {
     topics: Topics,
-    cookies: HashMap<(PeerId, Namespace), Cookie>,
-    registered: HashMap<PeerId, Vec<Namespace>>,
+    cookies: OrderedMap<(PeerId, Namespace), Cookie>,
+    registered: OrderedMap<PeerId, Vec<Namespace>>,
 }
 
 /// The changes to make at a relay.
@@ -46,8 +46,8 @@ impl Namespaces {
     pub(crate) fn new(topics: Topics) -> Self {
         Self {
             topics,
-            cookies: HashMap::new(),
-            registered: HashMap::new(),
+            cookies: OrderedMap::new(),
+            registered: OrderedMap::new(),
         }
     }
 
@@ -84,10 +84,8 @@ impl Namespaces {
     }
 
     /// Stores the cookie of a relay's answer.
-    pub(crate) fn remember(&mut self, relay: PeerId, cookie: Cookie) {
-        if let Some(name) = cookie.namespace().cloned() {
-            self.cookies.insert((relay, name), cookie);
-        }
+    pub(crate) fn remember(&mut self, relay: PeerId, name: Namespace, cookie: Cookie) {
+        self.cookies.insert((relay, name), cookie);
     }
 
     /// Forgets a relay's cookies, because the relay no longer knows them. Returns whether there
@@ -103,8 +101,7 @@ impl Namespaces {
     fn between(&self, from: Timestamp, to: Timestamp) -> Vec<Namespace> {
         let mut names = [to, from].map(|time| self.topics.at(time.0 / 1_000)).to_vec();
         names.dedup();
-        let namespace = |name| Namespace::new(name).expect("the name is shorter than the limit for namespaces");
-        names.into_iter().map(namespace).collect()
+        names
     }
 }
 
@@ -173,8 +170,8 @@ mod tests {
         let [today, yesterday] = &asked(&mut names, relay, MIDNIGHT)[..] else {
             panic!("there are two namespaces around midnight");
         };
-        let cookie = Cookie::for_namespace(today.clone());
-        names.remember(relay, cookie.clone());
+        let cookie = vec![7];
+        names.remember(relay, today.clone(), cookie.clone());
         let expected = [(today.clone(), Some(cookie)), (yesterday.clone(), None)];
         assert_eq!(names.questions(relay, MIDNIGHT), expected);
         assert!(
@@ -196,7 +193,7 @@ mod tests {
         let (mut names, relay) = names();
         let today = asked(&mut names, relay, NOON).remove(0);
         assert!(!names.forget(&relay));
-        names.remember(relay, Cookie::for_namespace(today));
+        names.remember(relay, today, vec![7]);
         assert!(!names.forget(&PeerId::random()));
         assert!(names.forget(&relay));
         assert!(!names.forget(&relay));

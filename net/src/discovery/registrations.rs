@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use gossipstore_core::{ordered::OrderedMap, time::Timestamp};
-use libp2p::{PeerId, rendezvous::ErrorCode};
+use libp2p::PeerId;
 use rand::rngs::SmallRng;
 
-use crate::runtime::backoff::jitter;
+use crate::{discovery::rendezvous::Refusal, runtime::backoff::jitter};
 
 /// For how long the node registers, in seconds. Short, because after a crash a relay lists the node
 /// for that long, and so do members that have learnt of it. Not shorter, because timers in a hidden
@@ -120,7 +120,7 @@ impl Registrations {
     pub(crate) fn register_failed(
         &mut self,
         relay: &PeerId,
-        error: ErrorCode,
+        refusal: Refusal,
         now: Timestamp,
         random: &mut SmallRng,
     ) -> bool {
@@ -128,7 +128,7 @@ impl Registrations {
             return false;
         };
         // The relay demands a longer registration. Let it choose the duration.
-        if error == ErrorCode::InvalidTtl && registration.seconds.take().is_some() {
+        if refusal == Refusal::INVALID_TTL && registration.seconds.take().is_some() {
             registration.register_at = Some(now);
             return false;
         }
@@ -245,7 +245,7 @@ mod tests {
 
         fn register_failed(&mut self) -> bool {
             self.registrations
-                .register_failed(&self.relay, ErrorCode::InvalidTtl, self.now, &mut self.random)
+                .register_failed(&self.relay, Refusal::INVALID_TTL, self.now, &mut self.random)
         }
 
         fn discover_failed(&mut self, stale: bool) {

@@ -2,7 +2,7 @@
 
 use gossipstore_core::{id::Peer, time::Timestamp, wire::Gossip};
 use libp2p::{
-    PeerId, rendezvous,
+    PeerId,
     swarm::{
         ConnectionId,
         dial_opts::{DialOpts, PeerCondition},
@@ -17,6 +17,7 @@ use crate::{
         namespaces::Registration,
         registrations::{MEMBERS_ASKED, RegistrationAction},
         relays::RelayAction,
+        rendezvous::Request,
     },
     gossip::message_in,
     link::liveness::LivenessAction,
@@ -50,9 +51,6 @@ impl Node {
                 Ok(listener) => self.relays.reserving(&relay, listener),
                 Err(error) => self.relays.failed(&relay, root_cause(&error), now, &mut self.random),
             },
-            RelayAction::Release(listener) => {
-                self.swarm.remove_listener(listener);
-            }
             RelayAction::Disconnect(peer) => {
                 // An error means that the peer is already disconnected.
                 let _ = self.swarm.disconnect_peer_id(peer);
@@ -89,28 +87,22 @@ impl Node {
     }
 
     pub(super) fn act_on_registration(&mut self, action: RegistrationAction, now: Timestamp) {
-        let registrar = &mut self.swarm.behaviour_mut().registrar.inner;
+        let rendezvous = &mut self.swarm.behaviour_mut().rendezvous;
         // All members that meet at a relay derive the namespace of the day from the relay's clock.
         let time_at = |relay| self.relays.known().time(relay, Instant::now()).unwrap_or(now);
         match action {
             RegistrationAction::Register { relay, seconds } => {
                 let Registration { leave, take } = self.namespaces.register(relay, time_at(&relay));
-                // Unregister first: libp2p's client stops renewing all registrations at a relay
-                // when one is removed.
-                leave.into_iter().for_each(|name| registrar.unregister(name, relay));
-                let registered = take
-                    .into_iter()
-                    .try_for_each(|name| registrar.register(name, relay, seconds));
-                if let Err(error) = registered {
-                    tracing::debug!(%relay, %error, "could not register");
-                    let unavailable = rendezvous::ErrorCode::Unavailable;
-                    self.registrations
-                        .register_failed(&relay, unavailable, now, &mut self.random);
+                for name in leave {
+                    rendezvous.send(relay, Request::unregister(name));
+                }
+                for name in take {
+                    rendezvous.register(relay, name, seconds);
                 }
             }
             RegistrationAction::Discover { relay } => {
                 for (name, cookie) in self.namespaces.questions(relay, time_at(&relay)) {
-                    registrar.discover(Some(name), cookie, Some(MEMBERS_ASKED), relay);
+                    rendezvous.send(relay, Request::discover(name, MEMBERS_ASKED, cookie));
                 }
             }
         }

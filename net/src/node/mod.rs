@@ -3,7 +3,6 @@
 mod actions;
 pub(crate) mod behaviour;
 mod link_events;
-pub(crate) mod out_of_line;
 mod persistence;
 pub(crate) mod swarm;
 mod swarm_events;
@@ -35,16 +34,14 @@ use crate::{
         peer_exchange::Introductions,
         registrations::Registrations,
         relays::Relays,
+        rendezvous::Request,
         upgrades::Upgrades,
     },
     error::{OpenError, refused},
     gossip::Gossip,
     handle::Handle,
     link::{liveness::Liveness, multipath::Route, peer_numbers::PeerNumbering, peers::Peers, rate_limit::Cost},
-    node::{
-        behaviour::{Behaviour, BehaviourEvent},
-        out_of_line::Apart,
-    },
+    node::behaviour::{Behaviour, BehaviourEvent},
     options::IceServer,
     replica::{PathReport, SharedReplica, StorageAccess},
     runtime::{
@@ -129,7 +126,7 @@ pub(crate) fn start(
 /// unregistering from the relays, and closes the store.
 pub struct Node {
     replica: Arc<SharedReplica>,
-    swarm: WakeGated<Swarm<Apart<Behaviour>>>,
+    swarm: WakeGated<Swarm<Behaviour>>,
     namespaces: Namespaces,
     relays: Relays,
     /// The STUN and TURN servers of the options. Without them, the relays serve as STUN servers.
@@ -386,10 +383,10 @@ impl Node {
             return;
         }
         self.flush_outgoing(self.replica.now());
-        let registrar = &mut self.swarm.behaviour_mut().registrar.inner;
+        let rendezvous = &mut self.swarm.behaviour_mut().rendezvous;
         for relay in self.registrations.registered_at() {
             for name in self.namespaces.registered_at(&relay) {
-                registrar.unregister(name.clone(), relay);
+                rendezvous.send(relay, Request::unregister(name.clone()));
             }
         }
         self.run_on(SHUTDOWN_FLUSH, |_| false).await;
@@ -403,7 +400,7 @@ impl Node {
 
     /// Continues the work in progress, without starting anything new, for `time` or until `enough`
     /// returns true.
-    async fn run_on(&mut self, time: Duration, enough: impl Fn(&Swarm<Apart<Behaviour>>) -> bool) {
+    async fn run_on(&mut self, time: Duration, enough: impl Fn(&Swarm<Behaviour>) -> bool) {
         let now = self.replica.now();
         let end = now + time;
         while !enough(&self.swarm) && self.replica.now() < end {

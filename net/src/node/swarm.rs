@@ -15,7 +15,7 @@ use rand::rngs::StdRng;
 use super::BROADCASTS_PER_TURN;
 use crate::{
     discovery::reservation_expiry::Connection,
-    node::{behaviour::Behaviour, out_of_line::Apart},
+    node::behaviour::Behaviour,
     transport,
     transport::{direct, known_relays::KnownRelays},
 };
@@ -25,7 +25,7 @@ use crate::{
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Builds the swarm of a node. It does not listen or dial yet.
-pub(crate) fn build(secret: &Secret, random: &mut StdRng, relays: KnownRelays) -> io::Result<Swarm<Apart<Behaviour>>> {
+pub(crate) fn build(secret: &Secret, random: &mut StdRng, relays: KnownRelays) -> io::Result<Swarm<Behaviour>> {
     // Each opening gets a new identity. Nobody can track a person from one opening to the next, and
     // two copies of a browser profile do not share an identity.
     let keypair = Keypair::generate_ed25519();
@@ -42,14 +42,14 @@ pub(crate) fn build(secret: &Secret, random: &mut StdRng, relays: KnownRelays) -
             (peer, StreamMuxerBox::new(connection))
         })
         .boxed();
-    let behaviour = Behaviour::new(&keypair, secret, random, relays, relay, direct);
+    let behaviour = Behaviour::new(&keypair, secret, random, relays, relay, direct)?;
     #[cfg(target_arch = "wasm32")]
     let config = Config::with_wasm_executor();
     #[cfg(not(target_arch = "wasm32"))]
     let config = Config::with_tokio_executor();
     Ok(Swarm::new(
         transport,
-        Apart(behaviour),
+        behaviour,
         peer,
         config
             // Saves a round trip for each stream.

@@ -4,12 +4,13 @@ use gossipstore_core::time::Timestamp;
 use libp2p::{
     PeerId,
     multiaddr::Protocol,
-    relay, rendezvous,
+    relay,
     swarm::{ConnectionId, ListenError, SwarmEvent},
 };
 
 use super::Node;
 use crate::{
+    discovery::rendezvous::{Answer, Refusal},
     link::{Denied, liveness::Kind},
     node::behaviour::BehaviourEvent,
     transport,
@@ -157,9 +158,9 @@ impl Node {
                 self.relays.reserved(&relay_peer_id, now);
                 self.reservations.succeeded(&relay_peer_id);
             }
-            BehaviourEvent::Registrar(event) => {
+            BehaviourEvent::Rendezvous((relay, answer)) => {
                 self.attend = true;
-                self.on_rendezvous(event, now);
+                self.on_rendezvous(relay, answer, now);
             }
             BehaviourEvent::Direct(event) => {
                 let has_changed = match direct::reservation_event(event) {
@@ -178,45 +179,32 @@ impl Node {
         }
     }
 
-    pub(super) fn on_rendezvous(&mut self, event: rendezvous::client::Event, now: Timestamp) {
-        use rendezvous::client::Event;
-        match event {
-            Event::Registered {
-                rendezvous_node, ttl, ..
-            } => {
-                self.registrations
-                    .registered(&rendezvous_node, ttl, now, &mut self.random);
-                self.relays.note(&rendezvous_node, None);
+    fn on_rendezvous(&mut self, relay: PeerId, answer: Answer, now: Timestamp) {
+        match answer {
+            Answer::Registered(Ok(seconds)) => {
+                self.registrations.registered(&relay, seconds, now, &mut self.random);
+                self.relays.note(&relay, None);
             }
-            Event::RegisterFailed {
-                rendezvous_node, error, ..
-            } => {
+            Answer::Registered(Err(refusal @ Refusal(status))) => {
                 if self
                     .registrations
-                    .register_failed(&rendezvous_node, error, now, &mut self.random)
+                    .register_failed(&relay, refusal, now, &mut self.random)
                 {
-                    let note = format!("it relays connections but does not support finding members ({error:?})");
-                    self.relays.note(&rendezvous_node, Some(note));
+                    let note = format!("it relays connections but does not support finding members (status {status})");
+                    self.relays.note(&relay, Some(note));
                 }
             }
-            Event::Discovered {
-                rendezvous_node,
-                registrations,
-                cookie,
-            } => {
-                let members = registrations.iter().map(|member| (member.record.peer_id(), member.ttl));
-                self.registrations.discovered(&rendezvous_node, now, &mut self.random);
-                self.members.discovered(&rendezvous_node, members, now);
-                self.namespaces.remember(rendezvous_node, cookie);
+            Answer::Discovered(Ok(found)) => {
+                self.registrations.discovered(&relay, now, &mut self.random);
+                self.members.discovered(&relay, found.members.into_iter(), now);
+                if let Some(cookie) = found.cookie {
+                    self.namespaces.remember(relay, found.namespace, cookie);
+                }
             }
-            Event::DiscoverFailed {
-                rendezvous_node, error, ..
-            } => {
-                let stale = self.namespaces.forget(&rendezvous_node) && error == rendezvous::ErrorCode::InvalidCookie;
-                self.registrations
-                    .discover_failed(&rendezvous_node, stale, now, &mut self.random);
+            Answer::Discovered(Err(refusal)) => {
+                let stale = self.namespaces.forget(&relay) && refusal == Refusal::INVALID_COOKIE;
+                self.registrations.discover_failed(&relay, stale, now, &mut self.random);
             }
-            Event::Expired { .. } => {}
         }
     }
 

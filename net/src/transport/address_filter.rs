@@ -1,9 +1,8 @@
 //! A wrapper that reports only some of the node's external addresses to a behaviour.
 //!
-//! Each reservation with a member adds an external address. Without the filter, libp2p's rendezvous
-//! client would register again at every relay whenever one is added or removed, which a relay
-//! treats as a flood. And libp2p's relay behaviour would send all of these addresses to each member
-//! with a reservation here, which would take each of them for one more address of its own.
+//! Each reservation with a member adds an external address. Without the filter, libp2p's relay
+//! behaviour would send all of these addresses to each member with a reservation here, which would
+//! take each of them for one more address of its own.
 
 use std::task::{Context, Poll};
 
@@ -19,13 +18,12 @@ use libp2p::{
 
 /// Wraps `B` so that it sees only the external addresses that `passes` accepts.
 pub(crate) struct AddressFilter<B> {
-    pub(crate) inner: B,
-    passes: Box<dyn Fn(&Multiaddr) -> bool + Send>,
+    inner: B,
+    passes: fn(&Multiaddr) -> bool,
 }
 
 impl<B> AddressFilter<B> {
-    pub(crate) fn new(inner: B, passes: impl Fn(&Multiaddr) -> bool + Send + 'static) -> Self {
-        let passes = Box::new(passes);
+    pub(crate) fn new(inner: B, passes: fn(&Multiaddr) -> bool) -> Self {
         Self { inner, passes }
     }
 }

@@ -5,7 +5,8 @@
 //! circuits of their relays. Browsers also connect directly by WebRTC ([`direct`]).
 
 pub(crate) mod address;
-pub(crate) mod address_filter;
+#[cfg(target_arch = "wasm32")]
+mod address_filter;
 pub(crate) mod dial_error;
 pub(crate) mod direct;
 pub(crate) mod known_relays;

@@ -167,7 +167,11 @@ impl Socket {
             }
         })?;
         socket.set_binary_type(BinaryType::Arraybuffer);
-        let state = Rc::new(RefCell::new(State::default()));
+        let state = Rc::new(RefCell::new(State {
+            // The npm package may hand over a socket that it opened while the wasm was loading.
+            opened: socket.ready_state() == WebSocket::OPEN,
+            ..State::default()
+        }));
         let on_open = Closure::<dyn FnMut()>::new({
             let state = state.clone();
             move || {
@@ -327,9 +331,7 @@ fn forbidden(url: &str) -> io::Error {
     )
 }
 
-/// Returns the message of a thrown value.
+/// Returns the message of an exception of the browser.
 fn words(thrown: &JsValue) -> String {
-    thrown
-        .dyn_ref::<js_sys::Error>()
-        .map_or_else(|| format!("{thrown:?}"), |error| String::from(error.message()))
+    thrown.unchecked_ref::<js_sys::Error>().message().into()
 }
