@@ -3,6 +3,7 @@
  * With them the engine also runs in Node, and lets an idle process end. `keep-running.ts` keeps a
  * busy process running.
  */
+import { takeEarlySocket } from './early-sockets.js';
 import { importOnServer, isServer } from './server.js';
 
 /** As the global function, but the timer does not keep a process running. */
@@ -43,4 +44,9 @@ export async function provideWebSocket(): Promise<void> {
   );
 }
 
-export { Channel as MessageChannel, Socket as WebSocket };
+/** The bindings call this with `new`, which yields the returned object. */
+function openSocket(url: string): WebSocket {
+  return takeEarlySocket(url) ?? new Socket(url);
+}
+
+export { Channel as MessageChannel, openSocket as WebSocket };

@@ -1,0 +1,39 @@
+/**
+ * WebSockets to relays that are opened while the wasm and the database are still loading. That
+ * saves up to three round trips: those of TCP, TLS and HTTP.
+ */
+import { isServer } from './server.js';
+
+/** How long a socket waits for the engine, in milliseconds. A relay waits 12 s for a handshake. */
+const KEPT_MS = 8_000;
+
+const waiting = new Set<WebSocket>();
+
+/** Opens a socket to each relay that is given as a URL. */
+export function dialEarly(relays: readonly string[] = []): void {
+  // An unused socket would keep a process running.
+  if (isServer()) return;
+  for (const url of relays.filter((relay) => /^wss?:\/\//.test(relay))) {
+    try {
+      keep(new WebSocket(url));
+    } catch {
+      // The engine dials again and reports the reason.
+    }
+  }
+}
+
+/** Hands over a usable socket for this URL, if there is one. The caller replaces its handlers. */
+export function takeEarlySocket(url: string): WebSocket | undefined {
+  const socket = [...waiting].find((socket) => socket.readyState <= socket.OPEN && socket.url === new URL(url).href);
+  if (socket) waiting.delete(socket);
+  return socket;
+}
+
+function keep(socket: WebSocket): void {
+  const discard = () => waiting.delete(socket) && socket.close();
+  waiting.add(socket);
+  // The engine would miss these events. Relays of other vendors may send first.
+  socket.onmessage = discard;
+  socket.onerror = discard;
+  setTimeout(discard, KEPT_MS);
+}
