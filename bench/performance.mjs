@@ -109,6 +109,7 @@ for (const comparison of COMPARISONS) {
 text.push(
   ...['', '## More results', '', '| page | about |', '|---|---|'],
   '| [The first visit](first-visit.md) | over a slow line, from navigation to the first read |',
+  '| [The size of the download](download.md) | what each setting of the build saves, and what it costs |',
   '| [A new member](members.md) | 100,000 entries from one tab to another |',
   '| [Direct connections](direct.md) | from opening a page to a direct connection, latency, 50 MB |',
   '| [Real networks](networks.md) | routers, lossy lines, changing addresses, large groups |',

@@ -21,14 +21,26 @@ import { fingerprint, unlessBuilt } from './stamp.mjs';
 
 const RUST_SOURCES = ['Cargo.toml', 'Cargo.lock', 'core', 'net', 'webrtc'];
 
+const PACKAGE_SCRIPTS = ['similarity', 'versions', 'wasm-file'].map((name) => `scripts/${name}.mjs`);
+
 const PROFILES = ['release', 'dev'];
+
+/** The arguments with which Cargo builds the relay. */
+const RELAY_BUILDS = {
+  release: ['build', '--release', '-p', 'gossipstore-relay'],
+  // Fast enough for a demo, and compiled in half the time.
+  demo: ['build', '-p', 'gossipstore-relay'],
+  // The whole workspace, as its tests need it. The relay alone has fewer features, so its
+  // dependencies would be compiled again.
+  dev: ['test', '--workspace', '--no-run'],
+};
 
 /**
  * Builds everything that was not built from the current sources already.
  * @param {{ profile?: 'release' | 'dev', either?: boolean, package?: boolean, demo?: boolean,
- * relay?: false | 'release' | 'dev', interop?: boolean }} [options] `either`: accept an existing
- * package of the other profile, because its types are the same. The demo, the type checks of `lint`
- * and most tests need the package. `interop`: build the peers for the tests against js-libp2p
+ * relay?: false | keyof typeof RELAY_BUILDS, interop?: boolean }} [options] `either`: accept an
+ * existing package of the other profile, because its types are the same. The demo, the type checks
+ * of `lint` and most tests need the package. `interop`: build the peers for js-libp2p's tests
  */
 export async function build({
   profile = 'release',
@@ -40,7 +52,7 @@ export async function build({
 } = {}) {
   heading(profile === 'dev' ? 'Building (not optimised for size)' : 'Building');
   const prints = [profile, ...(either ? PROFILES : [])].map((name) =>
-    fingerprint([...RUST_SOURCES, ...LICENCES, 'wasm', 'package-lock.json'], name),
+    fingerprint([...RUST_SOURCES, ...LICENCES, 'wasm', 'package-lock.json', ...PACKAGE_SCRIPTS], name),
   );
   const unchanged = (label) => console.log(`  ${green('✓')} ${label} ${dim('unchanged')}`);
 
@@ -55,12 +67,8 @@ export async function build({
   }
 
   if (relay !== false) {
-    // Cargo decides itself whether there is something to do. For tests, build the whole workspace
-    // as its tests do. Building only the relay would compile its dependencies again, with fewer
-    // features.
-    const args =
-      relay === 'dev' ? ['test', '--workspace', '--no-run'] : ['build', '--release', '-p', 'gossipstore-relay'];
-    await run('relay', 'cargo', [...args, '--locked']);
+    // Cargo decides itself whether there is something to do.
+    await run('relay', 'cargo', [...RELAY_BUILDS[relay], '--locked']);
   }
 
   if (demo) {

@@ -7,7 +7,7 @@ import { dim, Failure, green, heading, isMain, kilobytes, main, red, run } from 
 import { FUZZ_TARGET } from './fuzz.mjs';
 import { npmBin, PACKAGE_DIST, ROOT, TOOLS_BIN } from './paths.mjs';
 import { setup } from './setup.mjs';
-import { brotliBytes, crateSizes } from './wasm-file.mjs';
+import { crateSizes } from './wasm-file.mjs';
 
 const DENY = ['--', '-D', 'warnings'];
 const FUZZ = ['--manifest-path', 'fuzz/Cargo.toml'];
@@ -86,25 +86,22 @@ const WEAKNESSES = [
  * longer file, unless it is configured.
  */
 const WASM_BYTES_MAX = 2 * 1024 * 1024;
-/** The longest download of the engine that is allowed, in bytes of brotli. */
-const DOWNLOAD_BYTES_MAX = 630_000;
+/** The budget for the wasm and the JavaScript of a store, in bytes of brotli. */
+const DOWNLOAD_BYTES_MAX = 480_000;
 
-/** Checks the size of the engine, unless it is a development build, which has names. */
-function checkSize() {
-  const wasm = readFileSync(join(PACKAGE_DIST, 'gossipstore_bg.wasm'));
-  if (crateSizes(wasm).length > 1) return [];
-  const download = brotliBytes(wasm);
-  const sizes = `${kilobytes(wasm.length)}, compressed ${kilobytes(download)}`;
-  const isSmall = wasm.length <= WASM_BYTES_MAX && download <= DOWNLOAD_BYTES_MAX;
-  if (isSmall) {
-    console.log(`  ${green('✓')} size of the engine: ${sizes}`);
+/** Checks the size of the download, unless it is a development build, which has names. */
+async function checkSize() {
+  if (crateSizes(readFileSync(join(PACKAGE_DIST, 'gossipstore_bg.wasm'))).length > 1) return [];
+  // It needs an npm package, which is missing before the setup.
+  const { measureDownload } = await import('../wasm/scripts/download.mjs');
+  const { raw, store } = await measureDownload(PACKAGE_DIST);
+  const sizes = `${kilobytes(store)} of ${kilobytes(DOWNLOAD_BYTES_MAX)}; the raw wasm has ${kilobytes(raw)} of ${kilobytes(WASM_BYTES_MAX)}`;
+  if (raw <= WASM_BYTES_MAX && store <= DOWNLOAD_BYTES_MAX) {
+    console.log(`  ${green('✓')} size of the download: ${sizes}`);
     return [];
   }
-  const limits = `${kilobytes(WASM_BYTES_MAX)}, compressed ${kilobytes(DOWNLOAD_BYTES_MAX)}`;
-  console.error(
-    `  ${red('✗')} the engine has ${sizes}; at most ${limits} are allowed; \`npm run build\` lists its parts`,
-  );
-  return ['size of the engine'];
+  console.error(`  ${red('✗')} the download is too large: ${sizes}; \`npm run build\` lists its parts`);
+  return ['size of the download'];
 }
 
 async function lookForWeaknesses() {
@@ -139,7 +136,7 @@ async function lint(args) {
       failed.push(label);
     }
   }
-  failed.push(...checkSize(), ...(await lookForWeaknesses()));
+  failed.push(...(await checkSize()), ...(await lookForWeaknesses()));
   if (failed.length > 0) throw new Failure(`lint failed: ${failed.join(', ')}`);
 }
 

@@ -7,7 +7,15 @@ import { join } from 'node:path';
 import { ask, dim, duration, Failure, green, heading, isMain, main, run } from './console.mjs';
 import { isLong } from './form.mjs';
 import { findChromedriver, findChromium, findFirefox, ROOT, SERVERS, TOOLS, TOOLS_BIN } from './paths.mjs';
-import { CARGO_DENY, GECKODRIVER, RUST_COMPONENTS, RUST_TARGETS, WASM_BINDGEN, WASM_PACK } from './versions.mjs';
+import {
+  CARGO_DENY,
+  GECKODRIVER,
+  RUST_COMPONENTS,
+  RUST_FOR_NPM,
+  RUST_TARGETS,
+  WASM_BINDGEN,
+  WASM_PACK,
+} from './versions.mjs';
 
 const NODE_MIN = [20, 19];
 
@@ -36,6 +44,7 @@ export async function setup({ tests = true, fuzz = tests, lint = false } = {}) {
   if (tests && process.platform === 'linux') await needWebKit();
   if (tests && process.platform === 'linux' && process.getuid() === 0) await needLaboratory();
   await needRust();
+  await needRustForNpm();
   await needCargoTool('wasm-bindgen', 'wasm-bindgen-cli', WASM_BINDGEN);
   if (tests) {
     // These tools only start other programs, so optimising them would save no time.
@@ -109,6 +118,17 @@ async function needRust() {
   if (lackingComponents.length > 0) {
     await run('Rust components', 'rustup', ['component', 'add', ...lackingComponents], { remedy: RETRY });
   }
+}
+
+/** Installs the pinned toolchain with the source of its standard library, which is recompiled. */
+async function needRustForNpm() {
+  const components = await ask('rustup', ['component', 'list', '--installed', '--toolchain', RUST_FOR_NPM]);
+  if (components?.split('\n').includes('rust-src')) return;
+  const args =
+    components === undefined
+      ? ['toolchain', 'install', RUST_FOR_NPM, '--no-self-update', '--profile', 'minimal', '--component', 'rust-src']
+      : ['component', 'add', 'rust-src', '--toolchain', RUST_FOR_NPM];
+  await run(`Rust ${RUST_FOR_NPM} for the npm package`, 'rustup', args, { remedy: RETRY });
 }
 
 /**

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { ROOT, STATE } from './paths.mjs';
 
 /** Folders with build output or installed packages, which are never sources. */
-const NOT_SOURCES = new Set(['node_modules', 'dist', 'pkg', 'target', 'test-results', '.git']);
+const NOT_SOURCES = new Set(['node_modules', 'dist', 'modules', 'pkg', 'target', 'test-results', '.git']);
 
 /**
  * Returns a hash over `salt` and over the names and contents of all files below `paths`, which are

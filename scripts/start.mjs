@@ -34,14 +34,14 @@ if (isMain(import.meta.url)) {
   await main(async (args) => {
     const profile = args.includes('--dev') ? 'dev' : 'release';
     await setup({ tests: false });
-    await build({ profile });
+    await build({ profile, relay: 'demo' });
 
     heading('Starting');
     mkdirSync(STATE, { recursive: true });
     const [pagePort, relayPort] = [await choosePort('PORT', DEMO_PORT), await choosePort('RELAY_PORT', RELAY_PORT)];
     const relay = await startRelay({
       binary: join(ROOT, 'relay', 'npm', 'relay.mjs'),
-      env: { GOSSIPSTORE_RELAY: relayBinary(profile) },
+      env: { GOSSIPSTORE_RELAY: relayBinary('dev') },
       port: relayPort,
       // Kept between runs, so that old links still name this relay.
       identity: join(STATE, 'relay.key'),

@@ -8,6 +8,12 @@
 export const WASM_BINDGEN = '0.2.108';
 
 /**
+ * The version of Rust that compiles the published engine, with unstable options. It also keeps the
+ * size of the download the same on every machine. Everything else uses the default toolchain.
+ */
+export const RUST_FOR_NPM = '1.95.0';
+
+/**
  * Runs the tests of the wasm bindings in a browser. Installed with Cargo, because the npm package
  * of the same name downloads a binary.
  */

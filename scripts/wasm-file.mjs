@@ -1,7 +1,12 @@
-// Reads the functions of a wasm file: how long they are, and from which crates they come.
+// Reads the functions of a wasm file, and renames functions and imports (WebAssembly Core
+// Specification, section 5).
 import { brotliCompressSync, constants } from 'node:zlib';
 
+const HEADER_BYTES = 8;
+/** The kinds of sections. */
 const [CUSTOM, IMPORT, CODE] = [0, 2, 10];
+/** The kinds of imports. */
+const [FUNCTION, TABLE, MEMORY, GLOBAL] = [0, 1, 2, 3];
 /** The part of the name section that has the names of functions. */
 const FUNCTION_NAMES = 1;
 
@@ -34,10 +39,15 @@ class Reader {
     }
   }
 
-  text() {
+  /** Reads a length, and so many bytes. */
+  bytes() {
     const length = this.number();
     this.at += length;
-    return new TextDecoder().decode(this.#bytes.subarray(this.at - length, this.at));
+    return this.#bytes.subarray(this.at - length, this.at);
+  }
+
+  text() {
+    return new TextDecoder().decode(this.bytes());
   }
 
   /** Reads the lowest and, if there is one, the highest size of a table or memory. */
@@ -49,29 +59,48 @@ class Reader {
 
 /** Iterates over the sections: the kind and the contents of each. */
 function* sections(wasm) {
-  const from = new Reader(wasm, 8);
-  while (!from.isAtEnd) {
-    const kind = from.byte();
-    const length = from.number();
-    from.at += length;
-    yield { kind, contents: wasm.subarray(from.at - length, from.at) };
-  }
+  const from = new Reader(wasm, HEADER_BYTES);
+  while (!from.isAtEnd) yield { kind: from.byte(), contents: from.bytes() };
 }
 
 /**
- * Returns the length of each function's body in bytes, in the order of the file.
+ * Returns the functions that a file defines, in its order. A name is empty if the file has none.
  * @param {Uint8Array} wasm
- * @returns {number[]}
+ * @returns {{ index: number, name: string, body: Uint8Array }[]}
  */
-export function functionLengths(wasm) {
+export function functionsOf(wasm) {
   const code = [...sections(wasm)].find(({ kind }) => kind === CODE);
   if (!code) return [];
+  const names = functionNames(wasm);
+  // Functions are numbered from the imported ones on.
+  const first = importsOf(wasm).filter(({ type }) => type[0] === FUNCTION).length;
   const from = new Reader(code.contents);
-  return Array.from({ length: from.number() }, () => {
-    const bytes = from.number();
-    from.at += bytes;
-    return bytes;
-  });
+  return Array.from({ length: from.number() }, (_, at) => ({
+    index: first + at,
+    name: names.get(first + at) ?? '',
+    body: from.bytes(),
+  }));
+}
+
+/** Returns the file with these names for its functions, in the order of {@link functionsOf}. */
+export function withFunctionNames(wasm, names) {
+  const listed = functionsOf(wasm).map(({ index }, at) => Buffer.concat([number(index), sized(names[at])]));
+  const contents = Buffer.concat([sized('name'), number(FUNCTION_NAMES), sized(vector(listed))]);
+  return assemble(wasm, [...[...sections(wasm)].filter((section) => !isNames(section)), { kind: CUSTOM, contents }]);
+}
+
+/**
+ * Returns the file with other names for its imports.
+ * @param {Uint8Array} wasm
+ * @param {(name: string, at: number) => string} rename
+ */
+export function withImportNames(wasm, rename) {
+  const encode = ({ module, name, type }, at) => Buffer.concat([sized(module), sized(rename(name, at)), type]);
+  const imports = { kind: IMPORT, contents: vector(importsOf(wasm).map(encode)) };
+  return assemble(
+    wasm,
+    [...sections(wasm)].map((section) => (section.kind === IMPORT ? imports : section)),
+  );
 }
 
 /**
@@ -81,13 +110,11 @@ export function functionLengths(wasm) {
  * @returns {[crate: string, bytes: number][]}
  */
 export function crateSizes(wasm) {
-  const names = functionNames(wasm);
-  const imported = importedFunctions(wasm);
   const sizes = new Map();
-  for (const [at, bytes] of functionLengths(wasm).entries()) {
+  for (const { name, body } of functionsOf(wasm)) {
     // `<&gossipstore_core::id::Dot as core::fmt::Debug>::fmt`, or `gossipstore_core::id::parse`.
-    const crate = /^[<&*([]*(?:mut |const |dyn )?(\w+)(?:\[\w+\])?::/.exec(names.get(imported + at) ?? '')?.[1];
-    sizes.set(crate ?? 'others', (sizes.get(crate ?? 'others') ?? 0) + bytes);
+    const crate = /^[<&*([]*(?:mut |const |dyn )?(\w+)(?:\[\w+\])?::/.exec(name)?.[1];
+    sizes.set(crate ?? 'others', (sizes.get(crate ?? 'others') ?? 0) + body.length);
   }
   return [...sizes].sort(([, one], [, other]) => other - one);
 }
@@ -113,30 +140,41 @@ function functionNames(wasm) {
   return names;
 }
 
-/** Functions are numbered from the imported ones on. */
-function importedFunctions(wasm) {
+/** Returns the imports, each with its encoded type. */
+function importsOf(wasm) {
   const section = [...sections(wasm)].find(({ kind }) => kind === IMPORT);
-  if (!section) return 0;
+  if (!section) return [];
   const from = new Reader(section.contents);
-  let functions = 0;
-  for (let left = from.number(); left > 0; left -= 1) {
-    from.text();
-    from.text();
+  return Array.from({ length: from.number() }, () => {
+    const module = from.text();
+    const name = from.text();
+    const start = from.at;
     const kind = from.byte();
-    if (kind === 0) {
-      from.number();
-      functions += 1;
-    } else if (kind === 1) {
-      from.byte();
-      from.limits();
-    } else if (kind === 2) {
-      from.limits();
-    } else {
-      from.byte();
-      from.number();
-    }
-  }
-  return functions;
+    if (kind === TABLE || kind === GLOBAL) from.byte();
+    if (kind === TABLE || kind === MEMORY) from.limits();
+    else from.number();
+    return { module, name, type: section.contents.subarray(start, from.at) };
+  });
+}
+
+function assemble(wasm, all) {
+  const encoded = all.flatMap(({ kind, contents }) => [number(kind), sized(contents)]);
+  return Buffer.concat([wasm.subarray(0, HEADER_BYTES), ...encoded]);
+}
+
+/** Encodes an unsigned LEB128 number. */
+function number(value) {
+  return Buffer.from(value < 0x80 ? [value] : [(value & 0x7f) | 0x80, ...number(value >>> 7)]);
+}
+
+/** Encodes bytes or a text, after their length. */
+function sized(contents) {
+  const bytes = Buffer.from(contents);
+  return Buffer.concat([number(bytes.length), bytes]);
+}
+
+function vector(items) {
+  return Buffer.concat([number(items.length), ...items]);
 }
 
 /** Returns the length of a file when it is compressed with brotli, as servers send it. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { crateSizes, functionLengths } from './wasm-file.mjs';
+import { crateSizes, functionsOf, withFunctionNames, withImportNames } from './wasm-file.mjs';
 
 const HEADER = [0, 0x61, 0x73, 0x6d, 1, 0, 0, 0];
 
@@ -13,6 +13,8 @@ const code = (lengths) =>
     ...lengths.flatMap((length) => [...number(length), ...Array(length).fill(1)]),
   ]);
 const OTHER = section(0, text('x'));
+const imports = (f, m) => section(2, [2, ...text('env'), ...text(f), 0, 0, ...text('env'), ...text(m), 2, 1, 1, 9]);
+const functionLengths = (wasm) => functionsOf(wasm).map(({ body }) => body.length);
 
 test('returns the length of each function and skips other sections', () => {
   assert.deepEqual(
@@ -23,11 +25,10 @@ test('returns the length of each function and skips other sections', () => {
 });
 
 test('returns the bytes of each crate', () => {
-  const imports = section(2, [2, ...text('env'), ...text('f'), 0, 0, ...text('env'), ...text('m'), 2, 1, 1, 9]);
   const names = ['env::f', 'core::fmt::write', '<&big::Big as core::fmt::Debug>::fmt', 'core[1a]::ptr::drop', 'memcpy'];
   const listed = [names.length, ...names.flatMap((name, at) => [at, ...text(name)])];
   const named = section(0, [...text('name'), ...section(0, text('module')), ...section(1, listed)]);
-  const file = [...HEADER, ...imports, ...code([5, 300, 7, 2])];
+  const file = [...HEADER, ...imports('f', 'm'), ...code([5, 300, 7, 2])];
   const wasm = Uint8Array.from([...file, ...named, ...OTHER]);
   const expected = [
     ['big', 300],
@@ -35,6 +36,23 @@ test('returns the bytes of each crate', () => {
     ['others', 2],
   ];
   assert.deepEqual(crateSizes(wasm), expected);
+});
+
+test('replaces the names of functions', () => {
+  const wasm = Uint8Array.from([...HEADER, ...imports('f', 'm'), ...code([5, 300])]);
+  const renamed = withFunctionNames(withFunctionNames(wasm, ['x', 'y']), ['a', 'b']);
+  assert.deepEqual(
+    functionsOf(renamed).map(({ index, name, body }) => `${index} ${name} ${body.length}`),
+    ['1 a 5', '2 b 300'],
+  );
+});
+
+test('renames imports and keeps everything else', () => {
+  const file = (f, m) => Buffer.from([...HEADER, ...imports(f, m), ...code([300]), ...OTHER]);
+  assert.deepEqual(
+    withImportNames(file('function', 'memory'), (name, at) => name[0] + at),
+    file('f0', 'm1'),
+  );
 });
 
 test('rejects a truncated file', () => {

@@ -4,7 +4,6 @@
 import {
   copyFileSync,
   cpSync,
-  existsSync,
   mkdirSync,
   readdirSync,
   readFileSync,
@@ -13,19 +12,23 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
-import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { build as bundle } from 'esbuild';
 import { ask, Failure, isMain, kilobytes, main, run } from '../scripts/console.mjs';
-import { LICENCES, npmBin, PACKAGE_DIST, ROOT, TARGET, TOOLS_BIN } from '../scripts/paths.mjs';
+import { LICENCES, npmBin, PACKAGE_DIST, ROOT, TOOLS_BIN } from '../scripts/paths.mjs';
 import { WASM_BINDGEN } from '../scripts/versions.mjs';
-import { brotliBytes, crateSizes, functionLengths } from '../scripts/wasm-file.mjs';
+import { functionsOf } from '../scripts/wasm-file.mjs';
+import { compileForDevelopment, compileForNpm } from './scripts/compile.mjs';
+import { measureDownload } from './scripts/download.mjs';
+import { shrink } from './scripts/shrink.mjs';
 
 const HERE = join(ROOT, 'wasm');
 /**
  * The output of the compilers: the modules, bindings and wasm from which the package is assembled.
  */
 const MODULES = join(HERE, 'modules');
+const ENGINE = join(MODULES, 'gossipstore_bg.wasm');
+const GLUE = join(MODULES, 'gossipstore.js');
 
 async function build(args) {
   const profile = args.includes('--dev') ? 'dev' : 'npm';
@@ -34,26 +37,23 @@ async function build(args) {
   const wasmBindgen = join(TOOLS_BIN, 'wasm-bindgen');
   await needWasmBindgen(wasmBindgen);
 
-  const target = 'wasm32-unknown-unknown';
-  const crate = ['--locked', '--lib', '--package', 'gossipstore-wasm', '--target', target, '--profile', profile];
-  // The crate is also built as an `rlib` for its tests. With that, rustc skips link-time
-  // optimisation, which saves a fifth of the file. So only the `cdylib` is built here.
-  const cargo = profile === 'dev' ? ['build', ...crate] : ['rustc', ...crate, '--crate-type', 'cdylib'];
-  await run('engine (wasm)', 'cargo', cargo, { env: profile === 'dev' ? {} : releaseEnvironment() });
-
+  const compiled = await (profile === 'dev' ? compileForDevelopment() : compileForNpm());
   rmSync(MODULES, { recursive: true, force: true });
   await run('bindings', wasmBindgen, [
-    join(TARGET, target, profile === 'dev' ? 'debug' : profile, 'gossipstore_wasm.wasm'),
-    ...['--out-dir', MODULES, '--out-name', 'gossipstore', '--target', 'web'],
+    ...[compiled, '--out-dir', MODULES, '--out-name', 'gossipstore', '--target', 'web'],
     // `ts/gossipstore.d.ts` has stricter declarations, and `ts/engine/load.ts` names the file
     // itself.
     ...['--no-typescript', '--omit-default-module-path'],
     ...(profile === 'dev' ? [] : ['--remove-producers-section']),
   ]);
-  // Imports take the place of the global names in the bindings.
-  const glue = join(MODULES, 'gossipstore.js');
-  const imports = "import { MessageChannel, setTimeout, WebSocket } from './engine/background.js';\n";
-  writeFileSync(glue, imports + readFileSync(glue, 'utf8'));
+  adaptBindings();
+  // The dev build keeps the names of functions for the stack traces of traps.
+  if (profile === 'npm') {
+    const crates = await shrink({ engine: ENGINE, glue: GLUE, symbols: join(MODULES, 'gossipstore.symbols') });
+    const listed = crates.slice(0, CRATES_LISTED).map(([crate, bytes]) => `${crate} ${kilobytes(bytes)}`);
+    console.log(`  ${listed.join(', ')}`);
+    checkFunctions(readFileSync(ENGINE));
+  }
   await run('facade', npmBin('tsc'), ['--project', join(HERE, 'tsconfig.build.json'), '--outDir', MODULES]);
   copyFileSync(join(HERE, 'ts', 'gossipstore.d.ts'), join(MODULES, 'gossipstore.d.ts'));
 
@@ -68,17 +68,28 @@ async function build(args) {
   copyFileSync(join(HERE, 'README.md'), join(fresh, 'README.md'));
   for (const licence of LICENCES) copyFileSync(join(ROOT, licence), join(fresh, licence));
   writeFileSync(join(fresh, 'package.json'), `${JSON.stringify(manifest(), undefined, 2)}\n`);
-  // The dev build keeps the names of functions for the stack traces of traps.
   if (profile === 'npm') {
-    const engine = join(fresh, 'gossipstore_bg.wasm');
-    const crates = crateSizes(readFileSync(engine)).slice(0, CRATES_LISTED);
-    await run('smaller wasm', npmBin('wasm-opt'), [...FEATURES, engine, ...PASSES, '-o', engine]);
-    console.log(`  ${crates.map(([crate, bytes]) => `${crate} ${kilobytes(bytes)}`).join(', ')}`);
-    const wasm = report(engine);
-    keepSizes({ store: wasm + (await scriptBytes(fresh, 'GossipStore')), cache: await scriptBytes(fresh, 'LRUCache') });
+    const { raw, wasm, store, cache } = await measureDownload(fresh);
+    console.log(
+      `  gossipstore_bg.wasm: ${kilobytes(raw)} raw, ${kilobytes(wasm)} brotli; with JavaScript ${kilobytes(store)}`,
+    );
+    keepSizes({ store, cache });
   }
   rmSync(PACKAGE_DIST, { recursive: true, force: true });
   renameSync(fresh, PACKAGE_DIST);
+}
+
+/** Makes the generated bindings use the timers and sockets of the package, and report traps. */
+function adaptBindings() {
+  const imports = [
+    "import { MessageChannel, setTimeout, WebSocket } from './engine/background.js';",
+    "import { guardExports } from './engine/defects.js';",
+  ];
+  const [before, after, ...more] = readFileSync(GLUE, 'utf8').split('wasm = instance.exports;');
+  if (after === undefined || more.length > 0) {
+    throw new Failure('the generated bindings have another form', 'adjust `adaptBindings` in wasm/build.mjs');
+  }
+  writeFileSync(GLUE, `${imports.join('\n')}\n${before}wasm = guardExports(instance.exports);${after}`);
 }
 
 /**
@@ -135,70 +146,6 @@ function manifest() {
 /** How many crates are listed with their sizes. */
 const CRATES_LISTED = 12;
 
-/** The features of wasm that Rust and wasm-bindgen use. All browsers have had them since 2023. */
-const FEATURES = [
-  'bulk-memory',
-  'extended-const',
-  'multivalue',
-  'mutable-globals',
-  'nontrapping-float-to-int',
-  'reference-types',
-  'sign-ext',
-  'simd',
-].map((feature) => `--enable-${feature}`);
-
-/**
- * What `wasm-opt` does: `-Oz`, without the passes that make similar code differ, because the file
- * would compress worse. Functions with similar names have similar code, so it compresses better if
- * they are neighbours. The names are a tenth of the download and are removed at the end.
- */
-const PASSES = [
-  ...['local-cse', 'code-pushing', 'merge-similar-functions'].map((pass) => `--skip-pass=${pass}`),
-  ...['--one-caller-inline-max-function-size=0', '-Oz'],
-  ...['--reorder-functions-by-name', '--strip-debug'],
-];
-
-/**
- * Features that libp2p turns on and a page does not need. The tables of curve25519-dalek are 35 KB
- * of the download and save less than a millisecond for each connection. libp2p's Noise uses neither
- * AES nor BLAKE2.
- */
-const UNUSED_FEATURES = ['precomputed-tables', 'use-aes-gcm', 'use-blake2'];
-
-/** Returns the environment in which Cargo compiles the published wasm. */
-function releaseEnvironment() {
-  const sources = join(process.env.CARGO_HOME ?? join(homedir(), '.cargo'), 'registry', 'src');
-  const registries = existsSync(sources) ? readdirSync(sources) : [];
-  const flags = [
-    // Messages of panics contain paths. The package must not depend on where it was built.
-    ...registries.map((registry) => `--remap-path-prefix=${join(sources, registry)}=`),
-    ...UNUSED_FEATURES.map((feature) => `--cfg=without="${feature}"`),
-    // SHA-2 only hashes keys and handshakes, so its loops are not unrolled.
-    '--cfg=sha2_backend_soft="compact"',
-  ];
-  return {
-    CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_RUSTFLAGS: flags.join(' '),
-    // Windows cannot run the script. The package works the same without it.
-    ...(process.platform !== 'win32' && { RUSTC_WRAPPER: join(HERE, 'without-features.sh') }),
-  };
-}
-
-/** Prints the size of the wasm file and returns that of the download, in bytes. */
-function report(path) {
-  const wasm = readFileSync(path);
-  const bytes = brotliBytes(wasm);
-  console.log(`  gossipstore_bg.wasm: ${kilobytes(wasm.length)} raw, ${kilobytes(bytes)} brotli`);
-  checkFunctions(wasm);
-  return bytes;
-}
-
-/** Returns the size of the JavaScript that a page downloads to use one export, in bytes. */
-async function scriptBytes(folder, name) {
-  const stdin = { contents: `export { ${name} } from './index.js';`, resolveDir: folder };
-  const { outputFiles } = await bundle({ stdin, bundle: true, minify: true, format: 'esm', write: false });
-  return brotliBytes(outputFiles[0].contents);
-}
-
 /** Writes the sizes of the download into the README, with two digits. */
 function keepSizes(sizes) {
   const path = join(ROOT, 'README.md');
@@ -218,13 +165,10 @@ function keepSizes(sizes) {
 const FUNCTION_BYTES_MAX = 40_000;
 
 function checkFunctions(wasm) {
-  const longest = Math.max(...functionLengths(wasm));
+  const longest = Math.max(...functionsOf(wasm).map(({ body }) => body.length));
   if (longest <= FUNCTION_BYTES_MAX) return;
   const what = `a function of the engine has ${kilobytes(longest)}; more than ${kilobytes(FUNCTION_BYTES_MAX)} delay a reload in Safari`;
-  throw new Failure(
-    what,
-    'move parts of it to separate functions with #[inline(never)], as net/src/node/out_of_line.rs does',
-  );
+  throw new Failure(what, 'move parts of it to separate functions with #[inline(never)]');
 }
 
 if (isMain(import.meta.url)) await main(build);

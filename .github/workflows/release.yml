@@ -34,6 +34,6 @@ jobs:
           for package in relay/npm/dist/relay-* relay/npm/dist/relay wasm/dist; do
             npm publish "./$package" --provenance --access public
           done
-      - run: gh release create "$GITHUB_REF_NAME" relay/dist/* --notes "See CHANGELOG.md."
+      - run: gh release create "$GITHUB_REF_NAME" relay/dist/* wasm/modules/gossipstore.symbols --notes "See CHANGELOG.md."
         env:
           GH_TOKEN: ${{ github.token }}

@@ -85,7 +85,8 @@ impl FromStr for Dot {
 
 impl fmt::Debug for Dot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}.{}", self.author, self.n)
+        fmt::Debug::fmt(&self.author, f)?;
+        write!(f, ".{}", self.n)
     }
 }
 

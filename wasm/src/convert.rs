@@ -4,7 +4,7 @@
 //! of the facade. It is reported as a [`Failure`] with the code `Internal`, because a panic would
 //! stop all stores of the tab.
 
-use std::{cell::RefCell, collections::HashMap};
+use std::cell::RefCell;
 
 use gossipstore_core::{
     causality::{Context, Key},
@@ -191,18 +191,26 @@ pub(crate) fn siblings_to_js<'a>(siblings: impl Iterator<Item = (&'a Key, Vec<Op
 }
 
 thread_local! {
-    /// The names of properties, because making a string takes longer than making an object.
-    static NAMES: RefCell<HashMap<&'static str, JsValue>> = RefCell::default();
+    /// The names of properties, because making a string takes longer than making an object. There
+    /// are about thirty.
+    static NAMES: RefCell<Vec<(&'static str, JsValue)>> = const { RefCell::new(Vec::new()) };
 }
 
 /// Makes a plain object with these properties.
 pub(crate) fn object<const N: usize>(properties: [(&'static str, JsValue); N]) -> JsValue {
+    object_of(&properties)
+}
+
+fn object_of(properties: &[(&'static str, JsValue)]) -> JsValue {
     let object = js_sys::Object::new().into();
     NAMES.with_borrow_mut(|names| {
         for (name, value) in properties {
-            let name = names.entry(name).or_insert_with(|| JsValue::from_str(name));
+            let at = names.iter().position(|(known, _)| known == name).unwrap_or_else(|| {
+                names.push((name, JsValue::from_str(name)));
+                names.len() - 1
+            });
             // Cannot fail for a plain object that is not frozen.
-            let _ = js_sys::Reflect::set(&object, name, &value);
+            let _ = js_sys::Reflect::set(&object, &names[at].1, value);
         }
     });
     object

@@ -38,6 +38,13 @@ impl Failure {
     }
 }
 
+/// Returns the message of a value that JavaScript has thrown.
+#[cfg(target_arch = "wasm32")]
+pub(crate) fn message_of(thrown: &JsValue) -> String {
+    let message = js_sys::Reflect::get(thrown, &"message".into()).unwrap_or_else(|_| thrown.clone());
+    message.as_string().unwrap_or_else(|| "no reason was given".into())
+}
+
 /// Returns the code for writes that cannot be stored at present.
 pub(crate) fn storage_code(failure: &StorageFailure) -> &'static str {
     if failure.is_full { "QuotaExceeded" } else { "NotDurable" }

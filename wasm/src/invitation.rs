@@ -1,6 +1,6 @@
 //! Reads invitations. That needs no open store.
 
-use gossipstore_core::membership::{Invitation, SECRET_BYTES, Secret};
+use gossipstore_core::membership::{Invitation, Secret};
 use js_sys::{Array, Uint8Array};
 use wasm_bindgen::prelude::*;
 
@@ -30,8 +30,10 @@ pub fn read_invitation(invitation: &str, now: f64) -> Result<JsValue, Failure> {
 /// Returns the id of the store that has this secret, in hexadecimal.
 #[wasm_bindgen(js_name = storeOf)]
 pub fn store_of(secret: &[u8]) -> Result<String, Failure> {
-    let secret: [u8; SECRET_BYTES] = secret
-        .try_into()
-        .map_err(|_| Failure::internal("the store secret has the wrong length"))?;
-    Ok(Secret::new(secret).store().to_string())
+    Ok(secret_of(secret)?.store().to_string())
+}
+
+pub(crate) fn secret_of(bytes: &[u8]) -> Result<Secret, Failure> {
+    let secret = bytes.try_into().map(Secret::new);
+    secret.map_err(|_| Failure::internal("the store secret has the wrong length"))
 }

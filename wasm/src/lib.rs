@@ -18,6 +18,7 @@
 mod convert;
 pub mod error;
 mod event;
+mod fields;
 #[cfg(target_arch = "wasm32")]
 pub mod indexed_db;
 pub mod invitation;

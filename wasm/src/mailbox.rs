@@ -5,11 +5,15 @@ use gossipstore_net::{
     mailbox::{Mailboxes, Post, PostError},
     storage::Pending,
 };
-use js_sys::{Array, Error, Function, Promise, Reflect, Uint8Array};
+use js_sys::{Array, Function, Promise, Reflect, Uint8Array};
 use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 
-use crate::{error::Failure, promise::promise, wasm_store::WasmStore};
+use crate::{
+    error::{Failure, message_of},
+    promise::promise,
+    wasm_store::WasmStore,
+};
 
 #[wasm_bindgen]
 impl WasmStore {
@@ -76,10 +80,6 @@ fn refused(error: JsValue) -> PostError {
     let status = Reflect::get(&error, &"status".into()).ok();
     PostError {
         status: status.and_then(|status| status.as_f64()).map(|status| status as u16),
-        reason: error
-            .dyn_ref::<Error>()
-            .map(Error::message)
-            .map(String::from)
-            .unwrap_or_default(),
+        reason: message_of(&error),
     }
 }

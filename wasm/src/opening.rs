@@ -10,7 +10,7 @@ use crate::{
     error::Failure,
     indexed_db::{Creation, IndexedDb},
     listener::first_of,
-    options::OpenOptions,
+    options,
     record_store::{JsRecordStore, RecordStore},
     wasm_store::WasmStore,
 };
@@ -28,7 +28,7 @@ impl WasmStore {
         superseded: AbortSignal,
         listener: Function,
     ) -> Result<WasmStore, Failure> {
-        let options = OpenOptions::read(options)?.takes_over(takes_over);
+        let options = options::read(options)?.takes_over(takes_over);
         let (aborted, _listener) = first_of(&superseded, ["abort"]);
         // Not cancelled when `superseded` is aborted: opening the database does not fence anybody,
         // and cancelling it halfway would leave it open.
@@ -54,7 +54,7 @@ impl WasmStore {
         listener: Function,
     ) -> Result<WasmStore, Failure> {
         let storage = Box::new(RecordStore::new(records));
-        open_on(storage, None, OpenOptions::read(options)?, listener).await
+        open_on(storage, None, options::read(options)?, listener).await
     }
 }
 

@@ -9,7 +9,8 @@ use gossipstore_core::{
     replica::{Item, Key, Moment, Replica, Scan, Value},
 };
 use gossipstore_net::Values;
-use serde::Deserialize;
+
+use crate::fields::Fields;
 
 /// The highest number of keys in a page. Passing a key to JavaScript takes about half a
 /// microsecond, so a page takes about 0.1 ms: short compared to a frame of the screen, long
@@ -29,24 +30,20 @@ const PAGE_BYTES_MAX: usize = 1024 * 1024;
 const PAGE_VISITS_MAX: usize = 16 * 1024;
 
 /// A range of keys, and which data to return for it.
-#[derive(Deserialize, Debug)]
-#[serde(rename_all = "camelCase")]
+#[derive(Debug)]
 pub(crate) struct ScanOptions {
     prefix: Option<String>,
     gte: Option<String>,
     gt: Option<String>,
     lte: Option<String>,
     lt: Option<String>,
-    #[serde(default)]
     reverse: bool,
     limit: Option<u32>,
     /// Whether to return values as well as keys.
     values: bool,
     /// Only keys that have concurrent values.
-    #[serde(default)]
     conflicts: bool,
     /// Whether the caller wants the whole range at once, in large pages.
-    #[serde(default)]
     bulk: bool,
     /// The `began` of the first page of the range.
     began: Option<String>,
@@ -65,6 +62,22 @@ pub(crate) struct Page {
 }
 
 impl ScanOptions {
+    pub(crate) fn read(given: &Fields) -> Self {
+        Self {
+            prefix: given.text("prefix"),
+            gte: given.text("gte"),
+            gt: given.text("gt"),
+            lte: given.text("lte"),
+            lt: given.text("lt"),
+            reverse: given.flag("reverse"),
+            limit: given.number("limit").map(|limit| limit as u32),
+            values: given.flag("values"),
+            conflicts: given.flag("conflicts"),
+            bulk: given.flag("bulk"),
+            began: given.text("began"),
+        }
+    }
+
     /// Returns the first page of the range.
     pub(crate) fn page(&self, replica: &Replica, values: &mut Values) -> Page {
         let scan = Scan {

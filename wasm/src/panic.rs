@@ -3,7 +3,7 @@
 //! In wasm, a panic ends in a trap. The call that was running stops halfway, its promises stay
 //! pending, and locks stay taken, so nothing in this module may be called again. The panic hook
 //! still runs: it passes the message to the facade, which rejects all pending and later calls with
-//! the code `Internal`.
+//! the code `Internal`. The published engine has no messages, so there the facade reports the trap.
 
 use std::{cell::RefCell, panic};
 
@@ -21,11 +21,11 @@ extern "C" {
 }
 
 /// Calls `listener` once, with the panic's message and location, if the engine panics. The message
-/// is also written to the console. Another call replaces the listener.
+/// is also written to the console. Another call replaces the listener. Only in development builds.
 #[wasm_bindgen(js_name = onPanic)]
 pub fn on_panic(listener: Function) {
     let first = LISTENER.with_borrow_mut(|slot| slot.replace(listener).is_none());
-    if !first {
+    if !first || !cfg!(debug_assertions) {
         return;
     }
     // Keep a hook that was installed before, such as a test runner's.

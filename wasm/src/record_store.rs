@@ -11,6 +11,8 @@ use gossipstore_net::{
 use js_sys::{Array, Reflect, Uint8Array};
 use wasm_bindgen::prelude::*;
 
+use crate::error::message_of;
+
 #[wasm_bindgen]
 extern "C" {
     /// See `RecordStore` in `ts/gossipstore.d.ts`.
@@ -56,14 +58,14 @@ impl RecordStore {
 }
 
 fn failed(error: &JsValue) -> StorageError {
-    let property = |name: &str| Reflect::get(error, &name.into()).ok()?.as_string();
-    match property("code").as_deref() {
+    let code = Reflect::get(error, &"code".into()).ok();
+    match code.and_then(|code| code.as_string()).as_deref() {
         Some("ENOSPC" | "EDQUOT") => StorageError::Full {
             used: None,
             quota: None,
         },
         _ => StorageError::Failed {
-            reason: property("message").unwrap_or_else(|| format!("{error:?}")),
+            reason: message_of(error),
         },
     }
 }

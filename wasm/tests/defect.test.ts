@@ -2,7 +2,7 @@
  * A panic of the engine: pending and later calls fail, and nothing hangs.
  *
  * Method: the host runs a fake engine that traps like a panicked one. `panic.rs` tests in the
- * browser that a panic of the real engine reaches the listener.
+ * browser that a panic of the real engine reaches the listener, and `process.test.ts` a trap.
  */
 import { beforeEach, expect, it, vi } from 'vitest';
 import type { HostEvent, Status } from '../ts/engine/host.js';
@@ -79,7 +79,8 @@ beforeEach(() => vi.resetModules());
 
 async function openHost() {
   const { LocalHost } = await import('../ts/engine/local-host.js');
-  const { reportDefect, loadWasm } = await import('../ts/engine/load.js');
+  const { reportDefect } = await import('../ts/engine/defects.js');
+  const { loadWasm } = await import('../ts/engine/load.js');
   const host = new LocalHost(() => Promise.resolve(bindings));
   await host.call({ call: 'open', name: 'x', relays: [], mailbox: false, storage: 'memory' });
   const events: HostEvent[] = [];

@@ -21,3 +21,21 @@ it('ends when the work is done, also if the store is not closed', async () => {
     console.log(store.size, view.current.size);`;
   expect(await run(script)).toBe('20000 11111');
 });
+
+it('reports a trap that no caller sees, with the functions of its stack', async () => {
+  const script = `
+    const { instantiate } = WebAssembly;
+    let memory;
+    WebAssembly.instantiate = async (...args) => {
+      const started = await instantiate(...args);
+      memory = started.instance.exports.memory;
+      return started;
+    };
+    const store = await GossipStore.open('x', { relays: [], storage: 'memory' });
+    process.on('uncaughtException', () => {});
+    store.addEventListener('error', ({ error }) => console.log(error.code, error.message));
+    // The next step of the engine's own task follows a pointer out of its memory.
+    store.close().catch(({ code, message }) => console.log(code, message));
+    new Uint8Array(memory.buffer).fill(0xff);`;
+  expect(await run(script)).toMatch(/^Internal .* reload the page.* in the functions \d+/);
+});

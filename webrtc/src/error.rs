@@ -55,7 +55,7 @@ pub enum Error {
     #[error("the connection ended during the handshake")]
     Connection(#[from] ConnectionError),
     /// The handshake exceeded its maximum duration.
-    #[error("no direct connection within {after:?}")]
+    #[error("no direct connection within {} ms", after.as_millis() as u64)]
     TimedOut {
         /// [`Config::handshake_timeout`](crate::Config::handshake_timeout).
         after: Duration,

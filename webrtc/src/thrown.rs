@@ -8,5 +8,6 @@ pub(crate) fn words(thrown: &JsValue) -> String {
     let message = Reflect::get(thrown, &"message".into()).ok();
     message
         .and_then(|message| message.as_string())
-        .unwrap_or_else(|| format!("{thrown:?}"))
+        .or_else(|| thrown.as_string())
+        .unwrap_or_else(|| "the browser gave no reason".into())
 }

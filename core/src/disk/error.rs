@@ -39,7 +39,7 @@ impl fmt::Display for DiskError {
                 "it has format {version}, and this version of GossipStore supports only format {}",
                 super::FORMAT
             ),
-            Self::Store(store) => write!(f, "it belongs to another store, {store:?}"),
+            Self::Store(store) => write!(f, "it belongs to another store, {store}"),
             Self::StateMissing => write!(f, "the state record is missing"),
             Self::MembershipMissing => write!(f, "the membership record is missing"),
             Self::Key => write!(f, "there is a record with an unknown key"),
@@ -48,7 +48,7 @@ impl fmt::Display for DiskError {
                 what,
                 error: Some(error),
             } => write!(f, "a {what} record is damaged: {error}"),
-            Self::PageMissing(first) => write!(f, "the page that begins at key {first:?} is missing"),
+            Self::PageMissing(first) => write!(f, "the page that begins at key \"{first}\" is missing"),
             Self::CommitMissing(number) => write!(f, "commit {number} is missing"),
         }
     }

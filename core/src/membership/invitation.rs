@@ -97,7 +97,8 @@ impl fmt::Display for InvitationError {
             Self::Empty => write!(f, "the invitation is empty; copy the whole link"),
             Self::Character { found, at } => write!(
                 f,
-                "character {at} of the invitation is {found:?}, which no invitation contains; copy the whole link, and nothing else"
+                "character {at} of the invitation is '{}', which no invitation contains; copy the whole link, and nothing else",
+                found.escape_default()
             ),
             Self::Cut { found, expected } => write!(
                 f,

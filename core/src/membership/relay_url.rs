@@ -70,7 +70,8 @@ fn split_port(authority: &str) -> Result<(String, Option<&str>), String> {
     if host.parse::<Ipv4Addr>().is_ok() {
         return Ok((format!("/ip4/{host}"), port));
     }
-    let is_allowed = |char: char| char.is_alphanumeric() || matches!(char, '-' | '_' | '.');
+    // The browser checks international names. Unicode's tables would add to the download.
+    let is_allowed = |char: char| !char.is_ascii() || char.is_ascii_alphanumeric() || matches!(char, '-' | '_' | '.');
     if host.is_empty() || host.len() > HOST_BYTES_MAX || !host.chars().all(is_allowed) {
         return Err(format!("`{host}` is not the name of a host"));
     }

@@ -89,7 +89,7 @@ impl fmt::Display for CommandError {
             ),
             Self::NotACounter { key } => write!(
                 f,
-                "the key {key:?} holds a value that is not a counter; delete it first, or count under another key"
+                "the key \"{key}\" holds a value that is not a counter; delete it first, or count under another key"
             ),
             Self::TooManyAuthors => write!(
                 f,
@@ -98,13 +98,13 @@ impl fmt::Display for CommandError {
             ),
             Self::CounterWritten { key } => write!(
                 f,
-                "the transaction increments {key:?} and also writes or deletes it; do only one of them"
+                "the transaction increments \"{key}\" and also writes or deletes it; do only one of them"
             ),
             Self::CounterOverflow { key } => write!(
                 f,
-                "the counter {key:?} would leave the range of 64-bit integers; delete the key to restart at 0"
+                "the counter \"{key}\" would leave the range of 64-bit integers; delete the key to restart at 0"
             ),
-            Self::Changed { key } => write!(f, "the key {key:?} has changed since it was read; read it again"),
+            Self::Changed { key } => write!(f, "the key \"{key}\" has changed since it was read; read it again"),
             Self::NotDurable(StorageFailure { reason, .. }) => {
                 write!(f, "the change is visible but not stored: {reason}")
             }

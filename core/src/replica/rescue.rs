@@ -172,7 +172,7 @@ impl fmt::Display for LeftOut {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Record(error) => write!(f, "{error}"),
-            Self::Value(key) => write!(f, "a value of {key:?} is damaged or missing"),
+            Self::Value(key) => write!(f, "a value of \"{key}\" is damaged or missing"),
             Self::Rest => write!(f, "the storage does not return the remaining records"),
         }
     }

@@ -122,7 +122,7 @@ impl<T> Page<T> {
 impl<T> Index<u32> for Pages<T> {
     type Output = T;
 
-    #[inline]
+    #[inline(always)]
     fn index(&self, at: u32) -> &T {
         let (page, place) = split(at);
         self.pages[page].items[place].as_ref().expect(OCCUPIED)
@@ -130,7 +130,7 @@ impl<T> Index<u32> for Pages<T> {
 }
 
 impl<T> IndexMut<u32> for Pages<T> {
-    #[inline]
+    #[inline(always)]
     fn index_mut(&mut self, at: u32) -> &mut T {
         let (page, place) = split(at);
         self.pages[page].items[place].as_mut().expect(OCCUPIED)

@@ -68,10 +68,10 @@ impl fmt::Display for SessionError {
             Self::Wire(error) => write!(f, "malformed frame: {error}"),
             Self::WrongStore => write!(f, "the peer holds another store"),
             Self::OutOfOrder { expected, received } => write!(f, "frame {received} arrived instead of {expected}"),
-            Self::UnexpectedEvent(dot) => write!(f, "event {dot:?} is unexpected"),
+            Self::UnexpectedEvent(dot) => write!(f, "event {dot} is unexpected"),
             Self::UnknownKey(dot) => write!(
                 f,
-                "an event omits its key, and this replica does not know the key of {dot:?}"
+                "an event omits its key, and this replica does not know the key of {dot}"
             ),
             Self::UnexpectedBody => write!(f, "a large value is unexpected or incomplete"),
             Self::WrongHash => write!(f, "a large value does not match its hash"),

@@ -62,10 +62,10 @@ impl fmt::Display for WireError {
             Self::OutOfRange(what) => write!(f, "{what} is out of range"),
             Self::UnknownKey(dot) => write!(
                 f,
-                "an event omits its key, and this replica does not know the key of {dot:?}"
+                "an event omits its key, and this replica does not know the key of {dot}"
             ),
             Self::NotUtf8 => write!(f, "a key is not UTF-8"),
-            Self::CounterNotInteger(dot) => write!(f, "{dot:?} is a counter's event, but its value is no integer"),
+            Self::CounterNotInteger(dot) => write!(f, "{dot} is a counter's event, but its value is no integer"),
         }
     }
 }

@@ -37,7 +37,7 @@ use web_sys::{
 
 pub use self::opening::Creation;
 use self::{link::Link, log_rotation::LogRotation, opening::Opened, writing::Writing};
-use crate::listener::first_of;
+use crate::{error::message_of, listener::first_of};
 
 /// The object store of the records.
 const RECORDS: &str = "records";
@@ -397,7 +397,7 @@ fn failed(error: &JsValue) -> StorageError {
             return StorageError::Full { used, quota };
         }
         Some(error) => format!("{}: {}", error.name(), error.message()),
-        None => format!("{error:?}"),
+        None => message_of(error),
     };
     StorageError::Failed { reason: words }
 }

@@ -63,7 +63,7 @@ pub(super) async fn open(name: &str, store: &'static str) -> Result<Opened, Stor
         let _ = database.create_object_store(store);
         let _ = database.create_object_store(&identity);
     };
-    open_or(name, make).await
+    open_or(name, Rc::new(make)).await
 }
 
 /// As [`open`], but does not create a database. Returns `None` if it does not exist.
@@ -75,7 +75,7 @@ pub(super) async fn open_existing(name: &str) -> Result<Option<IdbDatabase>, Sto
         // The transaction has just begun, so aborting it cannot fail.
         let _ = upgrade.abort();
     };
-    match open_or(name, undo).await {
+    match open_or(name, Rc::new(undo)).await {
         _ if is_missing.get() => Ok(None),
         opened => opened.map(|opened| Some(opened.database)),
     }
@@ -83,10 +83,7 @@ pub(super) async fn open_existing(name: &str) -> Result<Option<IdbDatabase>, Sto
 
 /// Opens a database. If it does not exist, `make` is called with the new database and the
 /// transaction that creates it.
-async fn open_or(
-    name: &str,
-    make: impl Fn(IdbDatabase, IdbTransaction) + Clone + 'static,
-) -> Result<Opened, StorageError> {
+async fn open_or(name: &str, make: Rc<dyn Fn(IdbDatabase, IdbTransaction)>) -> Result<Opened, StorageError> {
     let mut waits = OPENED_AGAIN_AFTER.into_iter();
     loop {
         let request = factory()?
@@ -94,7 +91,7 @@ async fn open_or(
             .map_err(|error| failed(&error))?;
         let creation = Rc::new(RefCell::new(None));
         let upgrade = {
-            let (request, creation, make) = (request.clone(), Rc::clone(&creation), make.clone());
+            let (request, creation, make) = (request.clone(), Rc::clone(&creation), Rc::clone(&make));
             Closure::once(move |event: JsValue| {
                 // Fails only if the browser has cancelled the request meanwhile. The request itself
                 // then reports the error.

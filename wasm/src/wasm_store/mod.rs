@@ -20,7 +20,7 @@ use js_sys::{Function, Promise};
 use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 
-use crate::{convert, error::Failure, event, options::OpenOptions, promise::promise};
+use crate::{convert, error::Failure, event, options, promise::promise};
 
 /// One open store: its replica and its node, which runs as a task of the page until
 /// [`WasmStore::close`].
@@ -63,7 +63,7 @@ impl WasmStore {
     /// Opens a store in memory and starts its node. `listener` is called with each event; see
     /// `ts/engine/host.ts` for their types.
     pub fn open(options: JsValue, listener: Function) -> Result<WasmStore, Failure> {
-        let (node, handle) = gossipstore_net::open(OpenOptions::read(options)?)?;
+        let (node, handle) = gossipstore_net::open(options::read(options)?)?;
         Ok(Self::start(node, handle, listener, None))
     }
 

@@ -9,6 +9,7 @@ use super::WasmStore;
 use crate::{
     convert,
     error::Failure,
+    fields::Fields,
     page::{Page, ScanOptions},
     promise::promise,
 };
@@ -73,7 +74,7 @@ impl WasmStore {
     /// Returns the next page of a range: keys, their values if wanted, and the key after which the
     /// next page begins, if there is one. Values as in [`WasmStore::get`].
     pub fn scan(&self, options: JsValue) -> Result<JsValue, Failure> {
-        let options: ScanOptions = serde_wasm_bindgen::from_value(options)?;
+        let options = ScanOptions::read(&Fields(options));
         // Read first, so that the page is never older than its revision.
         let revision = self.revision();
         let read = self

@@ -4,14 +4,13 @@
  */
 
 import { type ErrorCode, GossipStoreError } from '../errors.js';
+import { reportTrap } from './defects.js';
 import type { Failure } from './host.js';
-import { reportDefect } from './load.js';
 
 /** Converts an error that the engine threw to a plain `Failure`. */
 export function asFailure(error: unknown): Failure {
-  // A wasm trap, or a stack overflow inside wasm. The engine was interrupted halfway and may be in
-  // an inconsistent state.
-  if (error instanceof WebAssembly.RuntimeError || error instanceof RangeError) return reportDefect(error.message);
+  const defect = reportTrap(error);
+  if (defect) return defect;
   if (isFailure(error)) {
     const { code, message, cause } = error;
     return cause === undefined ? { code, message } : { code, message, cause };

@@ -6,23 +6,23 @@
  * opens no store.
  */
 import { GossipStoreError } from '../errors.js';
-import * as bindings from '../gossipstore.js';
+import init, { limits, onPanic, readInvitation, rescue, storeOf, WasmStore } from '../gossipstore.js';
 import { provideWebSocket } from './background.js';
-import type { Failure } from './host.js';
+import { knownDefect, reportDefect } from './defects.js';
 import { dropGivenFile, findWasm, givenWasm, wasmNotFound } from './wasm-source.js';
 
-export type Bindings = Pick<typeof bindings, 'WasmStore' | 'limits' | 'readInvitation' | 'rescue' | 'storeOf'>;
+const bindings = { WasmStore, limits, readInvitation, rescue, storeOf };
+
+export type Bindings = typeof bindings;
 
 let starting: Promise<Bindings> | undefined;
-/** The reason why the engine must not be called: it has stopped because of a defect. */
-let defect: Failure | undefined;
-const defectListeners = new Set<(failure: Failure) => void>();
 
 /**
  * Returns the started engine, and starts it if necessary. A failure is not cached: the next call
  * tries again.
  */
 export function loadWasm(): Promise<Bindings> {
+  const defect = knownDefect();
   if (defect) return Promise.reject(defect);
   starting ??= start().catch((error: unknown) => {
     starting = undefined;
@@ -32,35 +32,11 @@ export function loadWasm(): Promise<Bindings> {
   return starting;
 }
 
-/**
- * Calls `listener` if the engine stops because of a defect, or at once if it already has. Returns a
- * function that removes the listener.
- */
-export function onDefect(listener: (failure: Failure) => void): () => void {
-  if (defect) listener(defect);
-  else defectListeners.add(listener);
-  return () => defectListeners.delete(listener);
-}
-
-/**
- * Marks the engine as unusable. Its memory may be in an inconsistent state, and its promises may
- * never settle.
- */
-export function reportDefect(words: string): Failure {
-  if (!defect) {
-    const message = `the engine stopped because of a defect in GossipStore; reload the page, and please report this: ${words}`;
-    defect = { code: 'Internal', message };
-    for (const listener of defectListeners) listener(defect);
-    defectListeners.clear();
-  }
-  return defect;
-}
-
 async function start(): Promise<Bindings> {
   await provideWebSocket();
   const source = givenWasm() ?? besideThis();
   const isUrl = source instanceof URL;
-  const instantiate = async () => bindings.default({ module_or_path: isUrl ? await findWasm(source) : source });
+  const instantiate = async () => init({ module_or_path: isUrl ? await findWasm(source) : source });
   try {
     // Tries once more if the download was interrupted, for example because the page entered the
     // back/forward cache.
@@ -80,7 +56,7 @@ async function start(): Promise<Bindings> {
     const where = isUrl ? `at ${source.href}` : 'in the option `wasm`';
     throw wasmNotFound(where, `what is there is not this version's file (${words})`, cause);
   }
-  bindings.onPanic(reportDefect);
+  onPanic(reportDefect);
   return bindings;
 }
 

@@ -2,11 +2,13 @@
 
 import type { WasmStore, WasmStoreEvent } from '../gossipstore.js';
 import { openDirectory } from '../storage/directory.js';
+import { onDefect } from './defects.js';
+import { dialEarly } from './early-sockets.js';
 import { asFailure, toError } from './failure.js';
 import type { Calls, Failure, Found, HostEvent, Reply, Request, Status, StoreHost } from './host.js';
 import { keepRunning } from './keep-running.js';
 import { LastKnown } from './last-known.js';
-import { type Bindings, loadWasm, onDefect } from './load.js';
+import { type Bindings, loadWasm } from './load.js';
 import { LastWrites, post } from './mailbox.js';
 import { onNetworkChange } from './network-changes.js';
 import { offlineStatus } from './offline-status.js';
@@ -159,14 +161,14 @@ export class LocalHost implements StoreHost {
   }
 
   async #open(request: Calls['open']['request']): Promise<Calls['open']['reply']> {
+    dialEarly(request.relays);
     const { WasmStore, limits } = await this.#load();
     const hear = (event: WasmStoreEvent) => this.#hear(event);
     const isKept = request.storage === 'indexeddb';
     // Also if the store should be stored and cannot be: the recovery invitation makes it the same
     // store.
     const recoveryInvitation = isKept || request.problem !== undefined ? recoveryInvitationOf(request.name) : undefined;
-    const { cache = {} } = request;
-    const options = { ...request, cache, recoveryInvitation };
+    const options = { ...request, recoveryInvitation };
     const { storage, takesOver = false } = request;
     let store: WasmStore;
     if (storage === 'memory') store = WasmStore.open(options, hear);
