@@ -192,7 +192,11 @@ impl Links {
 
     fn accept(&mut self, peer: &PeerId, path: Option<Path>, is_dialled: bool) -> Result<Handler, ConnectionDenied> {
         if self.relays.contains(peer) {
-            return Ok(Handler::idle());
+            // A hostile relay could list another relay as a member, and then carry its traffic.
+            return match path {
+                Some(Path::Direct) => Ok(Handler::idle()),
+                _ => Err(ConnectionDenied::new(Denied::Redundant)),
+            };
         }
         let link = self.links.get(peer);
         let Some(path) = path else {

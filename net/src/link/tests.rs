@@ -90,6 +90,16 @@ async fn until(sides: &mut [Side; 2], what: &str, is_so: impl Fn(&[Side; 2]) -> 
         .unwrap_or_else(|_| panic!("timed out while waiting for: {what}"));
 }
 
+#[test]
+fn refuses_a_circuit_to_a_relay() {
+    let (local, relay) = (PeerId::random(), PeerId::random());
+    let prover = Secret::of_name("links").prover();
+    let mut links = Links::new(local, KnownRelays::of(relay), prover, random(&local));
+    for (path, is_accepted) in [(Some(Path::Direct), true), (Some(Path::Relayed), false), (None, false)] {
+        assert_eq!(links.accept(&relay, path, true).is_ok(), is_accepted);
+    }
+}
+
 #[tokio::test]
 async fn keeps_one_link_when_two_members_dial_each_other_at_once() {
     for _ in 0..20 {

@@ -94,11 +94,17 @@ impl Request {
                 answered.register.map_or(Err(Refusal::UNAVAILABLE), seconds),
             ));
         }
-        let namespace = self.0.discover?.namespace;
+        let Query { namespace, limit, .. } = self.0.discover?;
+        let limit = limit.unwrap_or_default() as usize;
         let discovered = |answer: DiscoverAnswer| {
             check(answer.status).map(|()| Discovered {
                 namespace,
-                members: answer.registrations.iter().filter_map(Register::member).collect(),
+                members: answer
+                    .registrations
+                    .iter()
+                    .take(limit)
+                    .filter_map(Register::member)
+                    .collect(),
                 cookie: answer.cookie,
             })
         };
@@ -164,8 +170,8 @@ struct Register {
 }
 
 impl Register {
-    /// Returns the registered member. The signature is not checked: a relay can sign records of
-    /// invented members anyway, and each member authenticates when it is dialled.
+    /// Returns the registered member. The signature is not checked: a relay can invent members
+    /// anyway, and each member authenticates when it is dialled.
     fn member(&self) -> Option<(PeerId, u64)> {
         let envelope = Envelope::decode(&self.record[..]).ok()?;
         let record = Record::decode(&envelope.payload[..]).ok()?;
