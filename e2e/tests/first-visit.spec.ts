@@ -13,8 +13,8 @@ test('the relay is dialled during the download, and the engine uses that connect
     page.on('websocket', () => (sockets += 1));
     const dialled = page.waitForEvent('websocket');
     await page.route('**/*.wasm', (route) => dialled.then(() => route.continue()));
-    await page.route(`${site.origin}/`, (route) => route.fulfill({ contentType: 'text/html', body: '' }));
-    await page.goto(site.origin);
+    // Any document of the origin can import the package.
+    await page.goto(`${site.origin}/package.json`);
     await page.evaluate(async (relay) => {
       const { GossipStore } = await import(`${location.origin}/index.js`);
       const store = await GossipStore.open('list', { relays: [relay] });

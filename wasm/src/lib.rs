@@ -10,7 +10,7 @@
 //! * Values are bytes in a `Uint8Array`. The facade's codec encodes and decodes them; this crate
 //!   never looks inside.
 //! * Batches are columns (an array of keys beside an array of values), passed in one call.
-//! * Options, the status and other small objects are converted by serde-wasm-bindgen.
+//! * The status and the limits are converted by serde-wasm-bindgen. `fields` reads options.
 //!
 //! Architecture invariant: applications never see the names in this crate. The facade's `host.ts`
 //! is between.

@@ -47,6 +47,10 @@ class StuckStore {
     return new StuckStore();
   }
 
+  static openStored(): Promise<StuckStore> {
+    return new Promise(() => {});
+  }
+
   status(): Status {
     return CONNECTED;
   }
@@ -115,6 +119,15 @@ it('treats a trap as a panic, and fails the other stores of the page too', async
   await expect(host.call({ call: 'get', keys: ['k'] })).rejects.toEqual(internal);
   await expect(stuck).rejects.toEqual(internal);
   expect(events).toHaveLength(3);
+});
+
+it('fails an opening that is in progress when the engine panics', async () => {
+  const { reportDefect } = await openHost();
+  const { LocalHost } = await import('../ts/engine/local-host.js');
+  const host = new LocalHost(() => Promise.resolve(bindings));
+  const opening = host.call({ call: 'open', name: 'y', relays: [], storage: 'indexeddb' });
+  reportDefect('panicked at somewhere');
+  await expect(opening).rejects.toEqual(internal);
 });
 
 it('does not report a panic to a closed store', async () => {

@@ -28,14 +28,14 @@ it('reports a trap that no caller sees, with the functions of its stack', async 
     let memory;
     WebAssembly.instantiate = async (...args) => {
       const started = await instantiate(...args);
-      memory = started.instance.exports.memory;
+      memory ??= started.instance?.exports.memory;
       return started;
     };
-    const store = await GossipStore.open('x', { relays: [], storage: 'memory' });
+    const store = await GossipStore.open('x', { relays: ['ws://127.0.0.1:1'], storage: 'memory' });
     process.on('uncaughtException', () => {});
     store.addEventListener('error', ({ error }) => console.log(error.code, error.message));
-    // The next step of the engine's own task follows a pointer out of its memory.
-    store.close().catch(({ code, message }) => console.log(code, message));
+    await new Promise((offline) => store.addEventListener('status', () => store.status.network === 'offline' && offline()));
+    // At its next attempt to connect, the engine follows a pointer out of its memory.
     new Uint8Array(memory.buffer).fill(0xff);`;
   expect(await run(script)).toMatch(/^Internal .* reload the page.* in the functions \d+/);
 });

@@ -12,8 +12,8 @@ export default function init(options: {
 }): Promise<unknown>;
 
 /**
- * Calls `listener` once with the panic message if the engine panics. No binding may be called after
- * that.
+ * Calls `listener` once with the panic message if a development build of the engine panics. No
+ * binding may be called after that.
  */
 export function onPanic(listener: (message: string) => void): void;
 

@@ -26,6 +26,11 @@ export function onDefect(listener: (failure: Failure) => void): () => void {
   return () => listeners.delete(listener);
 }
 
+/** Waits for a promise of the engine. Rejects if the engine stops without settling it. */
+export function unlessDefect<T>(promise: Promise<T>): Promise<T> {
+  return new Promise((resolve, reject) => void promise.then(resolve, reject).finally(onDefect(reject)));
+}
+
 /**
  * Marks the engine as unusable. Its memory may be in an inconsistent state, and its promises may
  * never settle.

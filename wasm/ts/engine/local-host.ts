@@ -2,7 +2,7 @@
 
 import type { WasmStore, WasmStoreEvent } from '../gossipstore.js';
 import { openDirectory } from '../storage/directory.js';
-import { onDefect } from './defects.js';
+import { onDefect, unlessDefect } from './defects.js';
 import { dialEarly } from './early-sockets.js';
 import { asFailure, toError } from './failure.js';
 import type { Calls, Failure, Found, HostEvent, Reply, Request, Status, StoreHost } from './host.js';
@@ -173,9 +173,10 @@ export class LocalHost implements StoreHost {
     let store: WasmStore;
     if (storage === 'memory') store = WasmStore.open(options, hear);
     else if (storage === 'indexeddb') {
-      store = await WasmStore.openStored(options, takesOver, this.#superseding.signal, hear);
+      store = await unlessDefect(WasmStore.openStored(options, takesOver, this.#superseding.signal, hear));
     } else {
-      store = await WasmStore.openRecords(options, await openDirectory(storage.directory, request.name), hear);
+      const records = await openDirectory(storage.directory, request.name);
+      store = await unlessDefect(WasmStore.openRecords(options, records, hear));
     }
     if (this.#superseding.signal.aborted) {
       endSuperseded(store);

@@ -1,5 +1,6 @@
 /** Saves the readable part of a store that does not open. */
 import { checkOptions, checkText, invalidOptions } from '../check.js';
+import { unlessDefect } from '../engine/defects.js';
 import { asFailure, toError } from '../engine/failure.js';
 import { loadWasm } from '../engine/load.js';
 import { locateWasm } from '../engine/wasm-source.js';
@@ -21,7 +22,7 @@ export async function rescue(name: string, options: EngineOptions | undefined): 
   if (!checked) throw invalidOptions('rescue', 'the store has no name; pass one');
   try {
     const engine = await loadWasm();
-    const rescued = await engine.rescue(checked);
+    const rescued = await unlessDefect(engine.rescue(checked));
     return rescued && { ...rescued, file: new Blob([rescued.file], { type: 'application/octet-stream' }) };
   } catch (error) {
     throw toError(asFailure(error));
