@@ -1,4 +1,4 @@
-// The published engine is compiled without `Debug` output, so `{:?}` would leave a gap in a message.
+// The published engine has no `Debug` output, so `{:?}` would leave a gap in a message.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';

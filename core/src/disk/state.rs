@@ -18,7 +18,7 @@
 //!               0 and two hashes of transactions (16 bytes each), or
 //!               1 and two fingerprints of events (8 bytes each)
 //! own authors = varint count, then per author under which this replica has written 16 bytes and
-//!               two varints, for its sent and its acknowledged events: 0 for all, else 1 + how many
+//!               varints for its sent and its acknowledged events: 0 for all, else 1 + how many
 //! ```
 
 use alloc::vec::Vec;

@@ -30,7 +30,7 @@ impl Delivery {
         acknowledged: Self::ALL,
     };
 
-    /// Returns the number of events that were handed to a peer, or that a mailbox has acknowledged.
+    /// Returns the number of events that were sent and await no acknowledgement.
     pub fn delivered(self) -> u64 {
         self.sent.min(self.acknowledged)
     }
