@@ -61,7 +61,7 @@ function heading(machine, load, command) {
 
 Keys have 12 bytes, values 50 random bytes. Numbers of bytes are exact and the same on every machine.
 They include both directions, and the varint with the length that a link adds to each frame.
-\`core/tests/cost.rs\` checks them. Times are the processor time of one thread, which other
+\`core/tests/formats/cost.rs\` checks them. Times are the processor time of one thread, which other
 processes on the machine still slow down.
 
 * machine: ${machine}; load ${fine(load)} at the start

@@ -4,7 +4,7 @@
 //! searches and pings like a tab. `GOSSIPSTORE_RELAY` may name another build of the relay.
 
 #[expect(dead_code, reason = "the tests use the rest")]
-#[path = "../tests/members/client.rs"]
+#[path = "../tests/integration/members/client.rs"]
 mod client;
 
 use std::{

@@ -3,10 +3,9 @@
     dead_code,
     unused_imports,
     unreachable_pub,
-    reason = "each test file uses its own part of it"
+    reason = "each test program uses its own part of it"
 )]
 
-pub mod golden;
 pub mod hostile;
 pub mod stored;
 

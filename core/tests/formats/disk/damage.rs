@@ -1,0 +1,57 @@
+//! Tests of damaged, missing and moved records.
+
+use gossipstore_core::{
+    disk::{DiskError, Reading},
+    id::StoreId,
+    replica::OpeningError,
+};
+
+use super::{opening, visible};
+use crate::support::stored::{SMALL, StoredReplica, delete, put, store};
+
+#[test]
+fn reports_damage_of_every_kind_of_record() {
+    let mut stored = StoredReplica::new(SMALL);
+    stored.transact((0..100).map(|n| put(format!("{n:03}"), vec![n; 30])));
+    stored.transact([put("large", vec![7; 10_000]), delete("099")]);
+    stored.settle();
+    // The disk has pages, and a journal that no checkpoint has cut yet.
+    for n in 0..5 {
+        stored.transact([put(format!("{n:03}"), vec![9]), delete("050")]);
+        stored.flush(false);
+    }
+    let kinds: Vec<u8> = stored.records.keys().map(|key| key[0]).collect();
+    assert!((0..=4).all(|kind| kinds.contains(&kind)), "{kinds:?}");
+
+    for (key, record) in &stored.records {
+        for at in (0..record.len()).step_by(17) {
+            let mut records = stored.records.clone();
+            records.get_mut(key).expect("the record exists")[at] ^= 0x20;
+            let error = opening(&records, SMALL).map(|_| ()).expect_err("damage is reported");
+            assert!(
+                matches!(error, OpeningError::Disk(DiskError::Damaged { .. })),
+                "{error}"
+            );
+        }
+        let mut records = stored.records.clone();
+        records.remove(key);
+        // A missing last commit looks like one that was never written, and records of old removals
+        // may be missing.
+        let last = stored.records.keys().rfind(|key| key[0] == 1) == Some(key);
+        match (key[0], opening(&records, SMALL)) {
+            (0, Err(OpeningError::Disk(DiskError::StateMissing)))
+            | (1, Err(OpeningError::Disk(DiskError::CommitMissing(_))))
+            | (2, Ok(Some(_)))
+            | (3, Err(OpeningError::Disk(DiskError::PageMissing(_)))) => {}
+            (1, Ok(Some(_))) if last => {}
+            (4, Ok(Some(opened))) => assert_eq!(visible(&opened.replica), visible(&stored.driver.replica)),
+            (kind, other) => panic!("kind {kind}: {other:?}"),
+        }
+        let mut records = stored.records.clone();
+        let moved = records.remove(key).expect("the record exists");
+        records.insert([key.as_slice(), b"0"].concat(), moved);
+        assert!(opening(&records, SMALL).is_err());
+    }
+    let other = Reading::new(StoreId::from_name("other"), SMALL).take(&[0], &stored.records[&[0_u8][..]]);
+    assert_eq!(other, Err(DiskError::Store(store())));
+}

@@ -1,0 +1,70 @@
+//! Tests of restarts: the record ring and the known forks are kept.
+
+use gossipstore_core::{
+    causality::{Event, Op, Txn},
+    id::AuthorId,
+    replica::{Input, Key, Kind, Opened, Replica},
+    time::Hlc,
+    wire::Gossip,
+};
+
+use super::open;
+use crate::support::stored::{SMALL, StoredReplica, delete, put};
+
+#[test]
+fn the_record_ring_survives_a_restart() {
+    let mut stored = StoredReplica::new(SMALL);
+    for n in 0..60 {
+        stored.transact([put(format!("{n}"), vec![1])]);
+        stored.transact([put(format!("{n}"), vec![2]), delete(format!("{}", n / 2))]);
+        stored.settle();
+    }
+    let records = |replica: &Replica| {
+        let mut records: Vec<_> = replica.store().records_since(0).collect();
+        records.sort_by_key(|(dot, _)| *dot);
+        records
+    };
+    let before = records(&stored.driver.replica);
+    assert!(before.len() > 90);
+    stored.check(SMALL, true);
+    assert_eq!(records(&stored.driver.replica), before);
+    let segments = stored.records.keys().filter(|key| key[0] == 2).count();
+    assert!((1..=16).contains(&segments), "{segments}");
+}
+
+/// Feeds a replica two different transactions under the same dot, which is an equivocation.
+fn hear_fork(stored: &mut StoredReplica, author: u8) {
+    for value in [1, 2] {
+        let op = Op::Put {
+            key: Key::from("forked"),
+            value: vec![value].into(),
+            kind: Kind::Value,
+        };
+        let removes = [].into();
+        let txn = Txn {
+            author: AuthorId([author; 16]),
+            first: 1,
+            hlc: Hlc(1),
+            deps: [].into(),
+            events: vec![Event { op, removes }],
+        };
+        let message = Gossip::Txn(txn);
+        stored.driver.feed(Input::Gossiped { peer: None, message });
+    }
+}
+
+#[test]
+fn known_forks_survive_a_restart() {
+    let mut stored = StoredReplica::new(SMALL);
+    stored.transact([put("key", vec![1])]);
+    // One fork is in the state record, and one in a later commit.
+    hear_fork(&mut stored, 8);
+    stored.settle();
+    hear_fork(&mut stored, 9);
+    stored.flush(false);
+    let forks = |replica: &Replica| replica.store().equivocations().copied().collect::<Vec<_>>();
+    let known = forks(&stored.driver.replica);
+    assert_eq!(known.len(), 2);
+    let Opened { replica, .. } = open(&stored.records, SMALL).expect("an undamaged disk");
+    assert_eq!(forks(&replica), known);
+}

@@ -1,0 +1,10 @@
+//! Tests of the bytes on the wire and on the disk, against golden vectors.
+
+mod cost;
+mod disk;
+mod golden;
+mod membership;
+#[path = "../support/mod.rs"]
+mod support;
+mod wire;
+mod wycheproof;

@@ -1,0 +1,160 @@
+//! Tests of answers and gossip that wait for the disk, of full storage, and of repeated requests.
+
+use std::sync::Arc;
+
+use gossipstore_core::{
+    replica::{BatchId, Command, CommandError, CommandId, Input, Key, RequestId, StorageFailure, Write},
+    store::ClientId,
+};
+
+use super::delete;
+use crate::support::{Driver, PEER, config, gossip, put};
+
+#[test]
+fn a_command_is_answered_when_its_batch_is_durable() {
+    let mut one = Driver::new(1);
+    one.durable = false;
+    one.feed(Input::Command {
+        id: CommandId(1),
+        command: Command::Transact(vec![put("a", "1")]),
+    });
+    assert_eq!(
+        (one.get("a"), one.replies.len(), one.replica.pending()),
+        (Some("1".into()), 0, 1)
+    );
+    assert_eq!(one.gossip.len(), 1, "gossip does not wait for the disk");
+    one.feed(Input::Persisted {
+        id: gossipstore_core::replica::BatchId(0),
+    });
+    assert_eq!((one.replies.pop(), one.replica.pending()), (Some(Ok(())), 0));
+
+    one.feed(Input::Command {
+        id: CommandId(2),
+        command: Command::Transact(vec![put("b", "1")]),
+    });
+    one.feed(Input::PersistFailed { failure: full() });
+    assert_eq!(one.replies.pop(), Some(Err(CommandError::NotDurable(full()))));
+}
+
+fn full() -> StorageFailure {
+    StorageFailure {
+        reason: Arc::from("disk full"),
+        is_full: true,
+    }
+}
+
+#[test]
+fn full_storage_accepts_only_deletes_and_writes_of_peers() {
+    let [mut one, mut peer] = [Driver::new(1), Driver::new(2)];
+    one.durable = false;
+    one.set_soon("a");
+    one.set_soon("b");
+    one.feed(Input::PersistFailed { failure: full() });
+    let not_durable = Err(CommandError::NotDurable(full()));
+    assert_eq!(one.replies, [not_durable.clone(), not_durable]);
+    one.replies.clear();
+    assert_eq!(one.transact([put("c", "1")]), Err(CommandError::StorageFails(full())));
+    assert_eq!((one.get("a"), one.get("c")), (Some("soon".into()), None));
+    peer.set("d", "1");
+    gossip(&mut peer, &mut one);
+    assert_eq!((one.get("d"), one.batches.len()), (Some("1".into()), 3));
+    // With a full disk, deletes are accepted because they may free space.
+    let not_durable = Err(CommandError::NotDurable(full()));
+    assert_eq!(one.transact([delete("a")]), not_durable);
+    assert_eq!(one.get("a"), None);
+    assert_eq!(
+        one.transact([delete("d"), put("c", "1")]),
+        Err(CommandError::StorageFails(full()))
+    );
+    let failure = StorageFailure {
+        is_full: false,
+        ..full()
+    };
+    one.feed(Input::PersistFailed {
+        failure: failure.clone(),
+    });
+    assert_eq!(one.transact([delete("b")]), Err(CommandError::StorageFails(failure)));
+
+    one.durable = true;
+    one.feed(Input::Persisted { id: BatchId(3) });
+    assert_eq!(one.transact([put("c", "1")]), Ok(()));
+}
+
+fn call(n: u64, write: Write) -> Input {
+    Input::Call {
+        id: CommandId(n),
+        call: RequestId { caller: ClientId(1), n },
+        command: Command::Transact(vec![write]),
+    }
+}
+
+#[test]
+fn a_repeated_request_is_answered_but_not_executed_again() {
+    let mut one = Driver::new(1);
+    let add = || Write::Add {
+        key: Key::from("likes"),
+        amount: 3,
+    };
+    for n in [1, 2, 1, 2, 3] {
+        one.feed(call(n, add()));
+    }
+    assert_eq!(one.replies, vec![Ok(()); 5]);
+    assert_eq!(one.batches.len(), 3);
+    let named: Vec<_> = one.batches.iter().map(|batch| batch.call.map(|call| call.n)).collect();
+    assert_eq!(named, [Some(1), Some(2), Some(3)]);
+
+    let mut next = Driver::open(config(2), one.now, one.batches).expect("an undamaged disk");
+    next.feed(call(3, add()));
+    next.feed(call(4, add()));
+    assert_eq!(next.replies, vec![Ok(()); 2]);
+    assert_eq!(next.batches.len(), 3 + 1);
+}
+
+#[test]
+fn a_request_repeated_before_it_is_durable_waits_for_the_disk() {
+    let mut one = Driver::new(1);
+    one.durable = false;
+    one.feed(call(1, put("a", "1")));
+    one.feed(call(1, put("a", "1")));
+    assert_eq!((one.replies.len(), one.batches.len()), (0, 1));
+    one.feed(Input::Persisted { id: BatchId(0) });
+    assert_eq!(one.replies, vec![Ok(()); 2]);
+}
+
+#[test]
+fn holds_back_gossip_and_sessions_until_a_request_is_durable() {
+    let mut one = Driver::new(1);
+    one.durable = false;
+    one.set_soon("before");
+    assert_eq!(one.gossip.len(), 1, "a command is gossiped at once");
+    one.feed(call(1, put("a", "1")));
+    one.set_soon("after");
+    one.feed(Input::PeerUp { peer: PEER });
+    assert_eq!((one.gossip.len(), one.sent.len()), (1, 0));
+    one.feed(Input::Persisted { id: BatchId(0) });
+    assert_eq!((one.gossip.len(), one.sent.len()), (1, 0));
+    one.feed(call(2, put("a", "2")));
+    one.feed(Input::Persisted { id: BatchId(1) });
+    assert_eq!(
+        (one.gossip.len(), one.sent.len()),
+        (3, 1),
+        "in order, up to the last durable batch"
+    );
+    one.feed(Input::Persisted { id: BatchId(3) });
+    assert_eq!(one.gossip.len(), 4);
+    one.set_soon("last");
+    assert_eq!(one.gossip.len(), 5);
+}
+
+#[test]
+fn sends_held_back_gossip_after_storage_has_failed() {
+    let mut one = Driver::new(1);
+    one.durable = false;
+    one.feed(call(1, put("a", "1")));
+    one.feed(Input::PersistFailed { failure: full() });
+    assert_eq!(one.replies, [Err(CommandError::NotDurable(full()))]);
+    assert_eq!(one.gossip.len(), 1);
+    one.feed(Input::Persisted { id: BatchId(0) });
+    one.feed(call(2, put("a", "2")));
+    assert_eq!(one.gossip.len(), 1, "held back like the first");
+}

@@ -1,0 +1,325 @@
+//! Tests of counters. Each addition counts exactly once, regardless of its author and the order of
+//! arrival, and values that are no counters stay unchanged. Replicas add in turn, concurrently and
+//! while disconnected.
+
+use std::sync::Arc;
+
+use gossipstore_core::{
+    causality::{Event as TxnEvent, Kind, Op, Txn, counter},
+    id::AuthorId,
+    replica::{Change, Command, CommandError, Input, Key, Scan, Winner, Write},
+    time::Hlc,
+    wire::{Gossip, WireError},
+};
+
+use crate::support::{Driver, PEER, config, cut, gossip, join, put, put_in, settle};
+
+const KEY: &str = "likes";
+
+fn add(key: &str, amount: i64) -> Write {
+    Write::Add {
+        key: Key::from(key),
+        amount,
+    }
+}
+
+fn delete(key: &str) -> Write {
+    Write::Delete {
+        key: Key::from(key),
+        context: None,
+    }
+}
+
+fn count(driver: &mut Driver, amount: i64) {
+    driver.transact([add(KEY, amount)]).expect("a valid addition");
+}
+
+/// Returns the counter's value, after checking that `get`, `scan` and `siblings` agree on it.
+fn read(driver: &Driver) -> Option<i64> {
+    let value = driver.replica.get(KEY);
+    let scanned = driver.replica.scan(&Scan::default()).find(|item| &**item.key == KEY);
+    assert_eq!(scanned.map(|item| item.body), value);
+    let siblings = driver.replica.siblings(KEY).values;
+    assert_eq!(siblings.first().map(|sibling| &sibling.body), value);
+    assert_eq!(scanned.map_or(0, |item| item.siblings), siblings.len());
+    value.map(|value| {
+        counter::decode(value.here().expect("a counter stays in memory")).expect("a counter reads as an integer")
+    })
+}
+
+fn entries(driver: &Driver) -> usize {
+    driver.replica.siblings(KEY).context.dots().len()
+}
+
+fn sync(a: &mut Driver, b: &mut Driver) {
+    join(a, b);
+    settle(a, b);
+    cut(a, b);
+}
+
+/// Returns two replicas that added while disconnected and then synchronised.
+fn met(first: i64, second: i64) -> (Driver, Driver) {
+    let (mut a, mut b) = (Driver::new(1), Driver::new(2));
+    count(&mut a, first);
+    count(&mut b, second);
+    sync(&mut a, &mut b);
+    (a, b)
+}
+
+#[test]
+fn a_session_sums_concurrent_additions() {
+    let (a, b) = met(3, -5);
+    for driver in [&a, &b] {
+        assert_eq!((read(driver), entries(driver)), (Some(-2), 2));
+        assert_eq!(driver.replica.siblings(KEY).values.len(), 1, "no conflict");
+    }
+}
+
+#[test]
+fn gossip_sums_concurrent_additions() {
+    let (mut a, mut b) = (Driver::new(1), Driver::new(2));
+    join(&mut a, &mut b);
+    settle(&mut a, &mut b);
+    for amount in 1..=10 {
+        count(&mut a, amount);
+        count(&mut b, 100 * amount);
+        gossip(&mut a, &mut b);
+        gossip(&mut b, &mut a);
+    }
+    assert_eq!((read(&a), read(&b)), (Some(55 + 5_500), Some(55 + 5_500)));
+    assert_eq!(entries(&a), 2);
+}
+
+#[test]
+fn an_author_overwrites_only_its_own_subtotal() {
+    let (mut a, mut b) = met(3, 5);
+    count(&mut a, 10);
+    assert_eq!((read(&a), entries(&a)), (Some(18), 2));
+    let [entry] = &a.batches.last().expect("stored").entries[..] else {
+        panic!("one event");
+    };
+    assert_eq!(
+        (entry.kind, entry.value.here().and_then(|value| counter::decode(value))),
+        (Kind::Counter, Some(13))
+    );
+    let [removed] = &entry.removes[..] else {
+        panic!("one dot is overwritten");
+    };
+    assert_eq!(Some(removed.author), a.replica.author());
+    // Later additions of the other replica are kept as well.
+    count(&mut b, 100);
+    sync(&mut a, &mut b);
+    assert_eq!((read(&a), read(&b)), (Some(118), Some(118)));
+}
+
+#[test]
+fn the_additions_of_a_transaction_become_one_event() {
+    let mut a = Driver::new(1);
+    a.transact([add(KEY, 3), put("other", "1"), add(KEY, 4), add(KEY, -1)])
+        .expect("valid");
+    assert_eq!((read(&a), a.batches[0].entries.len()), (Some(6), 2));
+    // The range applies to the sum of the additions, not to each of them.
+    a.transact([add("edge", i64::MAX), add("edge", -1)]).expect("valid");
+    a.transact([add("edge", 1)]).expect("valid");
+}
+
+#[test]
+fn a_restart_creates_a_new_author_and_keeps_the_sum() {
+    let (mut a, mut b) = met(3, 5);
+    a = Driver::open(config(3), a.now, a.batches).expect("an undamaged disk");
+    assert_eq!(read(&a), Some(8), "the sum is readable before the first write");
+    count(&mut a, 1);
+    assert_eq!((read(&a), entries(&a)), (Some(9), 3));
+    sync(&mut a, &mut b);
+    assert_eq!(read(&b), Some(9));
+}
+
+#[test]
+fn a_put_supersedes_only_the_subtotals_it_has_seen() {
+    let (mut a, mut b) = met(3, 5);
+    a.set(KEY, "closed");
+    assert_eq!((a.get(KEY), entries(&a)), (Some("closed".into()), 1));
+    b.now.0 += 1;
+    count(&mut b, 2);
+    sync(&mut a, &mut b);
+    // The other replica had not seen the put. Its subtotal and the value are concurrent, and the
+    // later one wins.
+    for driver in [&a, &b] {
+        assert_eq!((read(driver), entries(driver)), (Some(7), 2));
+        assert_eq!(driver.replica.siblings(KEY).values.len(), 2, "a conflict");
+    }
+    b.now.0 += 1;
+    let context = b.replica.siblings(KEY).context;
+    b.transact([put_in(KEY, "merged", Some(context))]).expect("valid");
+    sync(&mut a, &mut b);
+    assert_eq!((a.get(KEY), entries(&a)), (Some("merged".into()), 1));
+}
+
+#[test]
+fn several_counters_are_one_sibling_beside_a_plain_value() {
+    let (mut a, mut b) = met(3, 5);
+    let mut c = Driver::new(3);
+    c.now.0 += 1;
+    c.set(KEY, "other");
+    sync(&mut b, &mut c);
+    sync(&mut a, &mut b);
+    for driver in [&a, &b, &c] {
+        let siblings = driver.replica.siblings(KEY).values;
+        let values: Vec<_> = siblings
+            .iter()
+            .map(|sibling| &**sibling.body.here().expect("it is in memory"))
+            .collect();
+        assert_eq!(values, [&b"other"[..], &[8]]);
+        assert_eq!(driver.get(KEY), Some("other".into()));
+        let scan = Scan::default();
+        assert_eq!(driver.replica.scan(&scan).map(|item| item.siblings).next(), Some(2));
+    }
+}
+
+#[test]
+fn a_delete_keeps_concurrent_additions() {
+    let (mut a, mut b) = met(3, 5);
+    a.transact([delete(KEY)]).expect("valid");
+    assert_eq!(read(&a), None);
+    count(&mut b, 2);
+    sync(&mut a, &mut b);
+    // The delete had seen a subtotal of 5, so it does not remove the later subtotal of 7.
+    assert_eq!((read(&a), read(&b)), (Some(7), Some(7)));
+    // After a delete that it has seen, an author counts from 0.
+    a.transact([delete(KEY)]).expect("valid");
+    count(&mut a, 4);
+    assert_eq!(read(&a), Some(4));
+}
+
+#[test]
+fn changes_carry_the_sum_of_a_counter() {
+    let (mut a, mut b) = met(3, 5);
+    let number = |number| Some(counter::encode(number));
+    let read = |shown: Option<Winner>| shown.and_then(|shown| shown.body.here().cloned());
+    let told = |changes: Vec<Vec<Change>>| {
+        let changes = changes.concat().into_iter();
+        changes
+            .map(|change| (read(change.previous), read(change.value), change.siblings))
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(told(a.changes()), [(None, number(3), 1), (number(3), number(8), 1)]);
+    count(&mut a, 1);
+    assert_eq!(told(a.changes()), [(number(8), number(9), 1)]);
+    b.changes();
+    gossip(&mut a, &mut b);
+    assert_eq!(told(b.changes()), [(number(8), number(9), 1)]);
+    b.transact([delete(KEY)]).expect("valid");
+    assert_eq!(told(b.changes()), [(number(9), None, 0)]);
+}
+
+#[test]
+fn a_sum_is_clamped_to_the_range_of_i64() {
+    let (mut a, mut b) = met(i64::MAX, i64::MAX);
+    assert_eq!(read(&a), Some(i64::MAX));
+    count(&mut b, -i64::MAX);
+    sync(&mut a, &mut b);
+    assert_eq!(read(&a), Some(i64::MAX));
+    count(&mut b, -9);
+    assert_eq!(read(&b), Some(i64::MAX - 9));
+}
+
+#[test]
+fn a_counter_shows_its_old_sum_until_the_session_is_applied() {
+    let mut a = Driver::with(gossipstore_core::replica::Config {
+        slice_events: 1,
+        ..config(1)
+    });
+    let (mut b, mut c) = (Driver::new(2), Driver::new(3));
+    count(&mut a, 1);
+    count(&mut b, 10);
+    count(&mut c, 100);
+    sync(&mut b, &mut c);
+    join(&mut a, &mut b);
+    let mut sums = Vec::new();
+    while !a.sent.is_empty() || !b.sent.is_empty() {
+        crate::support::deliver(&mut a, &mut b);
+        for (peer, frame) in std::mem::take(&mut b.sent) {
+            a.turn(Input::Received { peer, frame });
+            sums.push(read(&a));
+            while a.replica.has_work() {
+                a.turn(Input::Tick);
+                sums.push(read(&a));
+            }
+        }
+        b.feed(Input::Drained { peer: PEER });
+    }
+    sums.dedup();
+    assert_eq!(sums, [Some(1), Some(111)]);
+}
+
+#[test]
+fn clear_removes_counters() {
+    let (mut a, _) = met(3, 5);
+    a.command(Command::Clear).expect("clear");
+    assert_eq!((read(&a), entries(&a), a.replica.len()), (None, 0, 0));
+}
+
+#[test]
+fn an_invalid_addition_rejects_its_whole_transaction() {
+    let mut a = Driver::new(1);
+    a.set("name", "value");
+    count(&mut a, i64::MAX);
+    let before = a.replica.vector().clone();
+    let named = |key: &str| Key::from(key);
+    for (writes, error) in [
+        (
+            vec![put("x", "1"), add("name", 1)],
+            CommandError::NotACounter { key: named("name") },
+        ),
+        (vec![add("name", 1)], CommandError::NotACounter { key: named("name") }),
+        (
+            vec![add("y", 1), put("y", "1")],
+            CommandError::CounterWritten { key: named("y") },
+        ),
+        (
+            vec![put("y", "1"), add("y", 1)],
+            CommandError::CounterWritten { key: named("y") },
+        ),
+        (
+            vec![add("y", 1), delete("y")],
+            CommandError::CounterWritten { key: named("y") },
+        ),
+        (vec![add(KEY, 1)], CommandError::CounterOverflow { key: named(KEY) }),
+        (
+            vec![put("x", "1"), add(KEY, 1)],
+            CommandError::CounterOverflow { key: named(KEY) },
+        ),
+        (
+            vec![add("y", i64::MIN), add("y", -1)],
+            CommandError::CounterOverflow { key: named("y") },
+        ),
+        (vec![add("", 1)], CommandError::KeyEmpty),
+    ] {
+        assert_eq!(a.transact(writes), Err(error.clone()), "{error}");
+        assert_eq!(*a.replica.vector(), before);
+    }
+    assert_eq!(a.replica.len(), 2);
+}
+
+#[test]
+fn rejects_a_counter_event_whose_value_is_not_an_integer() {
+    let author = AuthorId([9; 16]);
+    let event = TxnEvent {
+        op: Op::Put {
+            key: Key::from(KEY),
+            value: Arc::from(&b"\x18\x01"[..]),
+            kind: Kind::Counter,
+        },
+        removes: [].into(),
+    };
+    let txn = Txn {
+        author,
+        first: 1,
+        hlc: Hlc(1),
+        deps: [].into(),
+        events: vec![event],
+    };
+    let dot = txn.last();
+    let decoded = Gossip::decode(&Gossip::encode(&txn, 1_000));
+    assert_eq!(decoded, Err(WireError::CounterNotInteger(dot)));
+}

@@ -1,0 +1,351 @@
+//! Tests of deferred values. A replica joins a store larger than its budget for one session with
+//! bounded memory, and loses nothing through cut links, restarts or leaving peers. The replicas
+//! take 20 kB of values per session and synchronise stores of 300 kB.
+
+use std::time::Duration;
+
+use gossipstore_core::{
+    disk::Sizes,
+    id::Peer,
+    replica::{Config, Event, Input},
+    wire::{Frame, INLINE_VALUE_BYTES_MAX},
+};
+
+use crate::support::{
+    Driver, PEER, config, cut, deliver, join, settle,
+    stored::{SMALL, StoredReplica, opened},
+};
+
+const KEYS: usize = 300;
+const VALUE_BYTES: usize = 1_000;
+const TAKEN: usize = 20_000;
+
+/// Returns a configuration with a small budget of values per session, and with small frames.
+fn little(seed: u8) -> Config {
+    Config {
+        value_bytes_max: TAKEN,
+        event_bytes_max: 2_000,
+        frames_per_turn: 1,
+        ..config(seed)
+    }
+}
+
+fn key(at: usize) -> String {
+    // The order of the keys differs from the order of the writes.
+    format!("key {:03}", at * 7 % KEYS)
+}
+
+fn value(at: usize) -> String {
+    format!("{at:0VALUE_BYTES$}")
+}
+
+fn filled(seed: u8) -> Driver {
+    let mut driver = Driver::with(little(seed));
+    (0..KEYS).for_each(|at| driver.set(&key(at), &value(at)));
+    driver.gossip.clear();
+    driver
+}
+
+fn deferred(driver: &Driver) -> usize {
+    driver.replica.store().deferred()
+}
+
+fn assert_whole(driver: &Driver) {
+    assert_eq!((driver.replica.len(), deferred(driver)), (KEYS, 0));
+    for at in 0..KEYS {
+        assert_eq!(driver.get(&key(at)), Some(value(at)));
+    }
+}
+
+/// Delivers frames until the new replica has all keys. Returns how many bytes crossed the link.
+fn until_keys(from: &mut Driver, newcomer: &mut Driver) -> usize {
+    let mut bytes = 0;
+    while newcomer.replica.is_empty() {
+        let moved = deliver(newcomer, from) + deliver(from, newcomer);
+        assert!(moved > 0, "the session makes no progress");
+        bytes += moved;
+    }
+    bytes
+}
+
+#[test]
+fn all_keys_arrive_before_most_values_and_each_value_is_sent_once() {
+    let (mut a, mut b) = (filled(1), Driver::with(little(2)));
+    join(&mut a, &mut b);
+    let first = until_keys(&mut a, &mut b);
+    assert_eq!(b.replica.len(), KEYS);
+    let left = deferred(&b);
+    assert!((KEYS * 8 / 10..KEYS).contains(&left), "{left} values are deferred");
+    assert!(first < 3 * TAKEN, "{first} bytes until all keys had arrived");
+    let rest = settle(&mut a, &mut b);
+    assert_whole(&b);
+    let all = first + rest;
+    assert!(all < KEYS * VALUE_BYTES * 11 / 10, "{all} bytes crossed");
+    assert_eq!(a.replica.digest(), b.replica.digest());
+}
+
+#[test]
+fn reports_progress_and_a_change_for_each_fetched_value() {
+    let (mut a, mut b) = (filled(1), Driver::with(little(2)));
+    join(&mut a, &mut b);
+    settle(&mut a, &mut b);
+    let progress = b.events.iter().filter_map(|event| match event {
+        Event::Progress { done, expected, .. } => Some((*done, *expected)),
+        _ => None,
+    });
+    let progress: Vec<_> = progress.collect();
+    assert!(progress.is_sorted(), "progress never decreases: {progress:?}");
+    assert!(
+        progress.iter().all(|(_, expected)| *expected == KEYS as u64),
+        "{progress:?}"
+    );
+    assert_eq!(progress.last(), Some(&(KEYS as u64, KEYS as u64)));
+    let shown = b.changes().concat();
+    let here = shown.iter().filter_map(|change| change.value.as_ref()?.body.here());
+    assert_eq!(here.count(), KEYS);
+}
+
+#[test]
+fn no_replica_counts_as_in_sync_while_values_are_missing() {
+    let (mut a, mut b) = (filled(1), Driver::with(little(2)));
+    join(&mut a, &mut b);
+    until_keys(&mut a, &mut b);
+    while deferred(&b) > 0 {
+        assert_ne!(b.replica.in_sync(PEER), Some(true));
+        assert_ne!(a.replica.in_sync(PEER), Some(true));
+        deliver(&mut b, &mut a);
+        deliver(&mut a, &mut b);
+    }
+    settle(&mut a, &mut b);
+    for driver in [&mut a, &mut b] {
+        driver.pass(Duration::from_secs(1));
+    }
+    settle(&mut a, &mut b);
+    assert_eq!(
+        (a.replica.in_sync(PEER), b.replica.in_sync(PEER)),
+        (Some(true), Some(true))
+    );
+}
+
+#[test]
+fn a_session_resumes_after_repeated_cuts() {
+    let (mut a, mut b) = (filled(1), Driver::with(little(2)));
+    let (mut bytes, mut cuts) = (0, 0);
+    while b.replica.len() < KEYS || deferred(&b) > 0 {
+        join(&mut a, &mut b);
+        for _ in 0..10 {
+            bytes += deliver(&mut b, &mut a) + deliver(&mut a, &mut b);
+        }
+        cut(&mut a, &mut b);
+        cuts += 1;
+        assert!(cuts < 100, "{} values are missing after {cuts} cuts", deferred(&b));
+    }
+    assert!(cuts > 10);
+    assert!(
+        bytes < KEYS * VALUE_BYTES * 13 / 10,
+        "{bytes} bytes crossed in {cuts} pieces"
+    );
+    assert_whole(&b);
+}
+
+#[test]
+fn resumes_fetching_values_after_a_restart() {
+    let sizes = Sizes {
+        journal_bytes_max: 20_000,
+        ..SMALL
+    };
+    let (mut a, mut b) = (filled(1), StoredReplica::with(little(2), sizes));
+    let mut openings = 0;
+    loop {
+        join(&mut a, &mut b.driver);
+        until_keys(&mut a, &mut b.driver);
+        for _ in 0..60 {
+            deliver(&mut b.driver, &mut a);
+            deliver(&mut a, &mut b.driver);
+            b.flush(openings % 2 == 0);
+        }
+        let left = deferred(&b.driver);
+        cut(&mut a, &mut b.driver);
+        // The latest values may not be on the disk yet.
+        while b.planner.is_waiting() || b.batches_taken < b.driver.batches.len() {
+            b.flush(false);
+        }
+        b = opened(&b.records, little(3 + openings), sizes);
+        assert_eq!(deferred(&b.driver), left, "values on the disk are not fetched again");
+        if left == 0 {
+            break;
+        }
+        openings += 1;
+        assert!(openings < 50, "{left} values are still missing");
+    }
+    assert!(openings > 1);
+    b.settle();
+    for at in 0..KEYS {
+        let entry = b.driver.replica.store().siblings(&key(at)).next().expect("a live key");
+        let absent = gossipstore_core::replica::ValueRef::of(entry.dot, entry.key, entry.value);
+        let here = entry.value.here().cloned();
+        let read = here.or_else(|| b.read(&absent?));
+        assert_eq!(read.as_deref(), Some(value(at).as_bytes()));
+    }
+}
+
+#[test]
+fn fetches_the_rest_from_another_peer_if_one_leaves() {
+    let (mut a, mut b, mut c) = (filled(1), Driver::with(little(2)), Driver::with(little(3)));
+    join(&mut a, &mut c);
+    settle(&mut a, &mut c);
+    cut(&mut a, &mut c);
+    assert_whole(&c);
+    join(&mut a, &mut b);
+    until_keys(&mut a, &mut b);
+    // The replica is linked to both peers. One leaves during the transfer.
+    let other = Peer(8);
+    b.feed(Input::PeerUp { peer: other });
+    c.feed(Input::PeerUp { peer: PEER });
+    for _ in 0..20 {
+        let (to_c, to_a) = std::mem::take(&mut b.sent)
+            .into_iter()
+            .partition(|(peer, _)| *peer == other);
+        (b.sent, c.sent) = (to_a, c.sent);
+        deliver(&mut b, &mut a);
+        deliver(&mut a, &mut b);
+        b.sent.extend(to_c);
+    }
+    let left = deferred(&b);
+    assert!(left > 0);
+    b.feed(Input::PeerDown { peer: PEER });
+    b.sent.retain(|(peer, _)| *peer == other);
+    while !b.sent.is_empty() || !c.sent.is_empty() {
+        for (_, frame) in std::mem::take(&mut b.sent) {
+            c.feed(Input::Received { peer: PEER, frame });
+        }
+        b.feed(Input::Drained { peer: other });
+        for (_, frame) in std::mem::take(&mut c.sent) {
+            b.feed(Input::Received { peer: other, frame });
+        }
+        c.feed(Input::Drained { peer: PEER });
+    }
+    assert_whole(&b);
+}
+
+#[test]
+fn a_value_that_a_reader_waits_for_is_fetched_first() {
+    let (mut a, mut b) = (filled(1), Driver::with(little(2)));
+    join(&mut a, &mut b);
+    until_keys(&mut a, &mut b);
+    let last = "key 299";
+    let dot = b.replica.winner(last).expect("a live key").0;
+    assert!(b.replica.store().is_deferred(&dot));
+    let before = deferred(&b);
+    b.feed(Input::Await { dots: vec![dot] });
+    assert!(b.replica.is_awaited(&dot));
+    while b.get(last).is_none() {
+        assert!(deliver(&mut b, &mut a) + deliver(&mut a, &mut b) > 0);
+    }
+    assert!(!b.replica.is_awaited(&dot));
+    assert!(
+        before - deferred(&b) < 10,
+        "{} other values came first",
+        before - deferred(&b)
+    );
+    settle(&mut a, &mut b);
+    assert_whole(&b);
+}
+
+#[test]
+fn stops_waiting_for_a_value_that_no_peer_has() {
+    let (mut a, mut b, mut c) = (filled(1), Driver::with(little(2)), Driver::with(little(3)));
+    join(&mut a, &mut b);
+    until_keys(&mut a, &mut b);
+    cut(&mut a, &mut b);
+    let dot = b.replica.winner("key 299").expect("a live key").0;
+    b.feed(Input::Await { dots: vec![dot] });
+    assert!(!b.replica.is_awaited(&dot), "no peer is linked");
+    join(&mut b, &mut c);
+    b.feed(Input::Await { dots: vec![dot] });
+    settle(&mut b, &mut c);
+    assert!(!b.replica.is_awaited(&dot), "no peer has the value");
+    assert_eq!(b.get("key 299"), None);
+    assert!(b.replica.get("key 299").is_some(), "a missing value is not a deletion");
+    // After a failed attempt the replica pauses, and continues with the next peer that connects.
+    cut(&mut b, &mut c);
+    join(&mut a, &mut b);
+    settle(&mut a, &mut b);
+    assert_whole(&b);
+}
+
+#[test]
+fn values_overwritten_or_deleted_meanwhile_are_not_fetched() {
+    let (mut a, mut b) = (filled(1), Driver::with(little(2)));
+    join(&mut a, &mut b);
+    until_keys(&mut a, &mut b);
+    for at in 0..KEYS {
+        match at % 3 {
+            0 => a.set(&key(at), "new"),
+            1 => b.delete(&key(at)),
+            _ => {}
+        }
+    }
+    crate::support::gossip(&mut a, &mut b);
+    crate::support::gossip(&mut b, &mut a);
+    settle(&mut a, &mut b);
+    assert_eq!((b.replica.len(), deferred(&b)), (KEYS * 2 / 3, 0));
+    assert_eq!(a.replica.digest(), b.replica.digest());
+    for at in 0..KEYS {
+        assert_eq!(a.get(&key(at)), b.get(&key(at)));
+    }
+}
+
+#[test]
+fn large_values_are_declined_and_then_fetched_one_at_a_time() {
+    let (mut a, mut b) = (Driver::with(little(1)), Driver::with(little(2)));
+    for at in 0..40 {
+        a.set(&key(at), &"x".repeat(INLINE_VALUE_BYTES_MAX + at + 1));
+    }
+    join(&mut a, &mut b);
+    let first = until_keys(&mut a, &mut b);
+    assert!(first < 10_000, "{first} bytes");
+    assert_eq!((b.replica.len(), deferred(&b)), (40, 40));
+    let mut held = 0;
+    while !a.sent.is_empty() || !b.sent.is_empty() {
+        let bodies = a.sent.iter();
+        let bodies = bodies.filter(|(_, frame)| matches!(Frame::parse(frame), Ok(Frame::Body { .. })));
+        held = held.max(bodies.count());
+        deliver(&mut a, &mut b);
+        deliver(&mut b, &mut a);
+    }
+    assert_eq!((b.replica.len(), deferred(&b), held), (40, 0, 1));
+}
+
+#[test]
+fn fetching_pauses_until_a_slow_disk_has_caught_up() {
+    const LARGE: usize = 100_000;
+    let config = |seed| Config {
+        value_bytes_max: 2_000_000,
+        ..config(seed)
+    };
+    let mut a = Driver::with(config(1));
+    for at in 0..200 {
+        a.set(&key(at), &"x".repeat(LARGE));
+    }
+    let mut b = StoredReplica::with(config(2), Sizes::default());
+    join(&mut a, &mut b.driver);
+    until_keys(&mut a, &mut b.driver);
+    // After a first completed write, the replica expects more of them and waits for the disk.
+    while b.bytes_written == 0 {
+        b.flush(false);
+    }
+    settle(&mut a, &mut b.driver);
+    let pinned = b.driver.replica.store().pinned_bytes();
+    assert!(deferred(&b.driver) > 0, "fetching pauses");
+    assert!(pinned < 10_000_000, "{pinned} bytes wait for the disk");
+    while deferred(&b.driver) > 0 {
+        let before = deferred(&b.driver);
+        b.settle();
+        settle(&mut a, &mut b.driver);
+        assert!(
+            deferred(&b.driver) < before,
+            "fetching continues after the disk has caught up"
+        );
+    }
+}

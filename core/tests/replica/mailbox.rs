@@ -1,0 +1,353 @@
+//! Tests of mailboxes: members that are hardly ever online together exchange everything through the
+//! packs at a relay. Random schedules let members work with outdated lists, lose answers and merge
+//! packs at the same time.
+
+use std::collections::BTreeSet;
+
+use gossipstore_core::{
+    budget::Budget,
+    causality::{Entry, VersionVector},
+    id::Peer,
+    mailbox::{AccessKey, Action, Listed, Listing, PackId, Packs, Part, Request, Upload},
+    replica::{Config, Input, Scan, Write},
+    store::Store,
+};
+use zeroize::Zeroizing;
+
+use crate::support::{Driver, config, cut, join, settle};
+
+const KEY: [u8; 32] = [7; 32];
+const GUEST: Peer = Peer(99);
+
+/// A deliberate mistake, which the schedules must find.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Mistake {
+    /// A pack replaces others that its writer has not read.
+    ReplacesUnread,
+    /// The relay accepts a pack whose parent is not listed any more.
+    AcceptsOrphans,
+    /// The relay removes packs that others build on.
+    RemovesParents,
+    /// A pack is read by a replica that lacks events of its parent.
+    SkipsParents,
+    /// The relay confirms a pack and loses it.
+    Forgets,
+}
+
+#[derive(Clone, Debug)]
+struct StoredPack {
+    id: PackId,
+    parent: Option<PackId>,
+    summary: Vec<u8>,
+    bytes: Vec<u8>,
+}
+
+/// A relay with one mailbox.
+#[derive(Default)]
+struct Relay {
+    packs: Vec<StoredPack>,
+    mistake: Option<Mistake>,
+}
+
+impl Relay {
+    fn list(&self) -> Vec<u8> {
+        let mut answer = Vec::new();
+        for (at, pack) in self.packs.iter().enumerate() {
+            let listed = Listed {
+                id: pack.id,
+                parent: pack.parent,
+                length: pack.bytes.len() as u64,
+                summary: &pack.summary,
+                pack: (at % 2 == 0).then_some(&pack.bytes),
+            };
+            listed.write(&mut answer);
+        }
+        answer
+    }
+
+    /// Returns whether the pack was accepted.
+    fn put(&mut self, request: &[u8]) -> bool {
+        let Ok(Request {
+            action:
+                Action::Put(Part {
+                    id,
+                    listing: Some(listing),
+                    bytes,
+                    ..
+                }),
+            ..
+        }) = Request::decode(request)
+        else {
+            panic!("not a whole pack");
+        };
+        if self.mistake == Some(Mistake::Forgets) {
+            return true;
+        }
+        let replaced = |id: &PackId| listing.replaces.contains(id);
+        let stays = |pack: &&StoredPack| !replaced(&pack.id);
+        let has_parent = |parent| self.packs.iter().filter(stays).any(|pack| pack.id == parent);
+        let is_orphan = listing.parent.is_some_and(|parent| !has_parent(parent));
+        let mut parents = self.packs.iter().filter(stays).filter_map(|pack| pack.parent);
+        let is_needed = parents.any(|parent| replaced(&parent));
+        if is_orphan && self.mistake != Some(Mistake::AcceptsOrphans)
+            || is_needed && self.mistake != Some(Mistake::RemovesParents)
+        {
+            return false;
+        }
+        self.packs.retain(|pack| !replaced(&pack.id));
+        self.packs.push(StoredPack {
+            id,
+            parent: listing.parent,
+            summary: listing.summary.into(),
+            bytes: bytes.into(),
+        });
+        true
+    }
+}
+
+struct Member {
+    driver: Driver,
+    /// The packs that it last saw listed.
+    packs: Packs,
+}
+
+impl Member {
+    fn new(seed: u8) -> Self {
+        let driver = Driver::with(Config {
+            // Few records, so that some sessions have to name live entries.
+            ring_records: 8,
+            ..config(seed)
+        });
+        Self {
+            driver,
+            packs: packs(&[]),
+        }
+    }
+
+    fn list(&mut self, relay: &Relay) {
+        self.packs = packs(&relay.list());
+    }
+
+    /// Reads the next pack. Returns whether there was one.
+    fn read(&mut self, relay: &Relay, mistake: Option<Mistake>) -> bool {
+        let vector = self.driver.replica.vector().clone();
+        let Some(pack) = self.packs.next_to_read(&vector).cloned() else {
+            return false;
+        };
+        let bytes = pack.bytes.clone().or_else(|| {
+            let stored = relay.packs.iter().find(|stored| stored.id == pack.id);
+            stored.map(|stored| stored.bytes.clone())
+        });
+        let Some(bytes) = bytes else {
+            // It was replaced in the meantime.
+            self.list(relay);
+            return true;
+        };
+        let mut frames = Vec::new();
+        let mut reader = self.packs.reader(&pack);
+        reader.push(&bytes, &mut frames).unwrap();
+        assert!(reader.is_complete());
+        let driver = &mut self.driver;
+        driver.feed(Input::GuestUp { peer: GUEST });
+        let since = match mistake {
+            Some(Mistake::SkipsParents) => vector.clone().into(),
+            _ => pack.since,
+        };
+        driver.feed(Input::Replay { peer: GUEST, since });
+        for frame in frames {
+            driver.feed(Input::Received { peer: GUEST, frame });
+        }
+        driver.feed(Input::PeerLeft { peer: GUEST });
+        driver.sent.clear();
+        driver.gossip.clear();
+        assert!(
+            driver.replica.vector().dominates(&pack.vector),
+            "the pack was not read: {:?}",
+            driver.events.last()
+        );
+        true
+    }
+
+    /// Records the next pack. Returns the request to store it.
+    fn record(&mut self, id: PackId, mistake: Option<Mistake>) -> Option<(Upload, VersionVector, Vec<u8>)> {
+        let mut upload = self.packs.plan(id, self.driver.replica.vector(), true)?;
+        if mistake == Some(Mistake::ReplacesUnread) {
+            upload.replaces.extend(self.packs.ids());
+        }
+        let store = self.driver.replica.store();
+        let mut recorder = self.packs.record(&upload, store);
+        let vector = loop {
+            if let Some(vector) = recorder.step(store, &mut Budget::of(20)) {
+                break vector;
+            }
+        };
+        for is_reachable in [true, false] {
+            self.driver.feed(Input::Mailbox { is_reachable });
+        }
+        let summary = self.packs.summary(&upload, &vector).unwrap();
+        let part = Part {
+            id,
+            offset: 0,
+            listing: Some(Listing {
+                parent: upload.parent,
+                replaces: upload.replaces.clone(),
+                summary: &summary,
+            }),
+            bytes: &recorder.take(),
+        };
+        let request = Request {
+            access: AccessKey([1; 32]),
+            action: Action::Put(part),
+        };
+        let request = request.encode();
+        Some((upload, vector, request))
+    }
+
+    fn read_all(&mut self, relay: &Relay) {
+        self.list(relay);
+        while self.read(relay, None) {}
+    }
+}
+
+fn packs(answer: &[u8]) -> Packs {
+    Packs::read(Zeroizing::new(KEY), answer).unwrap()
+}
+
+/// Checks that a new member who is alone learns at least `expected` from the mailbox.
+fn check_newcomer(relay: &Relay, expected: &VersionVector) -> Result<Member, String> {
+    let mut newcomer = Member::new(200);
+    newcomer.read_all(relay);
+    if newcomer.driver.replica.vector().dominates(expected) {
+        Ok(newcomer)
+    } else {
+        Err("a new member does not see everything that was stored".into())
+    }
+}
+
+fn check_equal(a: &Member, b: &Member) -> Result<(), String> {
+    let [a, b] = [a, b].map(|member| member.driver.replica.store());
+    if a.vector() != b.vector() {
+        return Err("the vectors differ".into());
+    }
+    let entries = |store: &Store| store.entries(&Scan::default()).map(Entry::from).collect::<Vec<_>>();
+    let same = a.contents() == b.contents() && entries(a) == entries(b);
+    if same {
+        Ok(())
+    } else {
+        Err("equal vectors, different entries".into())
+    }
+}
+
+/// Runs a random schedule of four members.
+fn run(seed: u64, mistake: Option<Mistake>) -> Result<(), String> {
+    let mut state = seed;
+    let mut below = move |end: u64| {
+        // SplitMix64
+        state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mut z = state;
+        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        (z ^ (z >> 31)) % end
+    };
+    let mut relay = Relay {
+        mistake,
+        ..Relay::default()
+    };
+    let mut members = [1, 2, 3, 4].map(Member::new);
+    let mut stored = VersionVector::new();
+    for step in 1..=80_u64 {
+        let at = below(4) as usize;
+        let member = &mut members[at];
+        match below(100) {
+            0..35 => {
+                for _ in 0..=below(6) {
+                    let key = format!("{}", below(12));
+                    match below(5) {
+                        0 => member.driver.delete(&key),
+                        1 => member
+                            .driver
+                            .transact([Write::Add {
+                                key: "count".into(),
+                                amount: 1,
+                            }])
+                            .unwrap(),
+                        2 => member.driver.set(&key, &"large ".repeat(6_000)),
+                        _ => member.driver.set(&key, &format!("{step}")),
+                    }
+                }
+                member.driver.gossip.clear();
+            }
+            35..50 => member.list(&relay),
+            50..70 => drop(member.read(&relay, mistake)),
+            70..95 => {
+                let id = PackId([step as u8; 16]);
+                let Some((upload, vector, request)) = member.record(id, mistake) else {
+                    continue;
+                };
+                let is_lost = below(10) == 0;
+                if is_lost && below(2) == 0 {
+                    continue;
+                }
+                if !relay.put(&request) {
+                    member.list(&relay);
+                } else {
+                    stored.merge(&vector);
+                    if !is_lost {
+                        member.packs.uploaded(upload, vector, request.len() as u64);
+                    }
+                    check_newcomer(&relay, &stored)?;
+                }
+            }
+            _ => {
+                let (one, rest) = members.split_at_mut(1);
+                let other = &mut rest[below(3) as usize];
+                join(&mut one[0].driver, &mut other.driver);
+                settle(&mut one[0].driver, &mut other.driver);
+                cut(&mut one[0].driver, &mut other.driver);
+            }
+        }
+    }
+    // Everybody visits twice, one after the other. Then all have the same.
+    for round in 0..2 {
+        for (at, member) in members.iter_mut().enumerate() {
+            member.read_all(&relay);
+            if let Some((upload, vector, request)) = member.record(PackId([100 + 4 * round + at as u8; 16]), None) {
+                if !relay.put(&request) {
+                    return Err("a fresh list leads to a conflict".into());
+                }
+                member.packs.uploaded(upload, vector, request.len() as u64);
+            }
+        }
+    }
+    let newcomer = check_newcomer(&relay, members[0].driver.replica.vector())?;
+    members.iter().try_for_each(|member| check_equal(member, &newcomer))?;
+    let ids: BTreeSet<_> = relay.packs.iter().map(|pack| pack.id).collect();
+    if ids.len() > 16 {
+        return Err(format!("{} packs are not merged", ids.len()));
+    }
+    Ok(())
+}
+
+#[test]
+fn members_who_are_never_online_together_exchange_everything() {
+    for seed in 0..200 {
+        run(seed, None).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
+    }
+}
+
+#[test]
+fn schedules_find_deliberate_mistakes() {
+    for mistake in [
+        Mistake::ReplacesUnread,
+        Mistake::AcceptsOrphans,
+        Mistake::RemovesParents,
+        Mistake::SkipsParents,
+        Mistake::Forgets,
+    ] {
+        let finds = |seed| {
+            let run = std::panic::catch_unwind(|| run(seed, Some(mistake)));
+            !matches!(run, Ok(Ok(())))
+        };
+        assert!((0..200).any(finds), "{mistake:?} is not found");
+    }
+}

@@ -1,0 +1,25 @@
+//! Tests of the behaviour of replicas, with inputs that each test chooses.
+
+mod cache;
+mod commands;
+mod counters;
+mod crowded;
+mod deferred;
+mod descents;
+mod divergence;
+mod forks;
+mod gossip;
+mod hostile;
+mod mailbox;
+mod opening;
+mod plain_writes;
+mod presence;
+mod reopened;
+mod rescue;
+mod resident;
+mod resumption;
+mod sessions;
+mod steps;
+#[path = "../support/mod.rs"]
+mod support;
+mod unsent;

@@ -1,0 +1,99 @@
+//! Tests of checkpoints, which write pages and delete large values while most values are evicted.
+
+use gossipstore_core::{
+    disk::{Maintenance, Sizes},
+    replica::{BatchId, Value, ValueRef},
+};
+
+use super::{ROOM, absent, filled, length, read, tight, value};
+use crate::support::stored::{SMALL, StoredReplica, delete, opened, put};
+
+#[test]
+fn rewritten_pages_keep_evicted_values() {
+    let mut stored = filled(SMALL);
+    for n in 0..300_usize {
+        match n % 3 {
+            0 => stored.transact([delete(format!("key/{:03}", n * 7 % 200))]),
+            1 => stored.transact([put(format!("key/{:03}x", n * 11 % 200), value(n, 100))]),
+            _ => stored.transact([put(format!("key/{:03}", n * 13 % 200), value(n, 100))]),
+        }
+        stored.flush(n % 2 == 0);
+    }
+    stored.settle();
+    assert!(read(&stored).values().all(Option::is_some));
+    assert!(absent(&stored).len() > 100);
+    let again = opened(&stored.records, tight(), SMALL);
+    assert_eq!(read(&again), read(&stored));
+    let resident = again.driver.replica.store().resident_bytes();
+    assert!(resident <= ROOM, "{resident}");
+}
+
+#[test]
+fn the_journal_stays_bounded_while_evicted_values_are_overwritten() {
+    let sizes = Sizes {
+        page_entries: 256,
+        page_bytes: 8_000,
+        checkpoint_bytes: 8_000,
+        checkpoint_bytes_max: 1_000_000,
+        ..SMALL
+    };
+    let mut stored = StoredReplica::with(tight(), sizes);
+    for n in 0..2_000 {
+        stored.transact([put(format!("key/{n:04}"), value(n, 150))]);
+        stored.flush(false);
+    }
+    stored.settle();
+    let mut longest = 0;
+    for n in 0..1_000 {
+        // Each transaction writes four keys that are far apart.
+        stored.transact((0..4).map(|k| put(format!("key/{:04}", (n * 4 + k) * 787 % 2_000), value(n, 150))));
+        stored.flush(false);
+        let journal = stored.records.iter().filter(|(key, _)| key[0] == 1);
+        longest = longest.max(journal.map(|(_, record)| record.len()).sum::<usize>());
+    }
+    assert!(longest < 4 * sizes.journal_bytes_max, "{longest}");
+    let resident = stored.driver.replica.store().resident_bytes();
+    assert!(resident < 4 * sizes.journal_bytes_max as u64, "{resident}");
+}
+
+#[test]
+fn the_previous_value_of_a_recent_change_is_still_readable() {
+    let mut stored = filled(SMALL);
+    let keys = ["key/003", "key/057"];
+    stored.driver.changes();
+    for key in keys {
+        stored.transact([put(key, vec![1; 100])]);
+    }
+    stored.flush(false);
+    for (change, n) in stored.driver.changes().concat().iter().zip([3, 57]) {
+        let before = change.previous.as_ref().expect("the key had a value");
+        let absent = ValueRef::of(before.dot, &change.key, &before.body).expect("the value was evicted");
+        assert_eq!(stored.read(&absent), Some(Value::from(value(n, length(n)))));
+    }
+    stored.settle();
+    let bodies = stored.records.keys().filter(|key| key[0] == 4).count();
+    assert_eq!(bodies, 3, "removed large values are deleted in the end");
+}
+
+#[test]
+fn a_retried_transaction_frees_more_space() {
+    let mut stored = filled(SMALL);
+    stored.transact([delete("key/057")]);
+    let deletion = stored.driver.batches.last().expect("the deletion").clone();
+    stored.planner.take(BatchId(999), deletion);
+    let replica = &stored.driver.replica;
+    let bodies = |transaction: &gossipstore_core::disk::Transaction| {
+        let changes = transaction.changes.iter();
+        changes.filter(|(key, record)| key[0] == 4 && record.is_none()).count()
+    };
+    let (_, first) = stored
+        .planner
+        .next(replica.store(), Maintenance::None)
+        .expect("the deletion");
+    assert_eq!(bodies(&first), 0);
+    let (last, more) = stored
+        .planner
+        .next(replica.store(), Maintenance::OnRetry)
+        .expect("a transaction that frees space");
+    assert_eq!((last, bodies(&more)), (None, 1));
+}

@@ -1,0 +1,5 @@
+//! Tests that search for violations: the seeded simulation and the model check.
+
+mod model;
+mod mutations;
+mod schedules;

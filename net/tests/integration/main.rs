@@ -1,0 +1,4 @@
+//! Tests of nodes through their public API.
+
+mod network;
+mod storage;

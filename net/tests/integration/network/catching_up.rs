@@ -1,0 +1,171 @@
+//! Members that were away catch up in one session, and interrupted sessions leave no partial data.
+
+use futures::{Stream, StreamExt as _};
+use gossipstore_core::cache::Limits;
+use gossipstore_net::{NodeEvent, Options, Secret};
+
+use super::support::{Member, PATIENCE, RunningRelay, next_changes, put};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_member_receives_everything_in_one_change() {
+    let relay = RunningRelay::start().await;
+    let old = Member::open("newcomer", &[&relay]);
+    old.put_many(0..1_000, "value").await;
+
+    let (new, mut events) = Member::listening("newcomer", &relay);
+    assert_eq!(next_changes(&mut events).await.len(), 1_000);
+    assert_eq!(new.len(), 1_000);
+    new.until_in_sync_with(1).await;
+    old.until_in_sync_with(1).await;
+}
+
+/// Runs on one thread, as in a tab, where one long task blocks all others.
+#[tokio::test]
+async fn answers_callers_while_a_large_store_is_synchronised() {
+    const KEYS: usize = 50_000;
+    let relay = RunningRelay::start().await;
+    let old = Member::open("large", &[&relay]);
+    for first in (0..KEYS).step_by(1_000) {
+        let writes = (first..first + 1_000).map(|key| put(&format!("key {key:05}"), &format!("value {key}"), None));
+        old.handle.transact(writes.collect()).await.unwrap();
+    }
+
+    let (new, events) = Member::listening("large", &relay);
+    let mut answered = 0;
+    let whole = tokio::time::timeout(PATIENCE, async {
+        until_progress(events).await;
+        while new.len() < KEYS {
+            new.put(&format!("meanwhile {answered}"), "value").await;
+            answered += 1;
+            // Merging a session causes no events between its steps, so yield to let the node
+            // continue.
+            tokio::task::yield_now().await;
+        }
+    });
+    whole.await.expect("the large store is synchronised");
+    assert!(
+        answered > 1,
+        "{answered} writes were answered during the synchronisation"
+    );
+    old.until("what was written meanwhile", |member| member.len() == new.len())
+        .await;
+    new.until_in_sync_with(1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_returning_member_receives_all_missed_writes_in_one_change() {
+    let relay = RunningRelay::start().await;
+    let home = Member::open("away", &[&relay]);
+    let away = Member::open("away", &[&relay]);
+    home.put_many(0..200, "old").await;
+    home.until_in_sync_with(1).await;
+    away.until("the first values", |member| member.len() == 200).await;
+
+    let stopped = relay.stop().await;
+    for member in [&home, &away] {
+        member
+            .until_status("being apart", |status| status.peers.is_empty())
+            .await;
+    }
+    home.put_many(150..300, "new").await;
+    home.delete("key 00000").await;
+
+    let mut events = away.handle.events();
+    let relay = stopped.start().await;
+    assert_eq!(next_changes(&mut events).await.len(), 151, "150 values and a removal");
+    assert_eq!((away.len(), away.get("key 00000")), (299, None));
+    away.until_in_sync_with(1).await;
+    relay.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_member_sees_all_keys_first_and_reads_wait_for_values() {
+    let relay = RunningRelay::start().await;
+    let old = Member::open("larger than memory", &[&relay]);
+    fill(&old).await;
+    let options = Options::new("larger than memory")
+        .secret(Secret::of_name("larger than memory"))
+        .relays([relay.address.clone()])
+        .cache(Limits::new(None, Some(1024 * 1024)).unwrap());
+    let (new, mut events) = Member::listening_with(options);
+    let changes = next_changes(&mut events).await;
+    let missing = changes.iter().filter(|change| {
+        let value = change.value.as_ref().expect("nothing is deleted");
+        value.body.here().is_none()
+    });
+    assert_eq!(changes.len(), 256);
+    assert!(missing.count() > 200, "a session brings 1 MiB of 8");
+    let value = new.handle.get("key 255").await.unwrap().expect("the key is there");
+    assert_eq!(&value[..], "255 ".repeat(8 * 1024).as_bytes());
+    let exported = new.handle.export().await.unwrap();
+    assert!(exported.len() > 256 * 8 * 1024, "an export has all values");
+    new.until_status("having all values", |status| status.storage.missing == 0)
+        .await;
+    new.until_in_sync_with(1).await;
+    old.until_in_sync_with(1).await;
+}
+
+/// Writes 8 MiB of distinct values, so that a session takes many turns.
+async fn fill(member: &Member) {
+    for key in 0..256 {
+        member
+            .put(&format!("key {key}"), &format!("{key} ").repeat(8 * 1024))
+            .await;
+    }
+}
+
+async fn until_progress(mut events: impl Stream<Item = NodeEvent> + Unpin) {
+    while !matches!(
+        events.next().await.expect("the node is running"),
+        NodeEvent::Progress { .. }
+    ) {}
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_sender_killed_during_a_session_leaves_no_partial_data() {
+    let relay = RunningRelay::start().await;
+    let sender = Member::open("sender killed", &[&relay]);
+    let keeper = Member::open("sender killed", &[&relay]);
+    fill(&sender).await;
+    keeper.until_in_sync_with(1).await;
+    keeper.close().await;
+    sender
+        .until_status("being alone", |status| status.peers.is_empty())
+        .await;
+
+    let (receiver, events) = Member::listening("sender killed", &relay);
+    until_progress(events).await;
+    sender.kill().await;
+    receiver
+        .until_status("being alone", |status| status.peers.is_empty())
+        .await;
+    assert!(
+        matches!(receiver.len(), 0 | 256),
+        "expected all keys or none, not {}",
+        receiver.len()
+    );
+    receiver.put("still", "alive").await;
+
+    // Another member with the same data completes the synchronisation.
+    let other = Member::open("sender killed", &[&relay]);
+    fill(&other).await;
+    receiver.until("everything", |member| member.len() == 257).await;
+    receiver.until_in_sync_with(1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_receiver_killed_during_a_session_does_not_affect_the_sender() {
+    let relay = RunningRelay::start().await;
+    let sender = Member::open("receiver killed", &[&relay]);
+    fill(&sender).await;
+    let (receiver, events) = Member::listening("receiver killed", &relay);
+    until_progress(events).await;
+    receiver.kill().await;
+    sender
+        .until_status("being alone", |status| status.peers.is_empty())
+        .await;
+
+    let next = Member::open("receiver killed", &[&relay]);
+    next.until("everything", |member| member.len() == 256).await;
+    next.until_in_sync_with(1).await;
+}

@@ -1,0 +1,429 @@
+//! Hostile peers: their data does no damage, they are disconnected, and members continue to
+//! exchange data.
+
+use futures::{AsyncWriteExt as _, StreamExt as _};
+use gossipstore_core::{
+    id::{AuthorId, Digest, Dot, PresenceHost},
+    membership::CHALLENGE_BYTES,
+    sync::SessionError,
+    wire::{FRAME_BYTES_MAX, Frame, Gossip},
+};
+use gossipstore_net::{NodeEvent, Refusals};
+
+#[cfg(target_os = "linux")]
+use super::alone::Alone;
+use super::{
+    hostile_peer::{Hostile, SYNC, Seen, frame, hello, invented, send, txn},
+    presence::{present, says},
+    support::{Member, PATIENCE, RunningRelay},
+};
+
+/// Starts a relay and two members that are in sync.
+async fn two_members(store: &str) -> (RunningRelay, Member, Member) {
+    let relay = RunningRelay::start_for_strangers().await;
+    let (friend, victim) = (Member::open(store, &[&relay]), Member::open(store, &[&relay]));
+    friend.put("before", "value").await;
+    victim.until("the value", |member| member.get("before").is_some()).await;
+    victim.until_in_sync_with(1).await;
+    (relay, friend, victim)
+}
+
+/// Checks that the two members are still in sync, have only their own data, and exchange new
+/// writes.
+async fn nothing_is_broken(friend: &Member, victim: &Member) {
+    assert_eq!((friend.len(), victim.len()), (1, 1));
+    victim.put("after", "value").await;
+    friend.until("the value", |member| member.get("after").is_some()).await;
+    friend.until_in_sync_with(1).await;
+    victim.until_in_sync_with(1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn disconnects_after_a_frame_with_an_invalid_length() {
+    for length in [FRAME_BYTES_MAX as u32 + 1, u32::MAX] {
+        let store = &format!("length {length}");
+        let (relay, friend, victim) = two_members(store).await;
+        let mut hostile = Hostile::attack(store, &relay, &friend).await;
+        let mut stream = hostile.open_stream_as_member().await;
+        stream.write_all(&frame(length, &[])).await.unwrap();
+        stream.flush().await.unwrap();
+        hostile.until(Seen::HungUpOn).await;
+        assert_eq!(
+            victim.handle.status().refused,
+            Refusals {
+                frames: 1,
+                ..Refusals::default()
+            }
+        );
+        nothing_is_broken(&friend, &victim).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn disconnects_after_a_second_stream() {
+    let (relay, friend, victim) = two_members("second stream").await;
+    let mut hostile = Hostile::attack("second stream", &relay, &friend).await;
+    let _first = hostile.open_stream_as_member().await;
+    // The connection may already be closed when this call returns, so its result does not matter.
+    let _second = hostile.control.open_stream(hostile.victim, SYNC).await;
+    hostile.until(Seen::HungUpOn).await;
+    assert_eq!(
+        victim.handle.status().refused,
+        Refusals {
+            streams: 1,
+            ..Refusals::default()
+        }
+    );
+    nothing_is_broken(&friend, &victim).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn disconnects_after_a_truncated_frame() {
+    let (relay, friend, victim) = two_members("cut").await;
+    let mut hostile = Hostile::attack("cut", &relay, &friend).await;
+    let mut stream = hostile.open_stream_as_member().await;
+    stream.write_all(&frame(1_000, b"only the beginning")).await.unwrap();
+    stream.close().await.unwrap();
+    hostile.until(Seen::HungUpOn).await;
+    nothing_is_broken(&friend, &victim).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn disconnects_after_an_acknowledgement_of_data_never_sent() {
+    let store = "overdrawn";
+    let (relay, friend, victim) = two_members(store).await;
+    let (mut hostile, mut stream) = Hostile::join(store, &relay, &friend, &victim).await;
+    let mut acknowledging = hostile.acknowledging.recv().await.expect("the victim's stream");
+    acknowledging.write_all(&[255]).await.unwrap();
+    acknowledging.flush().await.unwrap();
+    for hello in hello(&hostile, 1, [(AuthorId([7; 16]), 1)]) {
+        send(&mut stream, &hello).await;
+    }
+    hostile.until(Seen::HungUpOn).await;
+    let refused = victim.handle.status().refused;
+    assert_eq!(
+        refused,
+        Refusals {
+            frames: 1,
+            ..Refusals::default()
+        }
+    );
+    nothing_is_broken(&friend, &victim).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn reports_invalid_frames_and_disconnects_after_several() {
+    let (relay, friend, victim) = two_members("garbage").await;
+    let mut events = victim.handle.events();
+    let mut hostile = Hostile::attack("garbage", &relay, &friend).await;
+    let mut stream = hostile.open_stream_as_member().await;
+    for length in 0..200_u32 {
+        // Frames of unknown kinds, and frames of known kinds with invalid contents.
+        let bytes = (0..length).map(|at| (at * 37 + length * 11) as u8).collect::<Vec<_>>();
+        if stream.write_all(&frame(length, &bytes)).await.is_err() {
+            break;
+        }
+    }
+    // An error means that the victim has already disconnected, which the next line waits for.
+    let _ = stream.flush().await;
+    hostile.until(Seen::HungUpOn).await;
+    let failed = async {
+        loop {
+            if let NodeEvent::SessionFailed { error, .. } = events.next().await.expect("the node is running") {
+                return error;
+            }
+        }
+    };
+    assert!(matches!(
+        tokio::time::timeout(PATIENCE, failed).await.unwrap(),
+        SessionError::Wire(_)
+    ));
+    assert!(victim.handle.status().refused.frames >= 8);
+    nothing_is_broken(&friend, &victim).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn disconnects_after_invalid_gossip_and_forwards_none_of_it() {
+    let (relay, friend, victim) = two_members("gossip").await;
+    let friend_before = friend.handle.status().peers[0].bytes_in;
+    let (mut hostile, _stream) = Hostile::join("gossip", &relay, &friend, &victim).await;
+    for at in 0..100_u8 {
+        hostile.gossip(&vec![at; 10_000]).await;
+    }
+    hostile.until(Seen::HungUpOn).await;
+    assert!(victim.handle.status().refused.messages >= 8);
+    nothing_is_broken(&friend, &victim).await;
+    let friend_heard = friend.handle.status().peers[0].bytes_in - friend_before;
+    assert!(friend_heard < 10_000, "{friend_heard} bytes were forwarded");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn forwards_gossip_to_members_that_are_not_linked_to_its_author() {
+    let (relay, friend, victim) = two_members("forwarded").await;
+    let (mut hostile, _stream) = Hostile::join("forwarded", &relay, &friend, &victim).await;
+    // No session brings a presence.
+    hostile
+        .gossip(&Gossip::present([invented(1)], 48 * 1024).remove(0))
+        .await;
+    friend
+        .until("the presence", |friend| present(friend).contains_key(&1))
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn pauses_reading_from_a_member_that_floods_frames() {
+    let (relay, friend, victim) = two_members("flood").await;
+    let (_hostile, mut stream) = Hostile::join("flood", &relay, &friend, &victim).await;
+    // A valid frame, which members send after each change.
+    let said = Frame::Digest(Digest([7; 16]), 7).encode();
+    let flood = frame(said.len() as u32, &said).repeat(8_000);
+    stream.write_all(&flood).await.unwrap();
+    stream.flush().await.unwrap();
+    victim
+        .until_status("a pause", |status| status.refused.throttled > 0)
+        .await;
+    friend.put("meanwhile", "value").await;
+    victim
+        .until("the value", |member| member.get("meanwhile").is_some())
+        .await;
+    assert_eq!(
+        victim.handle.status().peers.len(),
+        2,
+        "a flood of frames does not end the connection"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn disconnects_a_peer_that_stays_silent() {
+    let (relay, friend, victim) = two_members("idle").await;
+    let mut hostile = Hostile::attack("idle", &relay, &friend).await;
+    hostile.until(Seen::HungUpOn).await;
+    nothing_is_broken(&friend, &victim).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn disconnects_a_peer_without_the_store_secret() {
+    let (relay, friend, victim) = two_members("members only").await;
+    let mut stranger = Hostile::attack("the secret of another store", &relay, &friend).await;
+    let stream = stranger.open_stream_as_member().await;
+    // Gossip goes to members only.
+    says(&victim, 1, "here");
+    stranger.until_sent_away().await;
+    drop(stream);
+    assert_eq!(
+        victim.handle.status().refused,
+        Refusals {
+            unauthenticated: 1,
+            ..Refusals::default()
+        }
+    );
+    nothing_is_broken(&friend, &victim).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rejects_a_man_in_the_middle_who_forwards_the_handshake() {
+    let (relay, friend, victim) = two_members("in the middle").await;
+    // The relay itself could do this, because it has a connection to both members.
+    let mut to_victim = Hostile::attack("nothing", &relay, &friend).await;
+    let mut to_friend = Hostile::attack("nothing", &relay, &victim).await;
+    let (mut at_victim, mut at_friend) = (to_victim.open_stream().await, to_friend.open_stream().await);
+    let (of_victim, of_friend) = (to_victim.challenge().await, to_friend.challenge().await);
+    send(&mut at_victim, &of_friend).await;
+    send(&mut at_friend, &of_victim).await;
+    let (of_victim, of_friend) = (to_victim.proof().await, to_friend.proof().await);
+    send(&mut at_victim, &of_friend).await;
+    send(&mut at_friend, &of_victim).await;
+    to_victim.until_sent_away().await;
+    to_friend.until_sent_away().await;
+    for member in [&victim, &friend] {
+        assert_eq!(
+            member.handle.status().refused,
+            Refusals {
+                unauthenticated: 1,
+                ..Refusals::default()
+            }
+        );
+    }
+    nothing_is_broken(&friend, &victim).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rejects_a_replayed_handshake() {
+    let (relay, friend, victim) = two_members("replayed").await;
+    let mut member = Hostile::attack("replayed", &relay, &friend).await;
+    let stream = member.open_stream_as_member().await;
+    let (theirs, own) = (member.proof().await, member.said);
+    victim
+        .until_status("the member", |status| status.peers.len() == 2)
+        .await;
+    drop((stream, member));
+    victim
+        .until_status("the member's end", |status| status.peers.len() == 1)
+        .await;
+
+    // An attacker has recorded both proofs, that of the victim and that of the member.
+    for recorded in [theirs, own] {
+        let mut stranger = Hostile::attack("nothing", &relay, &friend).await;
+        let mut stream = stranger.open_stream().await;
+        send(&mut stream, &[7; CHALLENGE_BYTES]).await;
+        stranger.challenge().await;
+        send(&mut stream, &recorded).await;
+        stranger.until_sent_away().await;
+    }
+    assert_eq!(victim.handle.status().refused.unauthenticated, 2);
+    nothing_is_broken(&friend, &victim).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn transactions_with_missing_dependencies_do_not_block_others() {
+    let (relay, friend, victim) = two_members("early").await;
+    let (mut hostile, _stream) = Hostile::join("early", &relay, &friend, &victim).await;
+    // Send until the limit is reached, however fast this machine is.
+    let mut n = 0_u32;
+    while victim.handle.status().refused.transactions == 0 {
+        for _ in 0..1_000 {
+            let mut author = [7; 16];
+            author[..4].copy_from_slice(&n.to_be_bytes());
+            let invented = txn(author, 2, "invented", &[7; 1_000]);
+            hostile.gossip(&Gossip::encode(&invented, 48 * 1024)).await;
+            n += 1;
+        }
+        let key = format!("meanwhile {n}");
+        friend.put(&key, "value").await;
+        victim.until("the value", |member| member.get(&key).is_some()).await;
+    }
+    victim.put("after", "value").await;
+    friend.until("the value", |member| member.get("after").is_some()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn bounds_a_flood_of_invented_presences_and_removes_them_after_disconnecting() {
+    let (relay, friend, victim) = two_members("crowded").await;
+    says(&friend, 1, "friend");
+    victim.until("the friend", |victim| present(victim).len() == 1).await;
+    let (mut hostile, _stream) = Hostile::join("crowded", &relay, &friend, &victim).await;
+    // Send until both limits are reached, however fast this machine is.
+    let mut n = 0_u32;
+    let refused = || victim.handle.status().refused;
+    while refused().rate_limited == 0 || refused().presences == 0 {
+        for _ in 0..5_000 {
+            let message = Gossip::present([invented(1_000 + u64::from(n))], 48 * 1024).remove(0);
+            hostile.gossip(&message).await;
+            n += 1;
+        }
+        let key = format!("meanwhile {n}");
+        friend.put(&key, "value").await;
+        victim.until("the value", |member| member.get(&key).is_some()).await;
+    }
+    assert_eq!((present(&victim).len(), &*present(&victim)[&1]), (256, "friend"));
+    assert_eq!(
+        victim.handle.status().peers.len(),
+        2,
+        "a flood of presences does not end the connection"
+    );
+    drop(hostile);
+    says(&friend, 1, "still here");
+    for member in [&victim, &friend] {
+        let is_over = |member: &Member| present(member).into_iter().eq([(1, "still here".to_owned())]);
+        member.until("the end of it", is_over).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn reports_an_equivocation_and_converges() {
+    let (relay, friend, victim) = two_members("forked").await;
+    let events = [&friend, &victim].map(|member| member.handle.events());
+    let (mut hostile, _stream) = Hostile::join("forked", &relay, &friend, &victim).await;
+    for n in 0..2 {
+        let one_of_two = txn([7; 16], 1, &format!("key {n}"), b"value");
+        hostile.gossip(&Gossip::encode(&one_of_two, 48 * 1024)).await;
+    }
+    for mut events in events {
+        let told = async {
+            loop {
+                if let NodeEvent::Forked(fork) = events.next().await.expect("the node is running") {
+                    return fork;
+                }
+            }
+        };
+        let fork = tokio::time::timeout(PATIENCE, told)
+            .await
+            .expect("the equivocation is reported");
+        assert_eq!(fork.dot, Dot::new(AuthorId([7; 16]), 1));
+    }
+    victim.put("after", "value").await;
+    friend.until("the value", |member| member.get("after").is_some()).await;
+    friend.until_in_sync_with(1).await;
+    let shown = |member: &Member| [0, 1].map(|n| member.get(&format!("key {n}")));
+    friend.until("the same", |member| shown(member) == shown(&victim)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_slow_frame_does_not_block_other_members() {
+    let (relay, friend, victim) = two_members("slow").await;
+    let (_hostile, mut stream) = Hostile::join("slow", &relay, &friend, &victim).await;
+    for (n, byte) in frame(FRAME_BYTES_MAX as u32, &[1; 20]).into_iter().enumerate() {
+        stream.write_all(&[byte]).await.unwrap();
+        stream.flush().await.unwrap();
+        let key = format!("meanwhile {n}");
+        friend.put(&key, "value").await;
+        victim.until("the value", |member| member.get(&key).is_some()).await;
+    }
+}
+
+/// How many bytes the memory use of a member may grow.
+#[cfg(target_os = "linux")]
+const GROWTH_MAX: usize = 64 * 1024 * 1024;
+
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn limits_memory_use_under_floods_of_all_kinds() {
+    let relay = RunningRelay::start_for_strangers().await;
+    let friend = Member::open("flooded", &[&relay]);
+    friend.put("before", "value").await;
+    let mut victim = Alone::open("flooded", &relay).await;
+    victim.ask("keys 1").await;
+    let (mut hostile, mut stream) = Hostile::join_one_of_two("flooded", &relay, &friend).await;
+    victim.ask("peers 2").await;
+    let before = victim.ask("memory").await;
+    // Waiting transactions with 20 MB in all, presences of the same size, and 55 MB of version
+    // vectors that are all different.
+    for n in 0..5_000_u32 {
+        let mut author = [7; 16];
+        author[..4].copy_from_slice(&n.to_be_bytes());
+        let early = txn(author, 2, "invented", &[7; 4_000]);
+        hostile.gossip(&Gossip::encode(&early, 48 * 1024)).await;
+        let message = Gossip::present([invented(u64::from(n))], 48 * 1024).remove(0);
+        hostile.gossip(&message).await;
+        if n % 100 == 0 {
+            friend.put(&format!("meanwhile {n}"), "value").await;
+        }
+    }
+    let many = Frame::present(PresenceHost(7), (0..15).map(|n| invented(10_000 + n)));
+    for frame_of_many in many.iter().cycle().take(200) {
+        stream
+            .write_all(&frame(frame_of_many.len() as u32, frame_of_many))
+            .await
+            .unwrap();
+    }
+    for n in 0..800_u32 {
+        let counts = (0..3_000_u32).map(|at| {
+            let mut author = [9; 16];
+            author[..8].copy_from_slice(&[n.to_be_bytes(), at.to_be_bytes()].concat());
+            (AuthorId(author), 1 << 40)
+        });
+        for hello in hello(&hostile, n as u16, counts) {
+            stream.write_all(&frame(hello.len() as u32, &hello)).await.unwrap();
+        }
+    }
+    stream.flush().await.unwrap();
+    victim.ask("keys 51").await;
+    victim.ask("put").await;
+    friend.until("the value", |member| member.get("after").is_some()).await;
+    drop((hostile, stream));
+    victim.ask("peers 1").await;
+    let grown = victim.ask("memory").await - before;
+    println!("grown by {} KiB", grown / 1024);
+    assert!(grown < GROWTH_MAX, "grown by {grown} bytes");
+    victim.end().await;
+}

@@ -1,0 +1,304 @@
+//! A hostile peer: a plain libp2p swarm that dials a member through the relay, opens the streams of
+//! a member and writes arbitrary bytes. If it knows the store secret, it can act as a member.
+
+use futures::{AsyncReadExt as _, AsyncWriteExt as _, StreamExt as _, io::WriteHalf};
+use gossipstore_core::{
+    causality::{Event, Key, Kind, Op, Txn},
+    id::{AuthorId, PresenceHost, PresenceId},
+    membership::{CHALLENGE_BYTES, PROOF_BYTES, Secret, Side},
+    time::Hlc,
+    wire::{AuthorTable, Base, Hello, HelloFlags, Presence, Tag},
+};
+use libp2p::{
+    Multiaddr, PeerId, Swarm, Transport as _,
+    core::{transport::OrTransport, upgrade::Version},
+    identity::Keypair,
+    multiaddr::Protocol,
+    noise, relay,
+    swarm::{Config, NetworkBehaviour, StreamProtocol, SwarmEvent},
+    tcp, websocket, yamux,
+};
+use tokio::sync::mpsc;
+
+use super::support::{Member, PATIENCE, RunningRelay};
+
+pub(crate) const SYNC: StreamProtocol = StreamProtocol::new("/gossipstore/sync/1");
+const GOSSIP: StreamProtocol = StreamProtocol::new("/gossipstore/gossip/1");
+
+#[derive(NetworkBehaviour)]
+struct Behaviour {
+    relay: relay::client::Behaviour,
+    stream: libp2p_stream::Behaviour,
+}
+
+/// An event in the hostile peer's network.
+#[derive(PartialEq, Eq, Debug)]
+pub(crate) enum Seen {
+    Connected,
+    /// The victim has sent a gossip message.
+    Gossip,
+    HungUpOn,
+}
+
+pub(crate) struct Hostile {
+    secret: Secret,
+    local: PeerId,
+    pub(crate) victim: PeerId,
+    /// The first frame of the victim's stream, and the second.
+    challenges: mpsc::UnboundedReceiver<[u8; CHALLENGE_BYTES]>,
+    proofs: mpsc::UnboundedReceiver<[u8; PROOF_BYTES]>,
+    /// The direction of the victim's stream that carries acknowledgements.
+    pub(crate) acknowledging: mpsc::UnboundedReceiver<WriteHalf<libp2p::Stream>>,
+    /// The proof that it has sent.
+    pub(crate) said: [u8; PROOF_BYTES],
+    pub(crate) control: libp2p_stream::Control,
+    seen: mpsc::UnboundedReceiver<Seen>,
+    /// Its stream for gossip, once it is open.
+    gossip: Option<libp2p::Stream>,
+}
+
+impl Hostile {
+    /// Connects to the only peer of `friend`. The hostile peer has the secret of `store`.
+    pub(crate) async fn attack(store: &str, relay: &RunningRelay, friend: &Member) -> Self {
+        friend.until_in_sync_with(1).await;
+        let victim = friend.handle.status().peers[0].id.parse::<PeerId>().unwrap();
+        let mut swarm = swarm();
+        let secret = Secret::of_name(store);
+        let local = *swarm.local_peer_id();
+        let mut control = swarm.behaviour().stream.new_control();
+        let mut theirs = control.accept(SYNC).unwrap();
+        let mut their_gossip = control.accept(GOSSIP).unwrap();
+        let (challenged, challenges) = mpsc::unbounded_channel();
+        let (proved, proofs) = mpsc::unbounded_channel();
+        let (accepted, acknowledging) = mpsc::unbounded_channel();
+        tokio::spawn(async move {
+            // Reads the frames of the victim, as a member would.
+            while let Some((_, stream)) = theirs.next().await {
+                let (mut stream, writing) = stream.split();
+                let _ = accepted.send(writing);
+                let (challenged, proved) = (challenged.clone(), proved.clone());
+                tokio::spawn(async move {
+                    let mut first = [0; 1 + CHALLENGE_BYTES];
+                    if let Ok([length, challenge @ ..]) = stream.read_exact(&mut first).await.map(|()| first) {
+                        assert_eq!(usize::from(length), CHALLENGE_BYTES);
+                        let _ = challenged.send(challenge);
+                    }
+                    let mut second = [0; 1 + PROOF_BYTES];
+                    if let Ok([length, proof @ ..]) = stream.read_exact(&mut second).await.map(|()| second) {
+                        assert_eq!(usize::from(length), PROOF_BYTES);
+                        let _ = proved.send(proof);
+                    }
+                    let mut buffer = [0; 1024];
+                    while stream.read(&mut buffer).await.is_ok_and(|count| count > 0) {}
+                });
+            }
+        });
+        let circuit = relay
+            .address
+            .parse::<Multiaddr>()
+            .unwrap()
+            .with(Protocol::P2pCircuit)
+            .with(Protocol::P2p(victim));
+        swarm.dial(circuit).unwrap();
+        let (tell, seen) = mpsc::unbounded_channel();
+        let told = tell.clone();
+        tokio::spawn(async move {
+            while let Some((_, mut stream)) = their_gossip.next().await {
+                let told = told.clone();
+                tokio::spawn(async move {
+                    let mut buffer = [0; 1024];
+                    while stream.read(&mut buffer).await.is_ok_and(|count| count > 0) {
+                        let _ = told.send(Seen::Gossip);
+                    }
+                });
+            }
+        });
+        tokio::spawn(async move {
+            loop {
+                let seen = match swarm.select_next_some().await {
+                    SwarmEvent::ConnectionEstablished { peer_id, .. } if peer_id == victim => Seen::Connected,
+                    SwarmEvent::ConnectionClosed { peer_id, .. } if peer_id == victim => Seen::HungUpOn,
+                    _ => continue,
+                };
+                if tell.send(seen).is_err() {
+                    return;
+                }
+            }
+        });
+        let mut hostile = Self {
+            secret,
+            local,
+            victim,
+            challenges,
+            proofs,
+            acknowledging,
+            said: [0; PROOF_BYTES],
+            control,
+            seen,
+            gossip: None,
+        };
+        hostile.until(Seen::Connected).await;
+        hostile
+    }
+
+    /// Attacks as a member, until the victim has two peers: the hostile one and the friend. Returns
+    /// the stream for sending frames.
+    pub(crate) async fn join(
+        store: &str,
+        relay: &RunningRelay,
+        friend: &Member,
+        victim: &Member,
+    ) -> (Self, libp2p::Stream) {
+        let (hostile, stream) = Self::join_one_of_two(store, relay, friend).await;
+        victim
+            .until_status("the hostile peer", |status| status.peers.len() == 2)
+            .await;
+        (hostile, stream)
+    }
+
+    /// Like [`Self::join`], for a victim in another process.
+    pub(crate) async fn join_one_of_two(store: &str, relay: &RunningRelay, friend: &Member) -> (Self, libp2p::Stream) {
+        let mut hostile = Self::attack(store, relay, friend).await;
+        let stream = hostile.open_stream_as_member().await;
+        (hostile, stream)
+    }
+
+    pub(crate) async fn until(&mut self, awaited: Seen) {
+        let seen = async { while self.seen.recv().await.expect("the swarm is running") != awaited {} };
+        tokio::time::timeout(PATIENCE, seen)
+            .await
+            .unwrap_or_else(|_| panic!("timed out while waiting for {awaited:?}"));
+    }
+
+    pub(crate) async fn open_stream(&mut self) -> libp2p::Stream {
+        self.control.open_stream(self.victim, SYNC).await.unwrap()
+    }
+
+    pub(crate) async fn challenge(&mut self) -> [u8; CHALLENGE_BYTES] {
+        let challenge = tokio::time::timeout(PATIENCE, self.challenges.recv()).await;
+        challenge
+            .expect("the victim sends a challenge")
+            .expect("the swarm is running")
+    }
+
+    pub(crate) async fn proof(&mut self) -> [u8; PROOF_BYTES] {
+        let proof = tokio::time::timeout(PATIENCE, self.proofs.recv()).await;
+        proof.expect("the victim sends a proof").expect("the swarm is running")
+    }
+
+    /// Waits until the victim disconnects. It must not have gossiped anything to the hostile peer.
+    pub(crate) async fn until_sent_away(&mut self) {
+        let seen = async {
+            loop {
+                match self.seen.recv().await.expect("the swarm is running") {
+                    Seen::HungUpOn => break,
+                    Seen::Gossip => panic!("the victim gossiped to the hostile peer"),
+                    Seen::Connected => {}
+                }
+            }
+        };
+        tokio::time::timeout(PATIENCE, seen)
+            .await
+            .expect("the victim disconnects");
+    }
+
+    /// Opens the streams of a member and performs the handshake.
+    pub(crate) async fn open_stream_as_member(&mut self) -> libp2p::Stream {
+        self.gossip = Some(self.control.open_stream(self.victim, GOSSIP).await.unwrap());
+        let mut stream = self.open_stream().await;
+        let ours = [7; CHALLENGE_BYTES];
+        send(&mut stream, &ours).await;
+        let theirs = self.challenge().await;
+        let (us, them) = (self.local.to_bytes(), self.victim.to_bytes());
+        let us = Side {
+            peer: &us,
+            challenge: &ours,
+        };
+        let them = Side {
+            peer: &them,
+            challenge: &theirs,
+        };
+        self.said = self.secret.prover().prove(us, them);
+        send(&mut stream, &self.said).await;
+        stream
+    }
+
+    /// Gossips a message. Does nothing if the victim has disconnected.
+    pub(crate) async fn gossip(&mut self, message: &[u8]) {
+        let stream = self.gossip.as_mut().expect("the stream is open");
+        let message = [&[0; 8], message].concat();
+        if stream.write_all(&frame(message.len() as u32, &message)).await.is_ok() {
+            let _ = stream.flush().await;
+        }
+    }
+}
+
+fn swarm() -> Swarm<Behaviour> {
+    let keypair = Keypair::generate_ed25519();
+    let (circuits, relay) = relay::client::new(keypair.public().to_peer_id());
+    let sockets = websocket::Config::new(tcp::tokio::Transport::new(tcp::Config::default()));
+    let transport = OrTransport::new(circuits, sockets)
+        .upgrade(Version::V1Lazy)
+        .authenticate(noise::Config::new(&keypair).unwrap())
+        .multiplex(yamux::Config::default())
+        .boxed();
+    let behaviour = Behaviour {
+        relay,
+        stream: libp2p_stream::Behaviour::new(),
+    };
+    let config = Config::with_tokio_executor().with_idle_connection_timeout(PATIENCE);
+    Swarm::new(transport, behaviour, keypair.public().to_peer_id(), config)
+}
+
+/// Sends a frame of the handshake.
+pub(crate) async fn send(stream: &mut libp2p::Stream, bytes: &[u8]) {
+    stream.write_all(&frame(bytes.len() as u32, bytes)).await.unwrap();
+    stream.flush().await.unwrap();
+}
+
+pub(crate) fn frame(length: u32, bytes: &[u8]) -> Vec<u8> {
+    let mut out = Vec::new();
+    let mut rest = length;
+    while rest >= 0x80 {
+        out.push(rest as u8 | 0x80);
+        rest >>= 7;
+    }
+    out.push(rest as u8);
+    [&out, bytes].concat()
+}
+
+/// Returns a HELLO that asks for all events that the vector does not cover.
+pub(crate) fn hello(hostile: &Hostile, tag: u16, vector: impl IntoIterator<Item = (AuthorId, u64)>) -> Vec<Vec<u8>> {
+    let (wishes, base) = (HelloFlags::default(), (Base::Empty, 7));
+    let id = hostile.secret.store();
+    Hello::frames(id, Tag(tag), wishes, base, AuthorTable::default(), vector)
+}
+
+/// Returns a transaction with one put.
+pub(crate) fn txn(author: [u8; 16], first: u64, key: &str, value: &[u8]) -> Txn {
+    let op = Op::Put {
+        key: Key::from(key),
+        value: value.into(),
+        kind: Kind::Value,
+    };
+    let removes = [].into();
+    Txn {
+        author: AuthorId(author),
+        first,
+        hlc: Hlc(1),
+        deps: [].into(),
+        events: vec![Event { op, removes }],
+    }
+}
+
+/// Returns a presence of a tab that does not exist. Its value is short, so that many of them fit
+/// through the circuit of a relay.
+pub(crate) fn invented(id: u64) -> Presence {
+    Presence {
+        id: PresenceId(id),
+        home: PresenceHost(7),
+        clock: 1,
+        age: 0,
+        value: Some(vec![b'x'].into()),
+    }
+}

@@ -1,0 +1,317 @@
+//! Members that are never online together exchange their data through the copies at a relay.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+};
+
+use gossipstore_core::{
+    cache::Limits,
+    mailbox::{Action, Request, STATUS_OUTDATED},
+};
+use gossipstore_net::{
+    MailboxState, Options, Secret,
+    mailbox::{Http, Mailboxes, Post, PostError},
+    storage::Pending,
+};
+
+use super::support::{Member, RunningRelay};
+
+async fn start() -> RunningRelay {
+    RunningRelay::start_with_mailboxes(|_| {}).await
+}
+
+fn keep(member: &Member) -> Mailboxes {
+    let mailboxes = member.handle.mailboxes(Http::default());
+    tokio::spawn(mailboxes.clone().run());
+    mailboxes
+}
+
+fn open(relay: &RunningRelay) -> Member {
+    let member = Member::open("mailbox", &[relay]);
+    keep(&member);
+    member
+}
+
+/// Opens a member, and waits until it has read the copy.
+async fn visit(relay: &RunningRelay) -> Member {
+    let member = open(relay);
+    until_saved(&member).await;
+    member
+}
+
+async fn until_saved(member: &Member) {
+    until_states(member, &[MailboxState::Saved]).await;
+}
+
+async fn until_states(member: &Member, states: &[MailboxState]) {
+    member
+        .until_status(&format!("{states:?}"), |status| {
+            status.mailboxes.iter().map(|copy| &copy.state).eq(states)
+        })
+        .await;
+}
+
+/// Returns the largest file below a folder, with its size.
+fn largest(path: &Path) -> Option<(u64, PathBuf)> {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.filter_map(|entry| largest(&entry.unwrap().path())).max(),
+        Err(_) => Some((path.metadata().unwrap().len(), path.into())),
+    }
+}
+
+#[tokio::test]
+async fn a_member_who_is_alone_reads_what_others_have_left() {
+    let relay = start().await;
+    let first = open(&relay);
+    first.put_many(0..1_000, "value").await;
+    let large = "large ".repeat(400_000);
+    first.put("large", &large).await;
+    until_saved(&first).await;
+    first.close().await;
+
+    let second = open(&relay);
+    second.until("everything", |member| member.len() == 1_001).await;
+    assert_eq!(second.get("large").as_deref(), Some(&*large));
+    second.put("large", "small").await;
+    second.delete("key 00000").await;
+    until_saved(&second).await;
+    second.close().await;
+
+    let third = open(&relay);
+    third
+        .until("the change", |member| member.get("large").as_deref() == Some("small"))
+        .await;
+    assert_eq!(third.len(), 1_000);
+    assert!(third.handle.status().peers.is_empty());
+    third.close().await;
+}
+
+#[tokio::test]
+async fn the_last_write_of_a_closing_page_arrives_and_does_not_return_after_its_deletion() {
+    let relay = start().await;
+    let folder = tempfile::tempdir().unwrap();
+    let [file, at_the_end] = ["file", "at the end"].map(|name| folder.path().join(name));
+    let first = Member::stored("mailbox", &relay, &file).await;
+    let mailboxes = first.handle.mailboxes(Http::default());
+    let task = tokio::spawn(mailboxes.clone().run());
+    until_saved(&first).await;
+    assert!(mailboxes.last_requests().is_empty());
+    task.abort();
+    first.put("last", "words").await;
+    assert_eq!(first.handle.status().pending, 1);
+    // A page that closes stores nothing after this.
+    fs::copy(&file, &at_the_end).unwrap();
+    let [(url, request)] = mailboxes.last_requests().try_into().unwrap();
+    assert!(mailboxes.last_requests().is_empty(), "only once");
+    Http::default().post(&url, request, 100).await.unwrap();
+    first.kill().await;
+
+    let second = visit(&relay).await;
+    assert_eq!(second.get("last").as_deref(), Some("words"));
+    second.delete("last").await;
+    until_saved(&second).await;
+    second.close().await;
+
+    let first = Member::stored("mailbox", &relay, &at_the_end).await;
+    keep(&first);
+    until_saved(&first).await;
+    assert_eq!(first.get("last"), None);
+}
+
+#[tokio::test]
+async fn writes_stay_pending_after_an_offline_opening_until_a_mailbox_has_acknowledged_them() {
+    let relay = start().await;
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("file");
+    let member = Member::stored("mailbox", &relay, &file).await;
+    let task = tokio::spawn(member.handle.mailboxes(Http::default()).run());
+    member.put("uploaded", "value").await;
+    until_saved(&member).await;
+    task.abort();
+    // No live entry remains of this author.
+    member.delete("uploaded").await;
+    member.close().await;
+
+    let member = Member::stored("mailbox", &relay, &file).await;
+    let mailboxes = member.handle.mailboxes(Http::default());
+    assert_eq!(member.handle.status().pending, 1);
+    tokio::spawn(mailboxes.run());
+    until_saved(&member).await;
+    member.close().await;
+
+    let member = Member::stored("mailbox", &relay, &file).await;
+    let _unread = member.handle.mailboxes(Http::default());
+    assert_eq!(member.handle.status().pending, 0);
+}
+
+#[tokio::test]
+async fn members_repair_a_damaged_or_lost_copy() {
+    let flip = |path: &Path| {
+        let mut bytes = fs::read(path).unwrap();
+        bytes[100] ^= 1;
+        fs::write(path, bytes).unwrap();
+    };
+    let damages: [fn(&Path); 3] = [
+        flip,
+        |path| fs::write(path, "cut").unwrap(),
+        |path| fs::remove_file(path).unwrap(),
+    ];
+    for damage in damages {
+        let relay = start().await;
+        let author = Member::open("mailbox", &[&relay]);
+        author.put_many(0..1_000, "value").await;
+        keep(&author).flush().await;
+        let backup = author.handle.export().await.unwrap();
+        author.close().await;
+        damage(&largest(relay.data.as_ref().unwrap().path()).unwrap().1);
+
+        let newcomer = visit(&relay).await;
+        assert_eq!(newcomer.len(), 0);
+        newcomer.put("new", "value").await;
+        until_saved(&newcomer).await;
+        newcomer.close().await;
+
+        let author = Member::open("mailbox", &[&relay]);
+        author.handle.import(backup).await.unwrap();
+        keep(&author).flush().await;
+        author.close().await;
+        assert_eq!(visit(&relay).await.len(), 1_001);
+    }
+}
+
+#[tokio::test]
+async fn a_full_mailbox_is_a_state_and_its_writes_stay_pending() {
+    let relay =
+        RunningRelay::start_with_mailboxes(|options| options.mailboxes.as_mut().unwrap().mailbox_bytes = 50_000).await;
+    let member = visit(&relay).await;
+    member.put("large", &"x".repeat(100_000)).await;
+    until_states(&member, &[MailboxState::Waiting]).await;
+    let status = member.handle.status();
+    assert_eq!(status.pending, 1);
+    assert!(status.mailboxes[0].error.as_ref().unwrap().contains("full"));
+    member.delete("large").await;
+    until_saved(&member).await;
+    assert_eq!(member.handle.status().pending, 0);
+}
+
+#[tokio::test]
+async fn the_first_two_relays_with_mailboxes_keep_a_copy() {
+    use MailboxState::{Saved, Waiting};
+    let [without, first, second, third] = [RunningRelay::start().await, start().await, start().await, start().await];
+    let member = Member::open("mailbox", &[&without, &first, &second, &third]);
+    keep(&member);
+    until_states(&member, &[Saved, Saved]).await;
+    first.stop().await;
+    member.put("key", "value").await;
+    until_states(&member, &[Waiting, Saved]).await;
+    assert_eq!(member.handle.status().pending, 0);
+    member.close().await;
+    assert_eq!(visit(&second).await.len(), 1);
+    assert_eq!(visit(&third).await.len(), 0);
+}
+
+#[tokio::test]
+async fn an_erased_copy_is_gone() {
+    let relay = start().await;
+    let member = Member::open("mailbox", &[&relay]);
+    let mailboxes = keep(&member);
+    member.put("key", "value").await;
+    mailboxes.erase().await.unwrap();
+    member.put("later", "value").await;
+    assert!(mailboxes.last_requests().is_empty() && member.handle.status().mailboxes.is_empty());
+    member.close().await;
+    assert_eq!(largest(relay.data.as_ref().unwrap().path()).unwrap().0, 0);
+}
+
+/// Gives one answer to all requests for packs, and counts them.
+struct Withholding {
+    answer: Result<Vec<u8>, PostError>,
+    attempts: Arc<AtomicUsize>,
+}
+
+impl Post for Withholding {
+    fn post(&self, url: &str, body: Vec<u8>, bytes_max: usize) -> Pending<Result<Vec<u8>, PostError>> {
+        if !matches!(Request::decode(&body).unwrap().action, Action::Get { .. }) {
+            return Http::default().post(url, body, bytes_max);
+        }
+        self.attempts.fetch_add(1, Ordering::Relaxed);
+        Box::pin(std::future::ready(self.answer.clone()))
+    }
+}
+
+#[tokio::test]
+async fn withheld_data_costs_few_requests_and_arrives_when_members_meet() {
+    let gone = PostError {
+        status: Some(STATUS_OUTDATED),
+        reason: "gone".into(),
+    };
+    for (answer, expected) in [(Err(gone), 6), (Ok(Vec::new()), 1), (Ok("<h1>Log in</h1>".into()), 1)] {
+        let relay = start().await;
+        let author = Member::open("mailbox", &[&relay]);
+        author.put("large", &"x".repeat(100_000)).await;
+        keep(&author).flush().await;
+        author.close().await;
+
+        let victim = Member::open("mailbox", &[&relay]);
+        let attempts = Arc::default();
+        tokio::spawn(
+            victim
+                .handle
+                .mailboxes(Withholding {
+                    answer,
+                    attempts: Arc::clone(&attempts),
+                })
+                .run(),
+        );
+        until_states(&victim, &[MailboxState::Waiting]).await;
+        assert_eq!(attempts.load(Ordering::Relaxed), expected);
+        let _other = open(&relay);
+        victim.until("the withheld entry", |victim| victim.len() == 1).await;
+    }
+}
+
+#[tokio::test]
+async fn a_later_relay_stands_in_for_those_that_never_answer() {
+    use MailboxState::{Saved, Waiting};
+    let relay = start().await;
+    let member = Member::open_at(
+        "mailbox",
+        ["ws://127.0.0.1:1", "ws://127.0.0.1:2", &relay.address].map(Into::into),
+    );
+    keep(&member);
+    until_states(&member, &[Waiting, Waiting, Saved]).await;
+}
+
+#[tokio::test]
+async fn a_member_uploads_no_entries_whose_values_it_still_lacks() {
+    let relay = start().await;
+    let author = Member::open("mailbox", &[]);
+    for n in 0..100 {
+        author.put(&n.to_string(), &format!("{n:02}").repeat(50_000)).await;
+    }
+    let options = Options::new("mailbox")
+        .secret(Secret::of_name("mailbox"))
+        .relays([&relay.address]);
+    // The first session brings only 1 MiB of values.
+    let (newcomer, _) = Member::listening_with(options.cache(Limits::new(None, Some(1 << 20)).unwrap()));
+    let (link, exchange) = newcomer.handle.connect(&author.handle).unwrap();
+    tokio::select! {
+        () = exchange => unreachable!(),
+        () = newcomer.until("all keys", |member| member.len() == 100) => link.end(),
+    }
+    keep(&newcomer).flush().await;
+    assert!(
+        newcomer.handle.status().mailboxes[0]
+            .error
+            .as_ref()
+            .unwrap()
+            .contains("yet to arrive")
+    );
+    newcomer.close().await;
+    assert_eq!(visit(&relay).await.len(), 0);
+}

@@ -1,0 +1,148 @@
+//! Stores whose values do not all fit into memory.
+
+use std::{
+    future::ready,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
+
+use gossipstore_core::{cache::Limits, disk::Transaction};
+use gossipstore_net::{
+    Options, StorageKind, StoreError, open_stored,
+    storage::{MemoryStorage, Pending, Record, RedbStorage, Storage, StorageError, StorageReader},
+};
+use tokio::{sync::Notify, time::timeout};
+
+use super::support::Open;
+
+#[tokio::test]
+async fn works_with_a_cache_smaller_than_the_data() {
+    const ROOM: u64 = 100_000;
+    let folder = tempfile::tempdir().expect("a folder");
+    let path = folder.path().join("store");
+    let options = || {
+        let room = Limits::new(None, Some(ROOM)).expect("the limit is valid");
+        Options::new("kept").cache(room)
+    };
+    let open = async || {
+        let storage = RedbStorage::open(&path).expect("it opens");
+        let (node, handle) = open_stored(options(), storage).await.expect("it opens");
+        let node = tokio::spawn(node.run());
+        Open { node, handle }
+    };
+    let value = |n: usize| (0..1_000 + n % 7 * 1_000).map(|at| (n + at) as u8).collect::<Vec<_>>();
+    let store = open().await;
+    for n in 0..400 {
+        store.set(&format!("{n:03}"), &value(n)).await.expect("it is stored");
+    }
+    let resident = |store: &Open| store.handle.read(|replica| replica.store().resident_bytes());
+    // Values that wait for a checkpoint count too. They may take up to a quarter of the cache.
+    assert!(resident(&store) <= ROOM, "{}", resident(&store));
+    let file = store.handle.export().await.expect("all values are present");
+    store.close().await;
+
+    let store = open().await;
+    for n in (0..400).rev() {
+        assert_eq!(store.get(&format!("{n:03}")).await, Some(value(n)), "{n}");
+    }
+    assert!(resident(&store) <= ROOM, "{}", resident(&store));
+    assert_eq!(store.handle.export().await, Ok(file.clone()));
+    store.close().await;
+
+    let other = Open::new(MemoryStorage::default()).await.expect("it opens");
+    other.handle.import(file.clone()).await.expect("an undamaged file");
+    assert_eq!(other.get("399").await, Some(value(399)));
+    other.close().await;
+}
+
+/// A storage where reading single records fails a number of times.
+#[derive(Clone, Debug)]
+struct Unreadable {
+    inner: MemoryStorage,
+    failures: Arc<AtomicUsize>,
+    /// Notified at each transaction.
+    written: Arc<Notify>,
+}
+
+impl Storage for Unreadable {
+    fn kind(&self) -> StorageKind {
+        self.inner.kind()
+    }
+
+    fn read(&mut self, after: Option<&[u8]>) -> Pending<Result<Vec<Record>, StorageError>> {
+        self.inner.read(after)
+    }
+
+    fn write(&mut self, transaction: Arc<Transaction>) -> Pending<Result<(), StorageError>> {
+        self.written.notify_waiters();
+        self.inner.write(transaction)
+    }
+
+    fn reader(&self) -> Box<dyn StorageReader> {
+        Box::new(self.clone())
+    }
+}
+
+impl StorageReader for Unreadable {
+    fn last(&self, upto: &[u8]) -> Pending<Result<Option<Record>, StorageError>> {
+        let spend = |left: usize| left.checked_sub(1);
+        match self.failures.fetch_update(Ordering::SeqCst, Ordering::SeqCst, spend) {
+            Ok(_) => Box::pin(ready(Err(broken()))),
+            Err(_) => self.inner.last(upto),
+        }
+    }
+}
+
+fn broken() -> StorageError {
+    let reason = "it cannot be read".into();
+    StorageError::Failed { reason }
+}
+
+/// Values that wait for a checkpoint are durable but stay in memory. Failed reads for a checkpoint
+/// are retried automatically.
+#[tokio::test]
+async fn retries_a_checkpoint_whose_pages_could_not_be_read() {
+    const ROOM: u64 = 100_000;
+    let storage = Unreadable {
+        inner: MemoryStorage::default(),
+        failures: Arc::default(),
+        written: Arc::default(),
+    };
+    let Unreadable { failures, written, .. } = storage.clone();
+    let room = Limits::new(None, Some(ROOM)).expect("the limit is valid");
+    let store = Open::with(Options::new("kept").cache(room), storage).await;
+    let store = store.expect("it opens");
+    for n in 0..300 {
+        store
+            .set(&format!("{n:03}"), &[n as u8; 1_000])
+            .await
+            .expect("it is stored");
+    }
+    let resident = || store.handle.read(|replica| replica.store().resident_bytes());
+    assert!(resident() <= ROOM, "{}", resident());
+    failures.store(3, Ordering::SeqCst);
+    assert_eq!(
+        store.handle.get("000").await,
+        Err(StoreError::Unreadable {
+            reason: broken().to_string()
+        })
+    );
+    // The other values of the same pages are not in memory, so the checkpoint has to read them.
+    for n in (0..300).step_by(3) {
+        store.set(&format!("{n:03}"), &[7; 1_500]).await.expect("it is stored");
+    }
+    loop {
+        let next = written.notified();
+        if failures.load(Ordering::SeqCst) == 0 && resident() <= ROOM {
+            break;
+        }
+        let next = timeout(Duration::from_secs(20), next).await;
+        assert!(next.is_ok(), "{} bytes stay in memory", resident());
+    }
+    assert_eq!(store.get("000").await, Some(vec![7; 1_500]));
+    assert_eq!(store.get("001").await, Some(vec![1; 1_000]));
+    store.close().await;
+}

@@ -1,0 +1,243 @@
+//! Storages that refuse writes, or lose their data while a store is open.
+
+use std::{
+    future::ready,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+};
+
+use futures::{StreamExt as _, channel::oneshot};
+use gossipstore_core::{disk::Transaction, replica::CommandError};
+use gossipstore_net::{
+    NodeEvent, OpenError, StorageKind, StoreError,
+    storage::{MemoryStorage, Pending, Record, Storage, StorageError, StorageReader},
+};
+
+use super::support::Open;
+
+/// How many transactions the first opening writes before the store is open: the membership record.
+const MEMBERSHIP: usize = 1;
+
+/// A storage whose writes fail with this error after a number of successful ones.
+#[derive(Clone, Debug)]
+struct Failing {
+    inner: MemoryStorage,
+    left: Arc<AtomicUsize>,
+    error: StorageError,
+}
+
+impl Failing {
+    fn after(writes: usize, inner: MemoryStorage, error: StorageError) -> Self {
+        let left = Arc::new(AtomicUsize::new(writes));
+        Self { inner, left, error }
+    }
+}
+
+impl Storage for Failing {
+    fn kind(&self) -> StorageKind {
+        self.inner.kind()
+    }
+
+    fn read(&mut self, after: Option<&[u8]>) -> Pending<Result<Vec<Record>, StorageError>> {
+        self.inner.read(after)
+    }
+
+    fn write(&mut self, transaction: Arc<Transaction>) -> Pending<Result<(), StorageError>> {
+        let spend = |left: usize| left.checked_sub(1);
+        match self.left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, spend) {
+            Ok(_) => self.inner.write(transaction),
+            Err(_) => Box::pin(ready(Err(self.error.clone()))),
+        }
+    }
+
+    fn reader(&self) -> Box<dyn StorageReader> {
+        self.inner.reader()
+    }
+}
+
+#[tokio::test]
+async fn acknowledged_writes_survive_a_storage_that_fails_at_any_point() {
+    for allowed in 0..12 {
+        let inner = MemoryStorage::default();
+        let full = StorageError::Full {
+            used: Some(7),
+            quota: Some(8),
+        };
+        let failing = Failing::after(MEMBERSHIP + allowed, inner.clone(), full);
+        let store = Open::new(failing).await.expect("it opens");
+        let mut acknowledged = Vec::new();
+        for n in 0..20_u8 {
+            let key = format!("{n}");
+            match store.set(&key, &[n; 2_000]).await {
+                Ok(()) => acknowledged.push(key),
+                Err(StoreError::Command(CommandError::NotDurable(failure))) => {
+                    assert!(
+                        failure.is_full && failure.reason.contains("7 of 8 bytes"),
+                        "{failure:?}"
+                    );
+                    assert_eq!(
+                        store.get(&key).await,
+                        Some(vec![n; 2_000]),
+                        "the write is visible anyway"
+                    );
+                }
+                Err(StoreError::Command(CommandError::StorageFails(_))) => {
+                    assert_eq!(store.get(&key).await, None, "nothing was changed");
+                }
+                Err(error) => panic!("{error}"),
+            }
+        }
+        assert_eq!(
+            acknowledged.len(),
+            allowed.min(20),
+            "each awaited write has its own transaction"
+        );
+        store.close().await;
+        let again = Open::new(inner).await.expect("it opens");
+        for key in &acknowledged {
+            assert!(again.get(key).await.is_some(), "{key} of {allowed}");
+        }
+        assert_eq!(again.handle.read(|replica| replica.len()), acknowledged.len());
+    }
+}
+
+#[tokio::test]
+async fn refuses_to_open_a_store_on_a_full_storage() {
+    let full = StorageError::Full {
+        used: Some(7),
+        quota: Some(8),
+    };
+    let inner = MemoryStorage::default();
+    let refused = Open::new(Failing::after(0, inner.clone(), full.clone())).await;
+    assert_eq!(refused.map(|_| ()).unwrap_err(), OpenError::StorageUnavailable(full));
+    assert!(Open::new(inner).await.is_ok(), "the failed attempt leaves no data");
+}
+
+#[tokio::test]
+async fn saves_pending_writes_when_a_full_storage_has_space_again() {
+    let inner = MemoryStorage::default();
+    let full = StorageError::Full {
+        used: Some(7),
+        quota: Some(8),
+    };
+    let failing = Failing::after(MEMBERSHIP, inner.clone(), full);
+    let left = Arc::clone(&failing.left);
+    let store = Open::new(failing).await.expect("it opens");
+    let mut events = store.handle.events();
+    let written = store.set("a", b"1").await;
+    assert!(
+        matches!(written, Err(StoreError::Command(CommandError::NotDurable(_)))),
+        "{written:?}"
+    );
+    let refused = store.set("b", b"2").await;
+    assert!(
+        matches!(refused, Err(StoreError::Command(CommandError::StorageFails(_)))),
+        "{refused:?}"
+    );
+    assert!(
+        store
+            .handle
+            .status()
+            .storage
+            .problem
+            .is_some_and(|problem| problem.contains("7 of 8"))
+    );
+    loop {
+        match events.next().await.expect("the store is open") {
+            NodeEvent::StorageFailed(failure) => break assert!(failure.is_full),
+            _ => continue,
+        }
+    }
+
+    left.store(usize::MAX, Ordering::SeqCst);
+    while store.handle.status().storage.problem.is_some() {
+        events.next().await.expect("the store is open");
+    }
+    assert_eq!(store.set("b", b"2").await, Ok(()));
+    store.kill().await;
+    let again = Open::new(inner).await.expect("it opens");
+    assert_eq!(
+        (again.get("a").await, again.get("b").await),
+        (Some(b"1".to_vec()), Some(b"2".to_vec()))
+    );
+}
+
+/// A storage that reports the loss of its data on request.
+#[derive(Debug)]
+struct Wiped {
+    inner: MemoryStorage,
+    told: Option<oneshot::Receiver<()>>,
+}
+
+impl Storage for Wiped {
+    fn kind(&self) -> StorageKind {
+        StorageKind::File
+    }
+
+    fn read(&mut self, after: Option<&[u8]>) -> Pending<Result<Vec<Record>, StorageError>> {
+        self.inner.read(after)
+    }
+
+    fn write(&mut self, transaction: Arc<Transaction>) -> Pending<Result<(), StorageError>> {
+        self.inner.write(transaction)
+    }
+
+    fn reader(&self) -> Box<dyn StorageReader> {
+        self.inner.reader()
+    }
+
+    fn lost(&mut self) -> Pending<StorageError> {
+        let told = self.told.take().expect("this is called once");
+        Box::pin(async move {
+            told.await.expect("the sender is not dropped");
+            StorageError::Gone { reason: "wiped".into() }
+        })
+    }
+}
+
+#[tokio::test]
+async fn notices_the_loss_of_the_storage_while_idle() {
+    let (tell, told) = oneshot::channel();
+    let inner = MemoryStorage::default();
+    let store = Open::new(Wiped {
+        inner,
+        told: Some(told),
+    })
+    .await
+    .expect("it opens");
+    store.set("a", b"1").await.expect("it is stored");
+    let mut events = store.handle.events();
+    tell.send(()).expect("the store waits for this");
+    loop {
+        if let NodeEvent::StorageFailed(failure) = events.next().await.expect("the store is open") {
+            break assert!(failure.reason.ends_with("wiped"), "{}", failure.reason);
+        }
+    }
+    assert_eq!(store.handle.status().storage.kind, StorageKind::Memory);
+    assert_eq!(store.set("b", b"2").await, Ok(()));
+    store.close().await;
+}
+
+#[tokio::test]
+async fn continues_in_memory_after_losing_the_storage() {
+    let gone = StorageError::Gone { reason: "wiped".into() };
+    let failing = Failing::after(MEMBERSHIP + 1, MemoryStorage::default(), gone);
+    let store = Open::new(failing).await.expect("it opens");
+    assert_eq!(store.set("a", b"1").await, Ok(()));
+    let written = store.set("b", b"2").await;
+    assert!(
+        matches!(written, Err(StoreError::Command(CommandError::NotDurable(_)))),
+        "{written:?}"
+    );
+    let storage = store.handle.status().storage;
+    assert_eq!(storage.kind, StorageKind::Memory);
+    assert!(storage.problem.is_some_and(|problem| problem.contains("wiped")));
+    assert_eq!(store.set("c", b"3").await, Ok(()));
+    assert_eq!(
+        (store.get("a").await, store.get("b").await),
+        (Some(b"1".to_vec()), Some(b"2".to_vec()))
+    );
+    store.close().await;
+}

@@ -1,0 +1,129 @@
+//! Opening a store on a storage that holds data, and closing it.
+
+use std::sync::Arc;
+
+use gossipstore_core::disk::Transaction;
+use gossipstore_net::{
+    Invitation, OpenError, Options, StorageKind,
+    storage::{MemoryStorage, RedbStorage, Storage as _, contract},
+};
+
+use super::support::{Open, put};
+
+#[tokio::test]
+async fn memory_storage_fulfils_the_contract() {
+    let storage = MemoryStorage::default();
+    contract::check(async || storage.clone()).await;
+}
+
+#[tokio::test]
+async fn file_storage_fulfils_the_contract() {
+    let folder = tempfile::tempdir().expect("a folder");
+    contract::check(async || RedbStorage::open(folder.path().join("store")).expect("it opens")).await;
+}
+
+#[tokio::test]
+async fn refuses_a_file_that_is_already_open_or_not_a_storage() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let path = folder.path().join("store");
+    let storage = RedbStorage::open(&path).expect("it opens");
+    assert!(RedbStorage::open(&path).is_err_and(|error| error.to_string().contains("store")));
+    drop(storage);
+    assert!(RedbStorage::open(&path).is_ok());
+    assert!(RedbStorage::open(folder.path()).is_err());
+}
+
+#[tokio::test]
+async fn writes_are_present_when_the_store_is_opened_again() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let path = folder.path().join("store");
+    for round in 0..3_u8 {
+        let store = Open::new(RedbStorage::open(&path).expect("it opens"))
+            .await
+            .expect("it opens");
+        assert_eq!(store.handle.status().storage.kind, StorageKind::File);
+        if round > 0 {
+            assert_eq!(store.get("key").await, Some(vec![round - 1]));
+            assert_eq!(store.get("large").await.map(|value| value.len()), Some(100_000));
+            assert_eq!(store.handle.read(|replica| replica.len()), 502);
+            assert!(store.handle.status().storage.used_bytes > 100_000);
+        }
+        let many = (0..500).map(|n| put(&format!("many/{n}"), &[round]));
+        let (one, two, three) = tokio::join!(
+            store.handle.transact(vec![put("key", &[round])]),
+            store.handle.transact(vec![put("large", &vec![round; 100_000])]),
+            store.handle.transact(many.collect()),
+        );
+        assert_eq!((one, two, three), (Ok(()), Ok(()), Ok(())));
+        if round == 1 {
+            store.kill().await;
+        } else {
+            store.close().await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn closing_saves_writes_that_were_not_awaited() {
+    let storage = MemoryStorage::default();
+    let store = Open::new(storage.clone()).await.expect("it opens");
+    for n in 0..100_u8 {
+        drop(store.handle.transact(vec![put(&format!("{n}"), &[n])]));
+    }
+    // Enough data that preparing the transaction takes several turns.
+    let long = (0..1_000).map(|n| put(&format!("long {n}"), &[7; 8_000]));
+    drop(store.handle.transact(long.collect()));
+    store.close().await;
+    let again = Open::new(storage).await.expect("it opens");
+    assert_eq!(again.handle.read(|replica| replica.len()), 1_100);
+}
+
+#[tokio::test]
+async fn opens_a_joined_store_again_by_its_name() {
+    let ann = Open::new(MemoryStorage::default()).await.expect("it opens");
+    let text = ann.handle.invite(None).expect("the name is short");
+    let invitation = Invitation::decode(&text, 0).expect("the invitation is valid");
+    let storage = MemoryStorage::default();
+    let ben = Open::with(Options::join(invitation.clone()), storage.clone())
+        .await
+        .expect("it opens");
+    assert_eq!(ben.handle.store(), ann.handle.store());
+    ben.close().await;
+    let again = Open::new(storage.clone()).await.expect("it opens");
+    assert_eq!(again.handle.store(), ann.handle.store());
+    again.close().await;
+
+    let other = Open::new(MemoryStorage::default()).await.expect("it opens");
+    assert_ne!(other.handle.store(), ann.handle.store());
+    let text = other.handle.invite(None).expect("the name is short");
+    let invitation = Invitation::decode(&text, 0).expect("the invitation is valid");
+    let refused = Open::with(Options::join(invitation), storage).await;
+    let name = "kept".to_owned();
+    assert_eq!(refused.map(|_| ()).unwrap_err(), OpenError::NameTaken { name });
+}
+
+#[tokio::test]
+async fn reports_damaged_data_without_changing_it() {
+    let mut storage = MemoryStorage::default();
+    let store = Open::new(storage.clone()).await.expect("it opens");
+    store.set("key", b"value").await.expect("it is written");
+    store.close().await;
+    let records = storage.read(None).await.expect("it is read");
+    let (key, mut record) = records.last().expect("there is a record").clone();
+    record[0] ^= 1;
+    let changes = [(key, Some(record))].into();
+    storage
+        .write(Arc::new(Transaction { changes, guard: None }))
+        .await
+        .expect("it is written");
+    let damaged = storage.read(None).await.expect("it is read");
+    let error = Open::new(storage.clone())
+        .await
+        .map(|_| ())
+        .expect_err("the damage is reported");
+    assert!(
+        matches!(&error, OpenError::Unreadable { reason } if reason.contains("damaged")),
+        "{error}"
+    );
+    assert_eq!(storage.read(None).await, Ok(damaged));
+}

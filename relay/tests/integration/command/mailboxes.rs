@@ -1,0 +1,176 @@
+//! Mailboxes on the disk: their rules, crashes and expiry.
+
+use std::{
+    fs,
+    io::{BufRead as _, BufReader},
+    time::{Duration, SystemTime},
+};
+
+use gossipstore_core::mailbox::{AccessKey, Action, Listing, PackId, Part, Request, STATUS_OUTDATED, read_list};
+use gossipstore_net::mailbox::{Http, Post as _};
+
+use super::Running;
+
+/// The size of a part in these tests. Each pack has three.
+const PART_BYTES: usize = 20_000;
+
+/// The HTTP status of a refusal, or `None` without an answer.
+type Refused = Option<u16>;
+
+struct Mailbox {
+    http: Http,
+    url: String,
+    access: u8,
+}
+
+fn id(number: u128) -> PackId {
+    PackId(number.to_be_bytes())
+}
+
+impl Mailbox {
+    fn at(relay: &Running, access: u8) -> Self {
+        Self {
+            http: Http::default(),
+            url: format!("http://127.0.0.1:{}/mailbox", relay.port()),
+            access,
+        }
+    }
+
+    async fn send(&self, action: Action<'_>) -> Result<Vec<u8>, Refused> {
+        let request = Request {
+            access: AccessKey([self.access; 32]),
+            action,
+        };
+        self.http
+            .post(&self.url, request.encode(), 1 << 24)
+            .await
+            .map_err(|error| error.status)
+    }
+
+    async fn put(&self, pack: u128, parent: Option<u128>, replaces: &[u128]) -> Result<(), Refused> {
+        for nth in 0..3 {
+            let listing = Listing {
+                parent: parent.map(id),
+                replaces: replaces.iter().copied().map(id).collect(),
+                summary: b"summary",
+            };
+            let part = Part {
+                id: id(pack),
+                offset: nth * PART_BYTES as u64,
+                listing: (nth == 2).then_some(listing),
+                bytes: &[pack as u8; PART_BYTES],
+            };
+            self.send(Action::Put(part)).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the listed packs. Checks that each is complete, and follows its parent.
+    async fn list(&self) -> Vec<u128> {
+        let mut packs = Vec::new();
+        for pack in read_list(&self.send(Action::List).await.unwrap()).unwrap() {
+            assert!(
+                pack.parent
+                    .is_none_or(|parent| packs.contains(&u128::from_be_bytes(parent.0)))
+            );
+            let bytes = self.send(Action::Get { id: pack.id, offset: 0 }).await.unwrap();
+            assert!(bytes == [pack.id.0[15]; 3 * PART_BYTES] && pack.summary == b"summary");
+            packs.push(u128::from_be_bytes(pack.id.0));
+        }
+        packs
+    }
+}
+
+#[tokio::test]
+async fn the_parent_of_a_listed_pack_stays_listed() {
+    let data = tempfile::tempdir().unwrap();
+    let relay = Running::with_data(data.path(), &[]);
+    let mailbox = Mailbox::at(&relay, 1);
+    for (pack, parent) in [(1, None), (2, Some(1)), (2, Some(1))] {
+        mailbox.put(pack, parent, &[]).await.unwrap();
+    }
+    for (pack, parent, replaces) in [(3, Some(9), &[][..]), (4, Some(2), &[2]), (5, None, &[1])] {
+        assert_eq!(mailbox.put(pack, parent, replaces).await, Err(Some(STATUS_OUTDATED)));
+    }
+    assert_eq!(mailbox.list().await, [1, 2]);
+    mailbox.put(6, None, &[1, 2]).await.unwrap();
+    assert_eq!(mailbox.list().await, [6]);
+    let replaced = Action::Get { id: id(1), offset: 0 };
+    assert!(mailbox.send(replaced.clone()).await.is_ok(), "a reader is not cut off");
+    assert_eq!(
+        Mailbox::at(&relay, 2).send(replaced).await,
+        Err(Some(STATUS_OUTDATED)),
+        "a stranger"
+    );
+}
+
+#[tokio::test]
+async fn a_killed_relay_loses_no_acknowledged_pack() {
+    let data = tempfile::tempdir().unwrap();
+    let mut acknowledged = None;
+    let mut next = 1;
+    for round in 0..100 {
+        let relay = Running::with_data(data.path(), &[]);
+        let mailbox = Mailbox::at(&relay, 1);
+        // Each pack builds on all earlier ones, or replaces them.
+        let mut listed = mailbox.list().await;
+        assert!(listed.last().copied() >= acknowledged, "round {round}");
+        let mut running = Some(relay);
+        let mut killer = None;
+        loop {
+            next += 1;
+            let replaces = if next % 4 == 0 {
+                std::mem::take(&mut listed)
+            } else {
+                Vec::new()
+            };
+            match mailbox.put(next, listed.last().copied(), &replaces).await {
+                Ok(()) => acknowledged = Some(next),
+                Err(status) => break assert_eq!(status, None),
+            }
+            listed.push(next);
+            if let Some(relay) = running.take() {
+                // SIGKILL at another point of the following uploads in each round.
+                killer = Some(std::thread::spawn(move || {
+                    std::thread::sleep(Duration::from_micros(round * 137));
+                    drop(relay);
+                }));
+            }
+        }
+        killer.unwrap().join().unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_mailbox_expires_unless_it_is_visited() {
+    let data = tempfile::tempdir().unwrap();
+    let relay = Running::with_data(data.path(), &[]);
+    let folder = |access| {
+        let name = blake3::hash(&[access; 32]).to_hex();
+        data.path().join("mailboxes").join(&name[..2]).join(&name[2..])
+    };
+    for access in [1, 2] {
+        Mailbox::at(&relay, access).put(1, None, &[]).await.unwrap();
+        let long_ago = SystemTime::now() - Duration::from_secs(10 * 24 * 60 * 60);
+        fs::File::open(folder(access)).unwrap().set_modified(long_ago).unwrap();
+    }
+    Mailbox::at(&relay, 2).list().await;
+    drop(relay);
+    let mut relay = Running::with_data(data.path(), &["--mailbox-days", "9", "-v"]);
+    let mut log = BufReader::new(relay.child.stderr.as_mut().unwrap()).lines();
+    assert!(log.any(|line| line.unwrap().contains("measured all mailboxes")));
+    assert_eq!([1, 2].map(|access| folder(access).exists()), [false, true]);
+}
+
+#[tokio::test]
+async fn a_full_mailbox_can_be_merged() {
+    let data = tempfile::tempdir().unwrap();
+    let relay = Running::with_data(data.path(), &["--max-mailbox-mib", "1"]);
+    let mailbox = Mailbox::at(&relay, 1);
+    for pack in 1..50 {
+        let expected = if pack <= 17 { Ok(()) } else { Err(Some(413)) };
+        assert_eq!(mailbox.put(pack, None, &[]).await, expected);
+    }
+    mailbox.put(50, None, &mailbox.list().await).await.unwrap();
+    assert_eq!(mailbox.list().await, [50]);
+}

@@ -1,0 +1,190 @@
+//! Tests IndexedDB as a storage: it fulfils the contract of all storages, reports changes made by
+//! the browser, and never replaces the data of another store.
+
+use std::sync::Arc;
+
+use futures::future::join;
+use gossipstore_core::disk::Transaction;
+use gossipstore_net::storage::{Storage, StorageError, contract};
+use gossipstore_wasm::{indexed_db::IndexedDb, wasm_store::WasmStore};
+use js_sys::{Array, Function, JSON, Promise, Reflect};
+use wasm_bindgen::{JsCast, JsValue};
+use wasm_bindgen_futures::JsFuture;
+use wasm_bindgen_test::*;
+use web_sys::AbortController;
+
+async fn open(store: &str) -> IndexedDb {
+    IndexedDb::open(store).await.expect("the database opens")
+}
+
+fn one(key: &[u8], record: &[u8]) -> Arc<Transaction> {
+    Arc::new(Transaction {
+        changes: [(key.to_vec(), Some(record.to_vec()))].into(),
+        guard: None,
+    })
+}
+
+#[wasm_bindgen_test]
+async fn fulfils_the_storage_contract() {
+    contract::check(async || open("contract").await).await;
+    IndexedDb::delete("contract").await.expect("the database is deleted");
+}
+
+/// Returns a function that closes the connections to all databases opened after this call. A
+/// browser does that when its database process ends, with or without a `close` event.
+fn closer(with_event: bool) -> Function {
+    let body = "const opened = new Set();
+        const { transaction } = IDBDatabase.prototype;
+        IDBDatabase.prototype.transaction = function (...args) {
+            opened.add(this);
+            return transaction.apply(this, args);
+        };
+        return () => {
+            for (const database of opened) {
+                database.close();
+                if (withEvent) database.dispatchEvent(new Event('close'));
+            }
+            opened.clear();
+        };";
+    let made = Function::new_with_args("withEvent", body).call1(&JsValue::NULL, &with_event.into());
+    made.expect("this is a browser").unchecked_into()
+}
+
+#[wasm_bindgen_test]
+async fn fulfils_the_contract_when_the_browser_closes_the_connection() {
+    for (name, with_event) in [("closed with a word", true), ("closed without", false)] {
+        let close = closer(with_event);
+        contract::check_connection(open(name).await, || {
+            close.call0(&JsValue::NULL).expect("it closes");
+        })
+        .await;
+    }
+}
+
+#[wasm_bindgen_test]
+async fn detects_that_a_database_was_deleted_and_created_again() {
+    let mut store = open("made anew").await;
+    store.write(one(b"key", b"record")).await.expect("it is written");
+    let anew = join(IndexedDb::delete("made anew"), open("made anew"));
+    let (deleted, mut again) = anew.await;
+    deleted.expect("it is deleted");
+    assert_eq!(again.read(None).await, Ok(Vec::new()));
+    again.write(one(b"key", b"another")).await.expect("it is written");
+    assert!(matches!(store.read(None).await, Err(StorageError::Gone { .. })));
+    assert!(matches!(
+        store.write(one(b"key", b"again")).await,
+        Err(StorageError::Gone { .. })
+    ));
+    assert_eq!(again.read(None).await, Ok(vec![(b"key".to_vec(), b"another".to_vec())]));
+}
+
+#[wasm_bindgen_test]
+async fn separates_the_data_of_different_stores() {
+    let (mut one_store, mut other) = (open("one").await, open("other").await);
+    one_store.write(one(b"key", b"record")).await.expect("it is written");
+    assert_eq!(other.read(None).await, Ok(Vec::new()));
+    assert_eq!(one_store.read(None).await.expect("it is read").len(), 1);
+}
+
+#[wasm_bindgen_test]
+async fn reports_a_deleted_database_and_does_not_create_it_again() {
+    let mut store = open("wiped").await;
+    store.write(one(b"key", b"record")).await.expect("it is written");
+    IndexedDb::delete("wiped")
+        .await
+        .expect("deleting does not wait for the open connection");
+    assert!(matches!(store.read(None).await, Err(StorageError::Gone { .. })));
+    let written = store.write(one(b"key", b"again")).await;
+    assert!(matches!(written, Err(StorageError::Gone { .. })), "{written:?}");
+    let mut again = open("wiped").await;
+    assert_eq!(again.read(None).await, Ok(Vec::new()));
+}
+
+#[wasm_bindgen_test]
+async fn only_one_of_two_writes_with_the_same_guard_succeeds() {
+    let (mut first, mut second) = (open("guarded").await, open("guarded").await);
+    let guarded = |by: &[u8]| {
+        let changes = [(b"1".to_vec(), Some(by.to_vec())), (by.to_vec(), Some(Vec::new()))].into();
+        let guard = Some(b"1".to_vec());
+        Arc::new(Transaction { changes, guard })
+    };
+    let (left, right) = join(first.write(guarded(b"first")), second.write(guarded(b"second"))).await;
+    assert_eq!((left, right), (Ok(()), Err(StorageError::Superseded)));
+    let records = second.read(None).await.expect("it is read");
+    assert_eq!(
+        records,
+        [(b"1".to_vec(), b"first".to_vec()), (b"first".to_vec(), Vec::new())]
+    );
+}
+
+#[wasm_bindgen_test]
+async fn a_cancelled_long_transaction_writes_nothing() {
+    let mut store = open("let go").await;
+    let long = (0..8_u8).map(|n| (vec![n], Some(vec![n; 1_000_000])));
+    let changes = long.collect();
+    drop(store.write(Arc::new(Transaction { changes, guard: None })));
+    store.write(one(b"key", b"record")).await.expect("it is written");
+    let records = store.read(None).await.expect("it is read");
+    assert_eq!(records, [(b"key".to_vec(), b"record".to_vec())]);
+}
+
+/// Keeps the database of a store busy until the returned function is called. The returned promise
+/// resolves when someone else requests a transaction on it.
+async fn hold(store: &str) -> (Function, Promise) {
+    let body = "return new Promise((resolve) => {
+        const opening = indexedDB.open(`gossipstore/${store}`, 1);
+        opening.onupgradeneeded = () => opening.result.createObjectStore('records');
+        opening.onsuccess = () => {
+            let held = true;
+            const records = opening.result.transaction('records', 'readwrite').objectStore('records');
+            const goOn = () => { if (held) records.get('').onsuccess = goOn; };
+            goOn();
+            const { transaction } = IDBDatabase.prototype;
+            const asked = new Promise((resolve) => {
+                IDBDatabase.prototype.transaction = function (...args) {
+                    if (this.name === opening.result.name) resolve();
+                    return transaction.apply(this, args);
+                };
+            });
+            const release = () => {
+                held = false;
+                opening.result.close();
+                IDBDatabase.prototype.transaction = transaction;
+            };
+            resolve([release, asked]);
+        };
+    });";
+    let holding = Function::new_with_args("store", body).call1(&JsValue::NULL, &store.into());
+    let holding: Promise = holding.expect("the script starts").unchecked_into();
+    let held: Array = JsFuture::from(holding)
+        .await
+        .expect("the database is held")
+        .unchecked_into();
+    (held.get(0).unchecked_into(), held.get(1).unchecked_into())
+}
+
+#[wasm_bindgen_test]
+async fn a_cancelled_opening_writes_nothing() {
+    let (release, asked) = hold("given up").await;
+    let open = |superseding: &AbortController| {
+        let options = JSON::parse(r#"{ "name": "given up", "relays": [] }"#).expect("JSON");
+        WasmStore::open_stored(options, true, superseding.signal(), Function::new_no_args(""))
+    };
+    let code = |opened: Result<WasmStore, _>| {
+        let failure = opened.map(drop).expect_err("the opening is cancelled");
+        Reflect::get(&JsValue::from(failure), &"code".into()).expect("an Error")
+    };
+    let superseding = AbortController::new().expect("this is a browser");
+    let abort = async {
+        JsFuture::from(asked).await.expect("the opening waits for the database");
+        superseding.abort();
+    };
+    assert_eq!(code(join(open(&superseding), abort).await.0), "Superseded");
+    assert_eq!(
+        code(open(&superseding).await),
+        "Superseded",
+        "cancelled before it starts"
+    );
+    release.call0(&JsValue::NULL).expect("the database is released");
+    assert_eq!(self::open("given up").await.read(None).await, Ok(Vec::new()));
+}
