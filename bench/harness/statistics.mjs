@@ -1,52 +1,37 @@
-/**
- * Compares several implementations in one process, in Node or a page.
- *
- * Samples of the contenders alternate, and so does the order, so that a slow second of the machine
- * or a warm cache affects all of them. Results are medians and not means, so that one long pause
- * does not matter.
- */
+/** Rounds, medians and random numbers. Runs in Node and in pages. */
 
 /**
- * Measures several contenders. `contenders` maps a name to a function that runs one sample and
- * returns the number of operations. Its property `prepare`, if any, is called before each sample
- * and not measured. `clock` returns the time in nanoseconds. Returns by name the nanoseconds per
- * operation in each round.
+ * Calls `measure(contender, round)` for each contender in each round. It returns a number for each
+ * of its metrics, or nothing to skip the round. Returns the samples by metric and contender.
+ *
+ * Another contender begins each round, so that a slow second of the machine affects all alike.
  */
-export function measureWith(clock, collectGarbage, contenders, { rounds = 21, warmups = 3 } = {}) {
-  const names = Object.keys(contenders);
-  const samples = Object.fromEntries(names.map((name) => [name, []]));
-  for (let round = 0; round < warmups + rounds; round++) {
-    for (let turn = 0; turn < names.length; turn++) {
-      const name = names[(turn + round) % names.length];
-      const sample = contenders[name];
-      sample.prepare?.();
-      collectGarbage();
-      const start = clock();
-      const operations = sample();
-      const nanoseconds = clock() - start;
-      if (round >= warmups) samples[name].push(nanoseconds / operations);
+export async function runRounds(count, contenders, measure) {
+  const samples = {};
+  for (let round = 0; round < count; round++) {
+    for (let turn = 0; turn < contenders.length; turn++) {
+      const contender = contenders[(turn + round) % contenders.length];
+      for (const [metric, value] of Object.entries((await measure(contender, round)) ?? {})) {
+        samples[metric] ??= {};
+        samples[metric][contender] ??= [];
+        samples[metric][contender].push(value);
+      }
     }
   }
   return samples;
 }
 
-/**
- * Returns how many times longer `slow` took than `fast`. It is the median of the ratios in each
- * round, because the samples of one round are disturbed alike.
- */
-export function ratio(slow, fast) {
-  return median(slow.map((nanoseconds, round) => nanoseconds / fast[round]));
-}
-
 export function median(numbers) {
-  const sorted = [...numbers].sort((a, b) => a - b);
+  const sorted = numbers.toSorted((a, b) => a - b);
   const middle = sorted.length >> 1;
   return sorted.length % 2 ? sorted[middle] : (sorted[middle - 1] + sorted[middle]) / 2;
 }
 
-/**
- * Returns a generator of floats from 0 up to 1 (mulberry32). The same seed gives the same sequence.
- */
+export function percentile(numbers, percent) {
+  return numbers.toSorted((a, b) => a - b)[Math.floor((numbers.length * percent) / 100)];
+}
+
+/** Returns a generator of floats from 0 up to 1 (mulberry32). One seed gives one sequence. */
 export function seededRandom(seed) {
   let state = seed >>> 0;
   return () => {

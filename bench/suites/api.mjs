@@ -1,119 +1,47 @@
-/** Compares the API in a page with Yjs. Run it with `npm run bench -- api`. */
+import { higher, lower, OURS } from '../harness/rows.mjs';
 
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { chromium } from '@playwright/test';
-import { findChromium, relayBinary } from '../scripts/paths.mjs';
-import { freePort, startRelay } from '../scripts/relay.mjs';
-import { median, printMachine, printTable } from './measure.mjs';
-import { makeSite } from './site.mjs';
+export const title = 'The API in a page';
+export const description = `100,000 keys in memory, and 5,000 stored cards with React. Batches are slower than
+those of Yjs, which only keeps a reference to each object. GossipStore encodes the object at once, so that a later
+change of it has no effect, and hashes it, so that no member can change it unnoticed.`;
+export const parts = ['package', 'relay'];
 
-const ROUNDS = 5;
-/** How many edits of one card are measured. */
-const EDITS = 20;
-const HERE = fileURLToPath(new URL('api', import.meta.url));
-const folder = mkdtempSync(join(tmpdir(), 'gossipstore-bench-'));
-const browser = await chromium.launch({ executablePath: findChromium() });
-
-try {
-  printMachine('npm run bench -- api');
-  await memory();
-  await cards();
-} finally {
-  await browser.close();
-  rmSync(folder, { recursive: true, force: true });
+export async function measure(harness) {
+  return [...(await measureKeys(harness)), ...(await measureCards(harness))];
 }
 
-/** Calls `measure` for each contender in each round, in changing order. Returns the results. */
-async function alternate(names, measure) {
-  const samples = names.map(() => []);
-  for (let round = 0; round < ROUNDS; round++) {
-    const order = names.map((_, at) => at);
-    for (const at of round % 2 ? order.toReversed() : order) samples[at].push(await measure(names[at]));
+async function measureKeys(harness) {
+  const origin = await harness.serve('api/memory.mjs');
+  const rates = await harness.rounds('keys in memory', 5, [OURS, 'Yjs'], (name) =>
+    harness.callOnce(origin, 'measureRates', { args: [name, harness.scale(100_000, 1_000)] }),
+  );
+  return Object.entries(rates).map(([what, samples]) => higher(what, 'keys/s', samples, { rival: 'Yjs' }));
+}
+
+async function measureCards(harness) {
+  const origins = await harness.serveEach({ [OURS]: 'api/gossipstore.jsx', SyncedStore: 'api/yjs.jsx' });
+  const query = `?cards=${harness.scale(5_000, 50)}`;
+  const contexts = {};
+  for (const [name, origin] of Object.entries(origins)) {
+    contexts[name] = await harness.newContext();
+    await harness.callOnce(origin + query, 'fill', { context: contexts[name] });
   }
-  return samples;
-}
+  const { opening } = await harness.rounds('stored cards', 5, Object.keys(origins), async (name) => ({
+    opening: await harness.callOnce(origins[name] + query, 'timeToAllPainted', { context: contexts[name] }),
+  }));
 
-/** Prints how fast 100,000 keys are written and read in memory. */
-async function memory() {
-  const site = await makeSite(join(folder, 'memory'), "import './memory.mjs'", HERE);
-  const samples = await alternate(['gossipstore', 'yjs'], async (name) => {
-    const page = await browser.newPage();
-    await page.goto(site.origin);
-    await page.waitForFunction(() => window.measure);
-    const rates = await page.evaluate((name) => window.measure(name), name);
-    await page.close();
-    return rates;
+  const url = `${origins[OURS]}${query}&relay=${await harness.startRelay()}`;
+  const reader = await harness.openTab(url, contexts[OURS]);
+  const writer = await harness.openTab(`${url}#${await reader.call('invite')}`);
+  for (const tab of [reader, writer]) await tab.call('timeToAllPainted');
+  const { remoteEdit, domEdit } = await harness.rounds('edits', 20, [OURS], async (_, round) => {
+    const text = `Renamed ${round}`;
+    const [paintedAt, writtenAt] = await Promise.all([reader.call('titlePainted', text), writer.call('rename', text)]);
+    return { remoteEdit: paintedAt - writtenAt, domEdit: await reader.call('timeDomEdit', `Changed ${round}`) };
   });
-  await site.close();
-  const rows = Object.keys(samples[0][0]).map((what) => {
-    const [ours, theirs] = samples.map((rounds) => median(rounds.map((rates) => rates[what])));
-    return [what, ...[ours, theirs].map((rate) => Math.round(rate).toLocaleString('en')), (ours / theirs).toFixed(2)];
-  });
-  printTable([['100,000 keys in memory, per second', 'this store', 'Y.Map', 'ratio'], ...rows]);
-}
-
-/** Prints how long it takes to show 5,000 stored cards with React, and an edit by somebody else. */
-async function cards() {
-  const profiles = {};
-  for (const name of ['gossipstore', 'yjs']) {
-    const site = await makeSite(join(folder, name), `import './${name}.jsx'`, HERE);
-    const context = await browser.newContext();
-    profiles[name] = { site, context };
-    const page = await context.newPage();
-    await page.goto(site.origin);
-    await page.waitForFunction(() => window.bench);
-    await page.evaluate(() => window.bench.fill());
-    await page.close();
-  }
-  const [ours, theirs] = await alternate(['gossipstore', 'yjs'], async (name) => {
-    const { site, context } = profiles[name];
-    const page = await context.newPage();
-    await page.goto(site.origin);
-    await page.waitForFunction(() => 'opened' in window);
-    const ms = await page.evaluate(() => window.opened);
-    await page.close();
-    return ms;
-  });
-  const seconds = (ms) => `${(ms / 1_000).toFixed(2)} s`;
-  const opened = [median(ours), median(theirs)];
-  console.log();
-  printTable([
-    ['5,000 stored cards with React', 'this store', 'SyncedStore', 'ratio'],
-    ['from navigation to painted', ...opened.map(seconds), (opened[0] / opened[1]).toFixed(2)],
-  ]);
-  const edits = await remoteEdits(profiles.gossipstore);
-  const [remote, alone] = edits.map((times) => `${median(times).toFixed(0)} ms`);
-  console.log(`\nan edit by another browser is painted after ${remote}, a change of the DOM alone after ${alone}`);
-  for (const { site } of Object.values(profiles)) await site.close();
-}
-
-/**
- * Returns the milliseconds from each edit in one browser to its paint in another, and those that
- * the browser needs to paint a change of the DOM.
- */
-async function remoteEdits({ site, context }) {
-  const port = await freePort();
-  const relay = await startRelay({ binary: relayBinary('release'), port, identity: join(folder, 'relay.key') });
-  const page = await context.newPage();
-  await page.goto(`${site.origin}?ws://127.0.0.1:${port}`);
-  await page.waitForFunction(() => 'opened' in window);
-  const link = await page.evaluate(() => window.bench.link());
-  const other = await (await browser.newContext()).newPage();
-  await other.goto(link);
-  await other.waitForFunction(() => 'opened' in window);
-  await other.evaluate(() => window.opened);
-  const remote = [];
-  const alone = [];
-  for (let nth = 0; nth < EDITS; nth++) {
-    const title = `Renamed ${nth}`;
-    const painted = page.evaluate((title) => window.bench.titlePainted(title), title);
-    const written = await other.evaluate((title) => window.bench.rename(title), title);
-    remote.push((await painted) - written);
-    alone.push(await page.evaluate((title) => window.bench.retitle(title), `Changed ${nth}`));
-  }
-  await relay.stop();
-  return [remote, alone];
+  return [
+    lower('stored cards, from navigation to painted', 'ms', opening, { rival: 'SyncedStore' }),
+    lower('from an edit of a card in another browser to painted', 'ms', remoteEdit),
+    lower('of that, painting a change of the DOM', 'ms', domEdit),
+  ];
 }

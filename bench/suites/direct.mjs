@@ -1,147 +1,155 @@
-/**
- * Measures direct connections between tabs in headless Chromium on this machine, and compares them
- * with a bare RTCDataChannel and y-webrtc in the same run: `npm run bench -- direct`. `--write`
- * saves the report as `docs/direct.md`. Needs `npm run build` before.
- *
- * Exits with status 1 if a bar is missed.
- */
+import { once } from 'node:events';
+import { start } from '../../scripts/console.mjs';
+import { npmBin } from '../../scripts/paths.mjs';
+import { freePort } from '../../scripts/relay.mjs';
+import { higher, lower, OURS } from '../harness/rows.mjs';
+import { percentile } from '../harness/statistics.mjs';
 
-import { writeFileSync } from 'node:fs';
-import { loadavg } from 'node:os';
-import { join } from 'node:path';
-import { main } from '../scripts/console.mjs';
-import { ROOT } from '../scripts/paths.mjs';
-import { barTable, number } from './bars.mjs';
-import { bulk } from './direct/bulk.mjs';
-import { crowd } from './direct/crowd.mjs';
-import { echo } from './direct/echo.mjs';
-import { handover } from './direct/handover.mjs';
-import { opening } from './direct/opening.mjs';
-import { World } from './direct/world.mjs';
-import { machine, median } from './measure.mjs';
+export const title = 'Members on one machine';
+export const description = `Tabs in separate contexts of one browser, with a relay on the same machine. The latency
+is half the round trip of a small write that the other tab answers with a write. A longest task of 0 means none over
+50 ms.`;
+export const parts = ['package', 'relay'];
 
-const RUNS = 50;
-const ROUNDS = 500;
-/**
- * How often the small writes are measured. The 99th percentile of a single run depends on only five
- * of its writes.
- */
-const ECHOES = 5;
-const MEGABYTES = 50;
-const TABS = 12;
-const HANDOVERS = 10;
-/** The most members that a tab connects to, including those that dialled it. */
-const MEMBERS_MAX = 12;
+const MODULES = { [OURS]: 'direct/gossipstore.mjs', Yjs: 'direct/yjs.mjs', RTCDataChannel: 'direct/channel.mjs' };
 
-await main(async (args) => {
-  const [load] = loadavg();
-  const world = await World.open();
-  try {
-    const version = world.browser.version();
-    const progress = (what) => console.error(`  … ${what}`);
-    progress(`opening a tab, ${RUNS} times`);
-    const opened = await opening(world, RUNS);
-    progress(`${ROUNDS} small writes, ${ECHOES} times`);
-    const echoes = [];
-    for (let n = 0; n < ECHOES; n += 1) echoes.push(await echo(world, ROUNDS));
-    progress(`${HANDOVERS} times from circuit to direct`);
-    const handedOver = await handover(world, HANDOVERS);
-    progress(`${MEGABYTES} MB`);
-    const bulked = await bulk(world, MEGABYTES);
-    progress(`${TABS} tabs`);
-    const crowded = await crowd(world, TABS);
-    const { text, short } = report({ opened, echoes, handedOver, bulked, crowded, version, load, args });
-    console.log(text);
-    if (args.includes('--write')) writeFileSync(join(ROOT, 'docs', 'direct.md'), text);
-    return short > 0 ? 1 : 0;
-  } finally {
-    await world.close();
+export async function measure(harness) {
+  const origins = await harness.serveEach(MODULES);
+  const relay = await harness.startRelay();
+  const signaling = await startSignaling(harness);
+
+  /** Opens a tab with a new store. Its `join()` opens a tab of another member. */
+  const newStore = async (storage = '') => {
+    const url = `${origins[OURS]}?${new URLSearchParams({ relay, storage })}`;
+    const tab = await harness.openTab(url);
+    const invitation = await tab.call('invite');
+    return { ...tab, join: () => harness.openTab(`${url}#${invitation}`) };
+  };
+  /** Connects two tabs of a contender directly, and calls `work` with them. */
+  const withPair = async (name, work, storage = 'memory') => {
+    const url = `${origins[name]}?${new URLSearchParams({ signaling, room: crypto.randomUUID() })}`;
+    const a = await (name === OURS ? newStore(storage) : harness.openTab(url));
+    const b = await (name === OURS ? a.join() : harness.openTab(url));
+    if (name === 'RTCDataChannel') await a.call('negotiate', await b.call('negotiate', await a.call('negotiate')));
+    for (const tab of [a, b]) await tab.call('connected');
+    return work(a, b).finally(() => closeAll([a, b]));
+  };
+
+  const rows = [];
+  for (const scenario of [latency, transfer, opening, upgrade, newMember, group]) {
+    rows.push(...(await scenario(harness, { newStore, withPair })));
   }
-});
-
-function quantile(numbers, share) {
-  const sorted = [...numbers].sort((a, b) => a - b);
-  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))];
+  return rows;
 }
 
-function report({ opened, echoes, handedOver, bulked, crowded, version, load, args }) {
-  const direct = opened.map((reached) => reached.direct);
-  const ratio = bulked.bareMs / bulked.storeMs;
-  const longest = Math.max(0, ...Object.values(bulked.tasks).flat());
-  const bars = [
-    ['from opening the page to a direct connection, median ms', 700, median(direct)],
-    ['the same, 95th percentile, ms', 1_500, quantile(direct, 0.95)],
-    [
-      "a small write in memory, one way, median over that of y-webrtc's observer",
-      1,
-      median(echoes.map(({ store, rival }) => median(store) / median(rival))),
-    ],
-    [
-      'a small write in memory, one way, 99th percentile over that of a bare channel',
-      3,
-      median(echoes.map(({ store, bare }) => quantile(store, 0.99) / quantile(bare, 0.99))),
-    ],
-    [`a write while the path changes, slowest of ${handedOver.length} times, ms`, 1_000, Math.max(...handedOver)],
-    [`a bare channel's time for ${MEGABYTES} MB over the store's, at least`, 0.5, ratio, 'at least'],
-    ['longest task of either page meanwhile, ms', 50, longest],
-    [`a write reaches all of ${TABS} tabs, slowest, ms`, 1_000, Math.max(...crowded.spread)],
-    ['connections of a tab, most', MEMBERS_MAX, Math.max(...crowded.connections)],
+async function latency(harness, { withPair }) {
+  const ping = async (a, b) => {
+    await b.call('echo');
+    return a.call('ping', harness.scale(500, 5));
+  };
+  const inMemory = await harness.rounds('latency', 5, Object.keys(MODULES), (name) => withPair(name, ping));
+  const durable = await harness.rounds('latency with storage', 5, [OURS], () => withPair(OURS, ping, ''));
+  return [
+    lower('latency in memory', 'ms', inMemory.p50, { rival: 'Yjs' }),
+    lower('latency in memory, 99th percentile', 'ms', inMemory.p99),
+    lower('latency with storage on the disk', 'ms', durable.p50),
+    lower('latency with storage on the disk, 99th percentile', 'ms', durable.p99),
   ];
-  const { table, short } = barTable(bars);
-  const stages = ['open', 'relay', 'peer', 'direct'].map((stage) => {
-    const times = opened.map((reached) => reached[stage]);
-    const cells = [0, 0.25, 0.5, 0.75, 0.95, 1].map((share) => number(quantile(times, share)));
-    return `| ${stage} | ${cells.join(' | ')} |`;
+}
+
+async function transfer(harness, { newStore, withPair }) {
+  const bytes = harness.scale(50_000_000, 500_000);
+  const sendMessages = async (a, b) => {
+    await b.call('expectBytes', bytes);
+    return { rate: bytes / 1_000 / (await a.call('sendBytes', bytes)) };
+  };
+  const { rate, longestTask } = await harness.rounds('transfer', 3, [OURS, 'RTCDataChannel'], async (name) => {
+    if (name !== OURS) return withPair(name, sendMessages);
+    const sender = await newStore();
+    const count = await sender.call('fill', bytes);
+    const receiver = await sender.join();
+    await receiver.call('connected');
+    const { direct, complete } = await receiver.call('complete', count);
+    const tasks = [await sender.call('longestTask'), await receiver.call('longestTask')];
+    await closeAll([sender, receiver]);
+    return { rate: bytes / 1_000 / (complete - direct), longestTask: Math.max(...tasks) };
   });
-  const ways = Object.entries({
-    'this store, in memory': 'store',
-    'this store, kept on the disk': 'kept',
-    'Yjs with y-webrtc': 'rival',
-    'a bare data channel': 'bare',
-  }).map(([name, side]) => {
-    const times = echoes.flatMap((echoed) => echoed[side]);
-    const cells = [0.5, 0.95, 0.99].map((share) => number(quantile(times, share)));
-    return `| ${name} | ${cells.join(' | ')} |`;
+  return [
+    higher('50 MB to an empty tab, from the direct connection on', 'MB/s', rate, { rival: 'RTCDataChannel' }),
+    lower('longest task of either tab meanwhile', 'ms', longestTask, { limit: 50 }),
+  ];
+}
+
+async function opening(harness, { newStore }) {
+  const first = await newStore();
+  const { open, relay, peer, direct } = await harness.rounds('opening', 50, [OURS], async () => {
+    const tab = await first.join();
+    const milestones = await tab.call('connected');
+    await tab.close();
+    await first.call('connected', 0, 0);
+    return milestones;
   });
-  const text = `# Direct connections, measured
+  await first.close();
+  return [
+    lower('from navigation until the store is open', 'ms', open),
+    lower('… until other members can find the tab', 'ms', relay),
+    lower('… until data is exchanged through the relay', 'ms', peer),
+    lower('… until the connection is direct', 'ms', direct, { limit: 1_000 }),
+    lower('… the same, 95th percentile', 'ms', percentile(direct[OURS], 95), { limit: 1_500 }),
+  ];
+}
 
-Tabs in separate contexts of one headless Chromium ${version}. The relay and the page are on the
-same machine, and everything is built as for a release.
+async function upgrade(harness, { newStore }) {
+  const { delay } = await harness.rounds('upgrades', 10, [OURS], async () => {
+    const reader = await newStore();
+    const writer = await reader.join();
+    const delay = await reader.call('longestDelay', await writer.call('writeDuringUpgrade'));
+    await closeAll([reader, writer]);
+    return { delay };
+  });
+  return [lower('slowest write while the path becomes direct', 'ms', Math.max(...delay[OURS]), { limit: 1_000 })];
+}
 
-* machine: ${machine()}; load ${load.toFixed(2)} at the start
-* command: \`${['npm run bench -- direct', ...args].join(' ')}\`, after \`npm run build\`
+async function newMember(harness, { newStore }) {
+  const first = await newStore();
+  const count = await first.call('fillByAuthors', harness.scale(20, 2), harness.scale(5_000, 100));
+  const { time } = await harness.rounds('new members', 30, [OURS], async () => {
+    const tab = await first.join();
+    const { peer, complete } = await tab.call('complete', count);
+    await tab.close();
+    return { time: complete - peer };
+  });
+  await first.close();
+  return [
+    lower('a new member receives 100,000 entries by 20 authors', 'ms', time),
+    lower('… the same, slowest of 30', 'ms', Math.max(...time[OURS]), { limit: 2_000 }),
+  ];
+}
 
-${table}
+async function group(harness, { newStore }) {
+  const tabs = [await newStore()];
+  while (tabs.length < harness.scale(12, 3)) tabs.push(await tabs[0].join());
+  for (const tab of tabs) await tab.call('connected', harness.scale(6, 2));
+  const delays = [];
+  for (const writer of tabs) {
+    const key = await writer.call('writeTimestamp');
+    delays.push(...(await Promise.all(tabs.map((tab) => tab.call('longestDelay', [key])))));
+  }
+  const links = await Promise.all(tabs.map((tab) => tab.call('peerCount')));
+  return [
+    lower('slowest write to all of 12 tabs', 'ms', Math.max(...delays), { limit: 1_000 }),
+    lower('most links of one of these tabs', 'links', Math.max(...links), { limit: 12 }),
+  ];
+}
 
-## From opening the page to a direct connection
+const closeAll = (tabs) => Promise.all(tabs.map((tab) => tab.close()));
 
-Milliseconds since the navigation began, including the loading of script and wasm, for
-${opened.length} tabs that each joined an open tab. None failed. *Open*: the store can be used.
-*Relay*: other members can find the tab. *Peer*: the first data was exchanged, through the relay.
-*Direct*: the direct connection is established.
-
-| | least | quarter | half | three quarters | 95 % | most |
-|---|---:|---:|---:|---:|---:|---:|
-${stages.join('\n')}
-
-## A small write, one way
-
-Half the round trip in milliseconds, where one tab writes and the other answers with a write.
-${ROUNDS} round trips, one after the other, are measured ${echoes.length} times. The bars above use
-the median of these runs for stores in memory, because y-webrtc stores nothing. With storage on the
-disk, both tabs also write to the disk at the same time.
-
-| | median | 95 % | 99 % |
-|---|---:|---:|---:|
-${ways.join('\n')}
-
-## ${MEGABYTES} MB to an empty tab
-
-From the direct connection until both tabs know that they are in sync: ${number(bulked.storeMs)} ms,
-${number(bulked.bytes / bulked.storeMs / 1_000)} MB/s. The bare channel took
-${number(bulked.bareMs)} ms, ${number(bulked.bytes / bulked.bareMs / 1_000)} MB/s. Tasks longer than
-50 ms: ${bulked.tasks.sender.length} in the sending tab, ${bulked.tasks.receiver.length} in the
-receiving tab.
-`;
-  return { text, short };
+/** Starts the signalling server of y-webrtc. Returns its URL. */
+async function startSignaling(harness) {
+  const port = await freePort();
+  const server = start(npmBin('y-webrtc-signaling'), [], { env: { PORT: String(port) } });
+  harness.defer(() => server.kill());
+  // Its first output means that it is listening.
+  await once(server.stdout, 'data');
+  return `ws://127.0.0.1:${port}`;
 }

@@ -1,107 +1,87 @@
-/**
- * Measures the engine, and compares it with its bars and with Yjs and Loro in one run: `npm run
- * bench`. `-- --long` adds every case of a store with a million keys. `-- --write` saves the report
- * as `core/benches/RESULTS.md`.
- *
- * Rust measures the engine and writes the workload to files, `others.mjs` runs the same workload
- * with the others, and `engine-report.mjs` formats the report. Exits with status 1 if a bar is
- * missed.
- */
-
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { loadavg, tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ask, Failure, main, run } from '../scripts/console.mjs';
-import { ROOT, TARGET } from '../scripts/paths.mjs';
-import { report } from './engine-report.mjs';
-import { machine } from './measure.mjs';
+import { higher, lower, OURS } from '../harness/rows.mjs';
+import { measureMerge, measureSession } from './engine/rivals.mjs';
 
-const RESULTS = join(ROOT, 'core', 'benches', 'RESULTS.md');
-/**
- * The time limit for Yjs and Loro to merge two stores that were written independently, up to three
- * times.
- */
-const TOGETHER_MS = 60_000;
-/** The rates in the report, by the names that `rates.rs` gives them. */
+export const title = 'The engine';
+export const description = `The replica as native code on one thread, in processor time. Keys have 12 bytes, values
+50 random bytes. A session follows scattered changes at one of two equal replicas: of ten changes, eight overwrite,
+one deletes and one inserts. Its bytes count both directions, and the framing only for GossipStore.
+\`core/tests/vectors/cost.json\` has the bytes of other kinds of changes. Rates are for 100,000 keys; each put is a
+transaction, including gossip and storage. A *step* blocks the thread; steps and memory are for a million keys.`;
+export const parts = [];
+
+const RIVALS = ['Yjs', 'Loro'];
+const EXACT = { exact: true };
+/** A page draws a frame every 16 ms. */
+const STEP_GUARD = { limit: 12 };
+
+/** By criterion's name of a bench in `rates.rs`: what it measures, and the limit of its guard. */
 const RATES = {
-  put: ['new', 'overwrite'],
-  hash: ['one write each'],
-  get: ['present'],
-  scan: ['range', 'prefix', 'all'],
-  gossip: ['one write each', 'a hundred writes each'],
-  session: ['0 changes', '10 changes', '1000 changes', '10000 changes'],
+  'put/new': ['put of a new key', 300_000],
+  'put/overwrite': ['put over a key', 200_000],
+  'hash/one write each': ['only the hash of a put'],
+  'get/present': ['get', 3_000_000],
+  'scan/range': ['scan of a range'],
+  'scan/prefix': ['scan of a prefix'],
+  'scan/all': ['scan of all keys'],
+  'gossip/one write each': ['received gossip, transactions of one write'],
+  'gossip/a hundred writes each': ['received gossip, transactions of 100 writes'],
+  'session/10 changes': ['session with 10 changes'],
+  'session/1000 changes': ['session with 1,000 changes'],
+  'session/10000 changes': ['session with 10,000 changes'],
 };
 
-await main(async (args) => {
-  const unknown = args.find((arg) => arg !== '--long' && arg !== '--write');
-  if (unknown !== undefined) throw new Failure(`unknown option '${unknown}'`, 'use --long or --write');
-  const [load] = loadavg();
-  const folder = mkdtempSync(join(tmpdir(), 'gossipstore-bench-'));
-  try {
-    const { text, short } = report({
-      machine: `${machine()}; ${(await ask('rustc', ['--version'])) ?? 'rustc unknown'}`,
-      load,
-      command: ['npm run bench', ...(args.length > 0 ? ['--', ...args] : [])].join(' '),
-      ...(await measure(folder, args.includes('--long'))),
-    });
-    console.log(`\n${text}`);
-    if (args.includes('--write')) writeFileSync(RESULTS, text);
-    if (short > 0) console.error(`${short} bar(s) missed`);
-    return short > 0 ? 1 : 0;
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
+const format = (count) => count.toLocaleString('en');
+
+export async function measure(harness) {
+  const [figures] = await harness.cargoBench('core', 'figures', ['--out', harness.folder]);
+  const [memory] = await harness.cargoBench('core', 'memory');
+  await harness.cargoBench('core', 'rates', harness.scale([], ['--quick']));
+  return [
+    ...(await sessionRows(harness, figures)),
+    ...rateRows(harness),
+    lower('a fresh replica receives a million keys', 'ms', figures.steps[0].totalMillis, { limit: 3_000 }),
+    ...figures.steps.map(({ work, longestMillis }) => lower(`longest step: ${work}`, 'ms', longestMillis, STEP_GUARD)),
+    lower('memory of a written key, besides key and value', 'bytes', memory.keys.index, { limit: 120 }),
+    lower('memory of a received key, besides key and value', 'bytes', memory.keys.takenInIndex, { limit: 120 }),
+    lower('memory of a deleted key', 'bytes', memory.keys.deleted, { limit: 0.5 }),
+    lower('… more after it was written and deleted again', 'bytes', memory.keys.deletedAgain, { limit: 0.5 }),
+    lower('memory of the full record of removals', 'bytes', memory.ring.bytes, EXACT),
+    ...figures.authors.flatMap(({ authors, first, later }, index) => [
+      lower(`${format(authors)} authors: first session, 10 changes`, 'bytes', first.bytes, EXACT),
+      lower(`${format(authors)} authors: later session, 10 changes`, 'bytes', later.bytes, EXACT),
+      lower(`${format(authors)} authors: longest step`, 'ms', Math.max(first.longestMillis, later.longestMillis)),
+      lower(`${format(authors)} authors: memory of each`, 'bytes', memory.authors[index].bytes),
+    ]),
+  ];
+}
+
+async function sessionRows(harness, { sessions, together, history }) {
+  const rows = [];
+  for (const { keys, changes, bytes } of sessions) {
+    const values = { [OURS]: bytes };
+    for (const name of RIVALS) values[name] = measureSession(name, harness.folder, keys, changes);
+    rows.push(lower(`session after ${format(changes)} changes of ${format(keys)} keys`, 'bytes', values, EXACT));
   }
-});
-
-async function measure(folder, long) {
-  const cargo = (bench, ...args) =>
-    run(bench, 'cargo', ['bench', '--locked', '-p', 'gossipstore-core', '--bench', bench, '--', ...args]);
-  const read = (name) => JSON.parse(readFileSync(join(folder, name), 'utf8'));
-  await cargo('rates');
-  await cargo('memory', '--out', folder);
-  await cargo('figures', '--out', folder, ...(long ? ['--long'] : []));
-  return {
-    rates: rates(),
-    memory: read('memory.json'),
-    figures: read('figures.json'),
-    others: await others(folder),
-  };
+  const merge = await harness.rounds('merges', 3, RIVALS, (name) => measureMerge(name, harness.folder, together.keys));
+  return [
+    ...rows,
+    lower('session after both wrote the same 100,000 keys', 'bytes', { [OURS]: together.bytes, ...merge.bytes }, EXACT),
+    lower('… its time', 'ms', { [OURS]: together.millis, ...merge.millis }, { rival: 'Yjs' }),
+    lower(
+      'first session for 1,000 keys, each overwritten 100 times and deleted before',
+      'bytes',
+      history.wornBytes,
+      EXACT,
+    ),
+  ];
 }
 
-/**
- * Returns criterion's median in nanoseconds for each rate, and the number of operations that it
- * covers.
- */
-function rates() {
-  return Object.entries(RATES).flatMap(([group, names]) =>
-    names.map((name) => {
-      const of = (file) => JSON.parse(readFileSync(join(TARGET, 'criterion', group, name, 'new', file), 'utf8'));
-      return {
-        group,
-        name,
-        nanoseconds: of('estimates.json').median.point_estimate,
-        count: of('benchmark.json').throughput?.Elements,
-      };
-    }),
-  );
-}
-
-/**
- * Runs the same workload with Yjs and Loro. The result is `undefined` for those that exceed the
- * time limit.
- */
-async function others(folder) {
-  const script = join(ROOT, 'bench', 'others.mjs');
-  const ofScript = async (label, args, options) => {
-    const { code, output, timedOut } = await run(label, process.execPath, [script, ...args, folder], options);
-    if (timedOut) return undefined;
-    if (code !== 0) throw new Failure(`${label} failed:\n${output}`);
-    return JSON.parse(output);
-  };
-  const together = (name) =>
-    ofScript(`${name}, written at once`, ['together', name], { mayFail: true, limitMs: TOGETHER_MS });
-  return {
-    ...(await ofScript('Yjs and Loro', ['sessions'])),
-    together: { yjs: await together('yjs'), loro: await together('loro') },
-  };
+function rateRows(harness) {
+  return Object.entries(RATES).map(([name, [what, limit]]) => {
+    const read = (file) => JSON.parse(readFileSync(join(harness.folder, 'criterion', name, 'new', file), 'utf8'));
+    const rate = (read('benchmark.json').throughput.Elements * 1e9) / read('estimates.json').median.point_estimate;
+    return higher(what, 'keys/s', rate, limit && { limit });
+  });
 }

@@ -1,9 +1,8 @@
 //! Measures how much memory a new replica needs to join a store that is larger than its memory
-//! should be. Run it with `npm run bench -- joining`.
+//! should be. Prints JSON for `npm run bench -- joining`.
 //!
 //! Two replicas keep their disks in files. The figures are those of the new replica alone, as
-//! counted by the allocator. Panics if the new replica does not receive everything, or if it
-//! exceeds the memory limit.
+//! counted by the allocator. Panics if the new replica does not receive everything.
 
 use std::{
     alloc::System,
@@ -22,6 +21,7 @@ use gossipstore_core::{
     replica::{Command, CommandId, Config, Input, Key, Output, Replica, Value, ValueRef, Write},
     time::Timestamp,
 };
+use serde_json::json;
 
 #[global_allocator]
 static ALLOCATOR: Cap<System> = Cap::new(System, usize::MAX);
@@ -49,8 +49,6 @@ struct Case {
     entries: usize,
     key_bytes: usize,
     value_bytes: usize,
-    /// How many bytes the new replica may take.
-    bar: usize,
 }
 
 const CASES: [Case; 3] = [
@@ -59,29 +57,28 @@ const CASES: [Case; 3] = [
         entries: 700_000,
         key_bytes: 24,
         value_bytes: 1_000,
-        bar: 600 * MIB,
     },
     Case {
         name: "pictures",
         entries: 4_000,
         key_bytes: 24,
         value_bytes: 200_000,
-        bar: 220 * MIB,
     },
     Case {
         name: "long keys",
         entries: 500_000,
         key_bytes: 1_024,
         value_bytes: 8,
-        bar: 2_000 * MIB,
     },
 ];
 
 fn main() -> io::Result<()> {
-    println!("| store | keys | values | all keys after | all values after | memory at most | memory at rest |");
-    println!("|---|---:|---:|---:|---:|---:|---:|");
-    for case in &CASES {
-        join(case)?;
+    for mut case in CASES {
+        // A debug build only checks that the benchmark runs.
+        if cfg!(debug_assertions) {
+            case.entries /= 200;
+        }
+        join(&case)?;
     }
     Ok(())
 }
@@ -118,17 +115,14 @@ fn join(case: &Case) -> io::Result<()> {
         "{}",
         case.name
     );
-    println!(
-        "| {}: {} entries | {} MiB | {} MiB | {:.1} s | {:.1} s | {most} MiB | {} MiB |",
-        case.name,
-        case.entries,
-        case.entries * case.key_bytes / MIB,
-        case.entries * case.value_bytes / MIB,
-        keys_after.unwrap_or_default().as_secs_f64(),
-        all_after.as_secs_f64(),
-        held(),
-    );
-    assert!(most * MIB <= case.bar, "{}: {most} MiB", case.name);
+    let figures = json!({
+        "name": case.name,
+        "keysSeconds": keys_after.unwrap_or_default().as_secs_f64(),
+        "valuesSeconds": all_after.as_secs_f64(),
+        "peakMib": most,
+        "restMib": held(),
+    });
+    println!("{figures}");
     Ok(())
 }
 

@@ -2,8 +2,7 @@
 //! the requested bytes, without its own overhead. This is a separate benchmark because counting
 //! takes time.
 //!
-//! Prints JSON. With `--out FOLDER`, writes it to that folder. `npm run bench` compares the figures
-//! with their limits.
+//! Prints JSON for `npm run bench -- engine`.
 
 mod support;
 
@@ -15,7 +14,7 @@ use serde_json::{Value, json};
 use support::{
     authors,
     node::{Node, config, meet},
-    out,
+    scaled,
     workload::{KEY_BYTES, VALUE_BYTES},
 };
 
@@ -24,11 +23,11 @@ static ALLOCATOR: Cap<System> = Cap::new(System, usize::MAX);
 
 fn main() {
     let figures = json!({
-        "keys": keys(1_000_000),
+        "keys": keys(scaled(1_000_000)),
         "ring": ring(),
         "authors": authors::COUNTS.map(per_author),
     });
-    out::deliver("memory.json", &figures);
+    println!("{figures}");
 }
 
 /// Measures the bytes per key in a store of `count` keys: for keys written locally, for keys
@@ -86,7 +85,7 @@ fn without_ring(seed: u8) -> Node {
 /// Measures the bytes per author, in addition to those that the same keys take when written by a
 /// single author.
 fn per_author(authors: usize) -> Value {
-    const KEYS: usize = 100_000;
+    const KEYS: usize = scaled(100_000);
     let held = |authors: usize| {
         let messages = authors::gossip(authors, KEYS);
         let start = ALLOCATOR.allocated();

@@ -2,7 +2,7 @@
 //! through the public interface of the replica, with a driver that takes every output.
 //!
 //! Run it with `cargo bench -p gossipstore-core --bench rates`, with criterion's own options after
-//! `--`. `npm run bench` compares the rates with their limits.
+//! `--`. `npm run bench -- engine` records the rates.
 
 mod support;
 
@@ -26,7 +26,7 @@ use support::{
     workload::{key, put, scattered, value},
 };
 
-const KEYS: usize = 100_000;
+const KEYS: usize = support::scaled(100_000);
 
 criterion_group! {
     name = rates;
@@ -200,7 +200,7 @@ fn gossip(criterion: &mut Criterion<Processor>) {
 /// Measures a session after this many changes at one of two replicas. The time is that of both.
 fn sessions(criterion: &mut Criterion<Processor>) {
     let mut group = criterion.benchmark_group("session");
-    for changes in [0, 10, 1_000, 10_000] {
+    for changes in [10, 1_000, 10_000] {
         let case = Case {
             keys: KEYS,
             changes,
@@ -209,9 +209,7 @@ fn sessions(criterion: &mut Criterion<Processor>) {
             ring: Ring::Kept,
         };
         let (mut changed, mut other) = case.replicas();
-        if changes > 0 {
-            group.throughput(Throughput::Elements(changes as u64));
-        }
+        group.throughput(Throughput::Elements(changes as u64));
         group.bench_function(format!("{changes} changes"), |bencher| {
             bencher.iter_custom(|iterations| {
                 let mut total = Duration::ZERO;

@@ -1,4 +1,4 @@
-//! Puts the relay under load, on Linux: `npm run bench -- relay`. Prints the table of `RESULTS.md`.
+//! Puts the relay under load, on Linux. Prints JSON for `npm run bench -- relay`.
 //!
 //! The relay is a process of its own. Its clients are real members: each reserves, registers,
 //! searches and pings like a tab. `GOSSIPSTORE_RELAY` may name another build of the relay.
@@ -17,12 +17,15 @@ use futures::{StreamExt as _, stream};
 use gossipstore_core::replica::Write;
 use gossipstore_net::{Handle, Options, RelayState, Secret, Status, open};
 use libp2p::{Multiaddr, PeerId};
+use serde_json::{Value, json};
 
-const IDLE: usize = 5_000;
-const CIRCUITS: usize = 200;
+/// Divides the load in a debug build, which only checks that the benchmark runs.
+const DIVISOR: usize = if cfg!(debug_assertions) { 50 } else { 1 };
+const IDLE: usize = 5_000 / DIVISOR;
+const CIRCUITS: usize = 200 / DIVISOR;
 const WRITE_BYTES: usize = 4_000;
 const WRITE_EVERY: Duration = Duration::from_millis(200);
-const NEWCOMERS: usize = 600;
+const NEWCOMERS: usize = 600 / DIVISOR;
 const NEWCOMER_EVERY: Duration = Duration::from_millis(100);
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -192,31 +195,24 @@ async fn time_newcomers(relay: &Relay) -> (Vec<Duration>, Vec<Duration>) {
     times.into_iter().unzip()
 }
 
-fn percentiles(mut times: Vec<Duration>) -> String {
+fn percentiles(mut times: Vec<Duration>) -> Value {
     times.sort();
-    format!("{:.1?}, {:.1?}", times[times.len() / 2], times[times.len() * 99 / 100])
+    let millis = |percent: usize| times[times.len() * percent / 100].as_secs_f64() * 1e3;
+    json!({ "p50": millis(50), "p99": millis(99) })
 }
 
 #[tokio::main]
 async fn main() {
     rlimit::increase_nofile_limit(u64::MAX).unwrap();
-    println!("| | measured | to reach |\n|---|---:|---:|");
-    println!(
-        "| members go on through another relay after SIGTERM | {:.1?} | 5 s |",
-        drain().await
-    );
+    let drain_time = drain().await;
 
     let relay = Relay::start();
     let relays = [&relay];
     let idle = stream::iter(0..IDLE).map(|number| member(format!("idle {number}"), &relays));
     idle.buffer_unordered(8).count().await;
     // Each member searches and pings several times.
-    tokio::time::sleep(Duration::from_secs(60)).await;
-    println!(
-        "| memory with {} idle members | {} MB | 400 MB |",
-        relay.metric("reservations"),
-        relay.megabytes()
-    );
+    tokio::time::sleep(Duration::from_secs(60 / DIVISOR as u64)).await;
+    let idle_megabytes = relay.megabytes();
 
     let readers: Vec<_> = stream::iter(0..CIRCUITS)
         .then(|number| circuit(number, &relay))
@@ -235,19 +231,15 @@ async fn main() {
     let (connecting, reserving) = std::thread::scope(|scope| scope.spawn(|| time_newcomers(&relay)).join().unwrap());
     let seconds = began.elapsed().as_secs_f64();
     let rate = (received() - bytes) / seconds / CIRCUITS as f64 / 1_000.0;
-    println!(
-        "| beside them, each of {} circuits carries | {rate:.1} KB/s | 20 KB/s |",
-        relay.metric("circuits")
-    );
-    println!("| refusals | {} | 0 |", relay.metric("refusals"));
-    println!(
-        "| meanwhile, a new connection: median, p99 | {} | |",
-        percentiles(connecting)
-    );
-    println!("| its reservation: median, p99 | {} | 50 ms |", percentiles(reserving));
-    println!("| memory at most | {} MB | |", relay.megabytes());
-    println!(
-        "| processor, of one core | {:.0} % | |",
-        (relay.ticks() - ticks) / seconds
-    );
+    let figures = json!({
+        "drainSeconds": drain_time.as_secs_f64(),
+        "idleMegabytes": idle_megabytes,
+        "peakMegabytes": relay.megabytes(),
+        "processorPercent": (relay.ticks() - ticks) / seconds,
+        "circuitKilobytesPerSecond": rate,
+        "refusals": relay.metric("refusals"),
+        "connectMillis": percentiles(connecting),
+        "reserveMillis": percentiles(reserving),
+    });
+    println!("{figures}");
 }

@@ -1,8 +1,8 @@
-/** What the pages of both contenders share: the cards, and when they are on the screen. */
+/** The cards of both contenders, and the times at which they are painted. */
 
 import { memo } from 'react';
 
-export const COUNT = 5_000;
+export const COUNT = Number(new URLSearchParams(location.search).get('cards'));
 
 export const newCard = (n) => ({
   title: `Card number ${n}`,
@@ -21,13 +21,10 @@ export const Card = memo(({ title, notes, assignee, done }) => (
   </article>
 ));
 
-/**
- * Resolves after the first frame that shows what `isThere` waits for. Returns the milliseconds since
- * 1970.
- */
-export async function painted(isThere) {
+/** Waits for the first frame in which `isShown` is true. Returns the milliseconds since 1970. */
+async function painted(isShown) {
   do await new Promise(requestAnimationFrame);
-  while (!isThere());
+  while (!isShown());
   // The frame is painted before the next task runs.
   await new Promise((resolve) => {
     const { port1, port2 } = new MessageChannel();
@@ -39,8 +36,10 @@ export async function painted(isThere) {
 
 const cards = () => document.getElementsByTagName('article');
 
+const allPainted = painted(() => cards().length === COUNT);
+
 /** Resolves when all cards are on the screen. Returns the milliseconds since the navigation. */
-export const allPainted = async () => (await painted(() => cards().length === COUNT)) - performance.timeOrigin;
+export const timeToAllPainted = async () => (await allPainted) - performance.timeOrigin;
 
 /** Resolves when the first card has this title on the screen. */
 export const titlePainted = (title) => painted(() => cards()[0].querySelector('b').textContent === title);
@@ -49,7 +48,7 @@ export const titlePainted = (title) => painted(() => cards()[0].querySelector('b
  * Changes the title of the first card without React or a store. Returns the milliseconds until it
  * is painted, which no store can do without.
  */
-export async function retitle(title) {
+export async function timeDomEdit(title) {
   const start = performance.timeOrigin + performance.now();
   cards()[0].querySelector('b').textContent = title;
   return (await titlePainted(title)) - start;

@@ -1,12 +1,14 @@
-/** 5,000 cards with this store. */
+/** The cards with GossipStore. */
 
 import { GossipStore } from '@gossipstore/core';
 import { useRows } from '@gossipstore/core/react';
 import { createRoot } from 'react-dom/client';
-import { allPainted, Card, COUNT, newCard, retitle, titlePainted } from './card.jsx';
+import { Card, COUNT, newCard } from './card.jsx';
 
-const relays = location.search ? [location.search.slice(1)] : [];
-const store = await GossipStore.openLink(location, { name: 'cards', relays });
+export { timeDomEdit, timeToAllPainted, titlePainted } from './card.jsx';
+
+const relays = new URLSearchParams(location.search).getAll('relay');
+const store = await (location.hash ? GossipStore.join(location.hash) : GossipStore.open('cards', { relays }));
 const cards = store.collection('cards');
 
 function Board() {
@@ -15,19 +17,17 @@ function Board() {
 
 createRoot(document.getElementById('root')).render(<Board />);
 
-window.bench = {
-  fill: () => {
-    for (let n = 0; n < COUNT; n++) cards.insert(newCard(n));
-    // Closing waits until everything is stored.
-    return store.close();
-  },
-  link: () => store.link(),
-  rename: (title) => {
-    const [first] = cards.view({ orderBy: 'order' }).current;
-    void cards.update(first.id, { title });
-    return performance.timeOrigin + performance.now();
-  },
-  retitle,
-  titlePainted,
-};
-window.opened = allPainted();
+export function fill() {
+  for (let n = 0; n < COUNT; n++) cards.insert(newCard(n));
+  // Closing waits until everything is stored.
+  return store.close();
+}
+
+export const invite = () => store.invite();
+
+/** Changes the title of the first card. Returns the milliseconds since 1970. */
+export function rename(title) {
+  const [first] = cards.view({ orderBy: 'order' }).current;
+  void cards.update(first.id, { title });
+  return performance.timeOrigin + performance.now();
+}

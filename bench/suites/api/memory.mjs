@@ -1,95 +1,84 @@
-/**
- * Writes and reads 100,000 keys in memory, with this store and with Yjs in the same page. Offers
- * one measurement as `window.measure`.
- */
+/** Writes and reads keys in memory, with GossipStore and with Yjs. */
 
 import { GossipStore } from '@gossipstore/core';
 import * as Y from 'yjs';
 
-const COUNT = 100_000;
 const BATCH = 1_000;
-/** Reading takes so little time that one round would measure the compiler. */
-const READ_ROUNDS = 10;
-const keys = Array.from({ length: COUNT }, (_, n) => `item/${String(n).padStart(6, '0')}`);
-const entry = (n) => ({ text: `Entry number ${n}`, done: n % 2 === 0, n });
+/** Reading takes so little time that one pass would measure the compiler. */
+const READ_PASSES = 10;
 
-let store;
-let opened = 0;
-let doc;
+const keyFor = (n) => `item/${String(n).padStart(6, '0')}`;
+const valueFor = (n) => ({ text: `Entry number ${n}`, done: n % 2 === 0, n });
 
-const contenders = {
-  gossipstore: {
-    open: async () => {
-      await store?.close();
-      opened += 1;
-      store = await GossipStore.open(`bench ${opened}`, { relays: [], storage: 'memory' });
-    },
-    'set, each awaited': async () => {
-      for (let n = 0; n < COUNT; n++) await store.set(keys[n], entry(n));
-    },
-    'set, all awaited at the end': () => Promise.all(keys.map((key, n) => store.set(key, entry(n)))),
-    'batches of 1,000': async () => {
-      for (let from = 0; from < COUNT; from += BATCH) {
-        await store.setMany(keys.slice(from, from + BATCH).map((key, n) => [key, entry(from + n)]));
-      }
-    },
-    read: async () => {
-      const view = store.view({ prefix: 'item/' });
-      await view.ready;
-      return { get: (key) => view.current.get(key), entries: () => view.current };
-    },
+/** Each opens an empty store. `view` returns something like a `Map`. */
+const CONTENDERS = {
+  async GossipStore() {
+    const store = await GossipStore.open(crypto.randomUUID(), { relays: [], storage: 'memory' });
+    return {
+      async setEach(keys) {
+        for (let n = 0; n < keys.length; n++) await store.set(keys[n], valueFor(n));
+      },
+      setAll: (keys) => Promise.all(keys.map((key, n) => store.set(key, valueFor(n)))),
+      setBatch: (keys, from) => store.setMany(keys.map((key, n) => [key, valueFor(from + n)])),
+      async view() {
+        const view = store.view({ prefix: 'item/' });
+        await view.ready;
+        return { get: (key) => view.current.get(key), entries: () => view.current.entries() };
+      },
+      close: () => store.close(),
+    };
   },
-  yjs: {
-    open: () => {
-      doc?.destroy();
-      doc = new Y.Doc();
-    },
-    'set, each awaited': () => {
-      const map = doc.getMap('items');
-      for (let n = 0; n < COUNT; n++) map.set(keys[n], entry(n));
-    },
-    'set, all awaited at the end': () => contenders.yjs['set, each awaited'](),
-    'batches of 1,000': () => {
-      const map = doc.getMap('items');
-      for (let from = 0; from < COUNT; from += BATCH) {
-        doc.transact(() => {
-          for (let n = from; n < from + BATCH; n++) map.set(keys[n], entry(n));
-        });
-      }
-    },
-    read: () => {
-      const map = doc.getMap('items');
-      return { get: (key) => map.get(key), entries: () => map };
-    },
+  Yjs() {
+    const map = new Y.Doc().getMap('items');
+    const setAll = (keys, from = 0) => {
+      for (let n = 0; n < keys.length; n++) map.set(keys[n], valueFor(from + n));
+    };
+    const setBatch = (keys, from) => map.doc.transact(() => setAll(keys, from));
+    return { setEach: setAll, setAll, setBatch, view: () => map, close: () => map.doc.destroy() };
   },
 };
 
-/** Returns the operations per second of each measurement, with new data for each kind of write. */
-window.measure = async (name) => {
-  const contender = contenders[name];
-  const rates = {};
-  const rate = async (what, work, rounds = 1) => {
-    const start = performance.now();
+const WRITES = {
+  '`set`, each awaited': (store, keys) => store.setEach(keys),
+  '`set`, all awaited at the end': (store, keys) => store.setAll(keys),
+  '`setMany`, batches of 1,000': async (store, keys) => {
+    for (let from = 0; from < keys.length; from += BATCH) await store.setBatch(keys.slice(from, from + BATCH), from);
+  },
+};
+
+/** Each returns how many correct values it has found. */
+const READS = {
+  'read from a view': (view, keys) => keys.reduce((found, key, n) => found + (view.get(key).n === n), 0),
+  'iterate over a view': (view) => {
     let found = 0;
-    for (let round = 0; round < rounds; round++) found += (await work()) ?? COUNT;
-    rates[what] = (rounds * COUNT * 1_000) / (performance.now() - start);
-    if (found !== rounds * COUNT) throw new Error(`${what} found ${found} entries in ${rounds} rounds`);
-  };
-  for (const what of Object.keys(contender).filter((key) => /^set|^batch/.test(key))) {
-    await contender.open();
-    await rate(what, async () => {
-      await contender[what]();
-    });
-  }
-  const { get, entries } = await contender.read();
-  // Other strings than those that were written, as when a page reads later.
-  const read = keys.map((key) => `item/${key.slice(-6)}`);
-  await rate('get', () => read.reduce((found, key, n) => found + (get(key).n === n), 0), READ_ROUNDS);
-  const visit = () => {
-    let found = 0;
-    for (const [, value] of entries()) found += value.text.length > 0;
+    for (const [, value] of view.entries()) found += value.text.length > 0;
     return found;
-  };
-  await rate('iterate', visit, READ_ROUNDS);
-  return rates;
+  },
 };
+
+/** Returns the keys per second of each kind of write and read. */
+export async function measureRates(contender, count) {
+  const newKeys = () => Array.from({ length: count }, (_, n) => keyFor(n));
+  const rateSince = (start) => (count * 1_000) / (performance.now() - start);
+  const rates = {};
+  const writtenKeys = newKeys();
+  let store;
+  for (const [what, write] of Object.entries(WRITES)) {
+    await store?.close();
+    store = await CONTENDERS[contender]();
+    const start = performance.now();
+    await write(store, writtenKeys);
+    rates[what] = rateSince(start);
+  }
+  const view = await store.view();
+  // Other strings than the written ones, as when a page reads later.
+  const readKeys = newKeys();
+  for (const [what, read] of Object.entries(READS)) {
+    const start = performance.now();
+    for (let pass = 0; pass < READ_PASSES; pass++) {
+      if (read(view, readKeys) !== count) throw new Error(`${what}: entries are missing`);
+    }
+    rates[what] = READ_PASSES * rateSince(start);
+  }
+  return rates;
+}

@@ -1,10 +1,12 @@
-/** 5,000 cards with Yjs, y-indexeddb and SyncedStore. */
+/** The cards with Yjs, y-indexeddb and SyncedStore. */
 
 import { getYjsDoc, syncedStore } from '@syncedstore/core';
 import { useSyncedStore } from '@syncedstore/react';
 import { createRoot } from 'react-dom/client';
 import { IndexeddbPersistence } from 'y-indexeddb';
-import { allPainted, Card, COUNT, newCard } from './card.jsx';
+import { Card, COUNT, newCard } from './card.jsx';
+
+export { timeToAllPainted } from './card.jsx';
 
 const store = syncedStore({ cards: [] });
 const persistence = new IndexeddbPersistence('cards', getYjsDoc(store));
@@ -17,12 +19,9 @@ function Board() {
 
 createRoot(document.getElementById('root')).render(<Board />);
 
-window.bench = {
-  fill: async () => {
-    await persistence.whenSynced;
-    store.cards.push(...Array.from({ length: COUNT }, (_, n) => newCard(n)));
-    // Stored by the time that a later transaction is.
-    await persistence.set('filled', true);
-  },
-};
-window.opened = allPainted();
+export async function fill() {
+  await persistence.whenSynced;
+  store.cards.push(...Array.from({ length: COUNT }, (_, n) => newCard(n)));
+  // Transactions complete in order, so the cards are stored before this value.
+  await persistence.set('filled', true);
+}

@@ -1,39 +1,30 @@
-/** This store, through its public API and without a relay, so no data leaves the page. */
-
 import { GossipStore } from '@gossipstore/core';
+import { start } from './page.mjs';
 
-let store;
-/**
- * The engine's WebAssembly memory, which is not part of the JavaScript heap. Captured when the
- * engine is instantiated, because the package does not expose it.
- */
+export * from './page.mjs';
+
+// The package does not expose the memory of its wasm, so capture it at the instantiation.
 let memory;
-
-export async function open() {
-  for (const start of ['instantiate', 'instantiateStreaming']) {
-    const original = WebAssembly[start];
-    WebAssembly[start] = async (...args) => {
-      const started = await original.apply(WebAssembly, args);
-      memory = (started.instance ?? started).exports.memory;
-      return started;
-    };
-  }
-  store = await GossipStore.open('bench', { relays: [] });
+for (const name of ['instantiate', 'instantiateStreaming']) {
+  const instantiate = WebAssembly[name];
+  WebAssembly[name] = async (...args) => {
+    const result = await instantiate(...args);
+    memory = (result.instance ?? result).exports.memory;
+    return result;
+  };
 }
 
-/** Returns where the store reports that its data is. */
-export const kind = () => store.status.storage.kind;
+const store = await GossipStore.open('bench', { relays: [] });
+if (store.status.storage.kind !== 'indexeddb') throw new Error('the store is not durable');
 
-export const wasmBytes = () => memory?.buffer.byteLength;
-
-export const get = (key) => store.get(key);
-
-export const set = (key, value) => store.set(key, value);
-
-export const setAll = (entries) => store.setMany(entries);
-
-export async function readAll() {
-  const values = [];
-  for await (const [, value] of store.entries()) values.push(value);
-  return values;
-}
+await start({
+  get: (key) => store.get(key),
+  set: (key, value) => store.set(key, value),
+  setAll: (entries) => store.setMany(entries),
+  async readAll() {
+    const values = [];
+    for await (const [, value] of store.entries()) values.push(value);
+    return values;
+  },
+  wasmBytes: () => memory.buffer.byteLength,
+});

@@ -1,15 +1,6 @@
-/**
- * idb-keyval with its default database. It does not set the durability of writes, so Chromium uses
- * `relaxed`.
- */
+import { get, set, setMany } from 'idb-keyval';
+import { start } from './page.mjs';
 
-import * as keyval from 'idb-keyval';
+export * from './page.mjs';
 
-/** idb-keyval opens its database when it is first used, which is the first read. */
-export async function open() {}
-
-export const get = (key) => keyval.get(key);
-
-export const set = (key, value) => keyval.set(key, value);
-
-export const setAll = (entries) => keyval.setMany(entries);
+await start({ get, set, setAll: setMany });

@@ -5,9 +5,9 @@
  */
 
 /** Sets every key of `keys` in a new cache, `repeat` times. */
-export function fill(make, keys, values, repeat) {
+export function fill(newCache, keys, values, repeat) {
   for (let i = 0; i < repeat; i++) {
-    const cache = make();
+    const cache = newCache();
     for (let k = 0; k < keys.length; k++) cache.set(keys[k], values[k]);
   }
   return repeat * keys.length;

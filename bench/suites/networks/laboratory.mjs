@@ -1,56 +1,43 @@
-/** The libraries that are compared, and how one of them is run in a new laboratory. */
+/** Runs a contender in a new laboratory of network namespaces. */
 
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { errors } from '@playwright/test';
-import { build } from 'esbuild';
-import { DOMAIN, INTERNET } from '../../e2e/netlab/addresses.mjs';
-import { Network } from '../../e2e/netlab/network.mjs';
-import { couple } from '../../e2e/netlab/people.mjs';
-import { Failure } from '../../scripts/console.mjs';
-import { npmBin } from '../../scripts/paths.mjs';
-
-/** A build of GossipStore: the folder of its package, and its relay. */
-export function gossipStore(title, site, relay) {
-  if (![site, relay].every(existsSync)) throw new Failure(`${site} or ${relay} is missing`, 'run `npm run build`');
-  return { title, start: async (network) => ({ site, relays: [await network.startRelay(relay)] }) };
-}
+import { DOMAIN, INTERNET } from '../../../e2e/netlab/addresses.mjs';
+import { Network } from '../../../e2e/netlab/network.mjs';
+import { couple } from '../../../e2e/netlab/people.mjs';
+import { npmBin, PACKAGE_DIST } from '../../../scripts/paths.mjs';
+import { OURS } from '../../harness/rows.mjs';
 
 /** Ends TLS in front of the signalling server, as in a real deployment. */
 const TLS_PROXY = `tls.createServer({ key: fs.readFileSync('privkey.pem'), cert: fs.readFileSync('fullchain.pem'), noDelay: true },
   (socket) => stream.pipeline(socket, net.connect({ port: 4444, noDelay: true }), socket, () => {})).listen(443, '${INTERNET}.1')`;
 
-export const Y_WEBRTC = {
-  title: 'y-webrtc',
-  async start(network) {
-    const site = join(network.folder, 'site');
-    const entryPoints = [fileURLToPath(new URL('y-webrtc.mjs', import.meta.url))];
-    await build({
-      entryPoints,
-      bundle: true,
-      format: 'esm',
-      define: { global: 'globalThis' },
-      outfile: join(site, 'index.js'),
-    });
+/** Each starts the servers of a contender. Returns its site and the options for its stores. */
+const SERVERS = {
+  [OURS]: async (harness, network) => ({ site: PACKAGE_DIST, relays: [await network.startRelay(harness.relayBinary)] }),
+  async Yjs(harness, network) {
     network.certify();
     network.server.start(npmBin('y-webrtc-signaling'));
     network.server.start(`node -e "${TLS_PROXY}"`);
     for (const port of [443, 4444]) await network.server.listening(port);
+    const site = await harness.bundle('networks/y-webrtc.mjs');
     return { site, relays: [`wss://${DOMAIN}`], ice: [(await network.startTurn()).stun] };
   },
 };
 
 /**
- * Calls `measure` with a function like `couple`, the laboratory and the options for a store.
- * Returns its result, or `undefined` if a tab has waited in vain.
+ * Calls `measure` with a function like `couple`, the network and the options for a store. Returns
+ * its result, or `undefined` if a tab has timed out.
  */
-export async function inLaboratory(contender, measure) {
+export async function inLaboratory(harness, contender, measure) {
   const network = new Network();
   try {
-    const { site, ...options } = await contender.start(network);
-    const meet = (scene = {}) => couple(network, { ...scene, site, options: { ...options, ...scene.options } });
-    return await measure(meet, network, options);
+    const { site, ...options } = await SERVERS[contender](harness, network);
+    const connect = async (scene = {}) => {
+      const people = await couple(network, { ...scene, site, options: { ...options, ...scene.options } });
+      harness.versions.add(`Chromium ${people.ada.page.context().browser().version()}`);
+      return people;
+    };
+    return await measure(connect, network, options);
   } catch (error) {
     if (!(error instanceof errors.TimeoutError)) throw error;
   } finally {

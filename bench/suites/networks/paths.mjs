@@ -1,8 +1,12 @@
-/** Finds out which path people get behind each kind of router, and what their status says. */
+/** Checks the table of `docs/networks.md` that gives the path for each kind of router. */
 
-import { LINE } from '../../e2e/netlab/people.mjs';
-import { Tab } from '../../e2e/netlab/tab.mjs';
-import { inLaboratory } from './contenders.mjs';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { LINE } from '../../../e2e/netlab/people.mjs';
+import { Tab } from '../../../e2e/netlab/tab.mjs';
+import { ROOT } from '../../../scripts/paths.mjs';
+import { OURS } from '../../harness/rows.mjs';
+import { inLaboratory } from './laboratory.mjs';
 
 const SYMMETRIC = { kind: 'symmetric' };
 const OFFICE = { kind: 'office' };
@@ -31,13 +35,14 @@ const SCENES = {
   'the same with TURN on TCP 443': ({ tcp }) => ({ routers: [{}, OFFICE], options: { ice: [tcp] } }),
 };
 
-/** Yields the rows of the table. Different answers of the people would all be listed. */
-export async function* paths(contender) {
-  yield '| who | `path` | `relayedBecause` |\n|---|---|---|';
-  for (const [who, sceneOf] of Object.entries(SCENES)) {
-    const peers = await inLaboratory(contender, async (meet, network, options) => {
+/** Returns the number of scenes in which data arrives, and all statuses match the table. */
+export async function countDocumentedPaths(harness) {
+  const documented = readFileSync(join(ROOT, 'docs', 'networks.md'), 'utf8').split('\n');
+  let count = 0;
+  for (const [who, sceneOf] of Object.entries(SCENES).slice(0, harness.scale(undefined, 1))) {
+    const peers = await inLaboratory(harness, OURS, async (connect, network, options) => {
       const { others = 0, ...scene } = sceneOf(await network.startTurn(), network);
-      const { ada, ben } = await meet(scene);
+      const { ada, ben } = await connect(scene);
       const readers = [ben];
       while (readers.length <= others) {
         readers.push(await Tab.on(network, network.router({ line: LINE }).computer()));
@@ -48,7 +53,10 @@ export async function* paths(contender) {
       for (const tab of readers) await tab.holding(1);
       return settled.flat();
     });
-    const all = (field) => (peers ? [...new Set(peers.map((peer) => peer[field]))].join(' / ') : '**no data**');
-    yield `| ${who} | ${all('path')} | ${all('relayedBecause')} |`;
+    const cell = (field) => (peers ? [...new Set(peers.map((peer) => peer[field]))].join(' / ') : 'no data');
+    const line = `| ${who} | ${cell('path')} | ${cell('relayedBecause')} |`;
+    if (documented.includes(line)) count += 1;
+    else console.error(`not in docs/networks.md: ${line}`);
   }
+  return count;
 }

@@ -8,7 +8,7 @@ use crate::support::{
     workload::{key, put, scattered, value},
 };
 
-const KEYS: usize = 100_000;
+const KEYS: usize = crate::support::scaled(100_000);
 const CHANGES: usize = 10;
 
 /// Measures sessions after ten overwrites: one between two replicas that have never had a session,

@@ -1,33 +1,29 @@
-//! The engine's figures except rates (see `rates.rs`) and memory (see `memory.rs`): the bytes and
-//! round trips of sessions, which are exact and the same on every machine, and the longest steps in
-//! a large store.
+//! The engine's figures except rates (see `rates.rs`) and memory (see `memory.rs`): the bytes of
+//! sessions, which are the same on every machine, and the longest steps in a large store.
 //!
-//! Prints JSON. With `--out FOLDER`, writes it to that folder, together with the workload for
-//! benchmarks of other stores. `npm run bench` compares the figures with their limits. `--long`
-//! adds every case of the store with a million keys.
+//! Prints JSON for `npm run bench -- engine`. With `--out FOLDER`, also writes the workload for
+//! other stores to that folder.
 
 mod authors;
 mod history;
-mod sessions;
 mod steps;
 #[path = "../support/mod.rs"]
 mod support;
 mod together;
 
 use serde_json::json;
-use support::out;
 
 fn main() {
     let figures = json!({
-        "sessions": sessions::all(out::is_long()),
+        "sessions": together::sessions(),
         "history": history::worn(),
         "authors": support::authors::COUNTS.map(authors::many),
         "together": together::both_wrote(),
-        "steps": steps::all(1_000_000),
+        "steps": steps::all(support::scaled(1_000_000)),
     });
-    out::deliver("figures.json", &figures);
-    if let Some(folder) = out::folder() {
-        together::write_workload(&folder);
+    println!("{figures}");
+    if let Some(folder) = std::env::args().skip_while(|arg| arg != "--out").nth(1) {
+        together::write_workload(folder.as_ref());
     }
 }
 

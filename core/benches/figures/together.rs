@@ -1,5 +1,5 @@
-//! Workloads that other stores run too: two replicas that wrote the same keys concurrently, and the
-//! changes of the table of sessions. They are written here and read by `bench/others.mjs`.
+//! Workloads that other stores run too: two replicas that wrote the same keys concurrently, and
+//! sessions after changes at one replica. `bench/suites/engine/rivals.mjs` reads them from files.
 
 use std::{fs, path::Path};
 
@@ -12,16 +12,35 @@ use crate::{
     support::{
         case::{Case, Kind, Order, Ring},
         node::{Node, meet},
+        scaled,
         workload::{key, put, value},
     },
 };
 
 /// The cases that other stores run.
-const KEYS: [usize; 2] = [10_000, 100_000];
+const KEYS: [usize; 2] = [10_000, scaled(100_000)];
 const CHANGES: [usize; 4] = [10, 100, 1_000, 10_000];
 
 /// How many keys both replicas write.
-const BOTH_WROTE: usize = 100_000;
+const BOTH_WROTE: usize = scaled(100_000);
+
+fn cases() -> impl Iterator<Item = Case> {
+    KEYS.into_iter().flat_map(|keys| {
+        CHANGES.map(|changes| Case {
+            keys,
+            changes,
+            kind: Kind::Mixed,
+            order: Order::Scattered,
+            ring: Ring::Kept,
+        })
+    })
+}
+
+/// Measures the bytes of the session in each case.
+pub(crate) fn sessions() -> Vec<Value> {
+    let measure = |case: Case| json!({ "keys": case.keys, "changes": case.changes, "bytes": case.cost().bytes });
+    cases().map(measure).collect()
+}
 
 /// Measures how long two replicas take to synchronise after each wrote the same keys with different
 /// values.
@@ -47,17 +66,10 @@ pub(crate) fn write_workload(folder: &Path) {
     let filled = |count: usize, seed: usize| (0..count).map(|at| row(&put(key(at), value(seed + at)))).collect();
     for keys in KEYS {
         save(format!("fill-{keys}.json"), filled(keys, 0));
-        for changes in CHANGES {
-            let case = Case {
-                keys,
-                changes,
-                kind: Kind::Mixed,
-                order: Order::Scattered,
-                ring: Ring::Kept,
-            };
-            let rows = case.writes().map(|write| row(&write)).collect();
-            save(format!("changes-{keys}-{changes}.json"), rows);
-        }
+    }
+    for case in cases() {
+        let rows = case.writes().map(|write| row(&write)).collect();
+        save(format!("changes-{}-{}.json", case.keys, case.changes), rows);
     }
     save(format!("again-{BOTH_WROTE}.json"), filled(BOTH_WROTE, BOTH_WROTE));
 }

@@ -2,9 +2,8 @@
 //! length that is designed to be expensive, to a replica that was prepared for it. A tab has a
 //! single thread, and nothing can interrupt a step.
 //!
-//! Prints JSON. With `--out FOLDER`, writes it to that folder. `npm run bench -- frames` compares
-//! the times with their limit. `--only TEXT` measures only the cases whose description contains the
-//! text.
+//! Prints JSON for `npm run bench -- frames`. `--only TEXT` measures only the cases whose
+//! description contains the text.
 
 mod cases;
 #[path = "../support/mod.rs"]
@@ -15,7 +14,7 @@ use std::time::Duration;
 
 use cases::{CASES, Case};
 use serde_json::json;
-use support::{node::Step, out};
+use support::node::Step;
 use victim::Victim;
 
 /// How often each case is measured. The shortest time counts, which excludes delays by other
@@ -37,7 +36,7 @@ fn main() {
             "longestMillis": longest.time.as_secs_f64() * 1e3,
         })
     });
-    out::deliver("frames.json", &json!(rows.collect::<Vec<_>>()));
+    rows.for_each(|row| println!("{row}"));
 }
 
 /// Runs a case and returns its longest step. The preparation of the replica is not measured.

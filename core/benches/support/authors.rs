@@ -14,7 +14,7 @@ use super::{
 };
 
 /// The numbers of authors measured: up to a few devices with years of openings.
-pub const COUNTS: [usize; 3] = [10, 1_000, 100_000];
+pub const COUNTS: [usize; 3] = [10, 1_000, super::scaled(100_000)];
 
 /// The maximum number of keys written in one transaction.
 const TXN_WRITES: usize = 100;

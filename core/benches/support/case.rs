@@ -1,20 +1,17 @@
-//! One case of the table of sessions: two equal replicas, changes at one of them, and the session
-//! that follows.
+//! One case of a session: two equal replicas, changes at one of them, and the session that follows.
 
 use gossipstore_core::replica::{Config, Write};
-use serde::Serialize;
 
 use super::{
     node::{Cost, Node, config, meet},
     workload::{delete, key, new_key, put, scattered, value},
 };
 
-/// The numbers of changes in the table.
+/// The numbers of changes whose costs are recorded.
 pub const CHANGES: [usize; 6] = [0, 1, 10, 100, 1_000, 10_000];
 
 /// The kind of change.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
-#[serde(rename_all = "lowercase")]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
     Insert,
     Overwrite,
@@ -28,8 +25,7 @@ impl Kind {
 }
 
 /// The location of the changes.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
-#[serde(rename_all = "lowercase")]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Order {
     /// Spread over the whole store.
     Scattered,
@@ -42,8 +38,7 @@ impl Order {
 }
 
 /// The sender's records of removals.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
-#[serde(rename_all = "lowercase")]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Ring {
     /// The sender has every record.
     Kept,
@@ -57,7 +52,7 @@ impl Ring {
 }
 
 /// Two replicas, the changes at one of them, and the records that it has.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Case {
     /// The number of keys that both replicas hold.
     pub keys: usize,

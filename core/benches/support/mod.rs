@@ -8,5 +8,13 @@
 pub mod authors;
 pub mod case;
 pub mod node;
-pub mod out;
 pub mod workload;
+
+/// Returns `count`, but at most 10,000 in a debug build, which only checks that a benchmark runs.
+pub const fn scaled(count: usize) -> usize {
+    if cfg!(debug_assertions) && count > 10_000 {
+        10_000
+    } else {
+        count
+    }
+}

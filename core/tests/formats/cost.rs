@@ -1,8 +1,8 @@
 //! Tests of the cost of sessions in bytes and round trips. The cost matches the expected value to
 //! the byte, and removed history costs nothing.
 //!
-//! The cases are those of the benchmark's table of sessions, in a store of 10,000 keys. Each cost
-//! is compared with an upper bound and with the recorded value in `vectors/cost.json`.
+//! The cases are all kinds of changes in a store of 10,000 keys. Each cost is compared with an
+//! upper bound and with the recorded value in `vectors/cost.json`.
 //!
 //! After a deliberate change of the format, record the costs again with
 //! `GOSSIPSTORE_WRITE_VECTORS=1 cargo test --workspace --test cost`.

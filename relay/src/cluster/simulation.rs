@@ -1,5 +1,5 @@
 //! A cluster in one process: the real nodes, connected in memory. The long form of the tests has
-//! 1,000 relays, and prints the figures of `RESULTS.md` with `--nocapture`.
+//! 1,000 relays, and prints the figures of `docs/relay.md` with `--nocapture`.
 
 use std::collections::HashSet;
 

@@ -1,0 +1,28 @@
+/** The libraries that the suites compare GossipStore with. `package.json` pins their versions. */
+
+import { readFileSync } from 'node:fs';
+
+const { devDependencies } = JSON.parse(readFileSync(new URL('package.json', import.meta.url), 'utf8'));
+
+/** By the name of their column: the npm packages, and how the suites use them. */
+export const RIVALS = {
+  Yjs: {
+    packages: ['yjs', 'y-indexeddb', 'y-webrtc'],
+    usage: 'a top-level `Y.Map`; stored by y-indexeddb and connected by y-webrtc where a row needs that',
+  },
+  SyncedStore: { packages: ['@syncedstore/core'], usage: 'React bindings for Yjs, stored by y-indexeddb' },
+  Loro: { packages: ['loro-crdt'], usage: 'a top-level map, as wasm in Node' },
+  PouchDB: { packages: ['pouchdb-browser'], usage: 'with its default adapter' },
+  'idb-keyval': { packages: ['idb-keyval'], usage: 'with its default database' },
+  IndexedDB: { packages: [], usage: "the browser's database without a library: one object store" },
+  RTCDataChannel: { packages: [], usage: "the browser's direct connection without a library" },
+  'lru-cache': { packages: ['lru-cache'], usage: 'the only other cache here that can limit bytes' },
+  mnemonist: { packages: ['mnemonist'], usage: 'its `LRUMap`' },
+  'lru.min': { packages: ['lru.min'], usage: 'with its defaults' },
+  'tiny-lru': { packages: ['tiny-lru'], usage: "turns keys into strings: `1` and `'1'` are one key" },
+};
+
+/** Returns the packages of a rival, each as `name@version`. */
+export function packagesOf(rival) {
+  return RIVALS[rival].packages.map((name) => `${name}@${devDependencies[name]}`);
+}
