@@ -16,7 +16,7 @@ export const RIVALS = {
   'idb-keyval': { packages: ['idb-keyval'], usage: 'with its default database' },
   IndexedDB: { packages: [], usage: "the browser's database without a library: one object store" },
   RTCDataChannel: { packages: [], usage: "the browser's direct connection without a library" },
-  'lru-cache': { packages: ['lru-cache'], usage: 'the only other cache here that can limit bytes' },
+  'lru-cache': { packages: ['lru-cache'], usage: 'limited by `max`, and for bytes also by `maxSize`' },
   mnemonist: { packages: ['mnemonist'], usage: 'its `LRUMap`' },
   'lru.min': { packages: ['lru.min'], usage: 'with its defaults' },
   'tiny-lru': { packages: ['tiny-lru'], usage: "turns keys into strings: `1` and `'1'` are one key" },

@@ -1,7 +1,6 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { lower } from '../harness/rows.mjs';
-import { compareCaches } from './lru/comparison.mjs';
 
 export const title = '`LRUCache`';
 export const description = `The time of one operation on a cache of objects: processor time in Node, elapsed time
@@ -14,6 +13,8 @@ export async function measure(harness) {
     { rounds: 1, operations: 2_000, capacities: [1_000] },
   );
   const origin = await harness.serve('lru/comparison.mjs');
+  // Imported late, because it imports the package, which has only just been built.
+  const { compareCaches } = await import('./lru/comparison.mjs');
   setFlagsFromString('--expose_gc');
   const runtimes = {
     Node: await compareCaches(sizes, processorMs, runInNewContext('gc')),

@@ -29,7 +29,7 @@ const restart = (seconds) => async (scene) => {
 /** Each row: what it measures, the unit, the limit of its guard, and the scenario. */
 const ROWS = [
   ['from `join` to the first data', 'ms', 900, (lab) => firstData(lab, true)],
-  ['… without the mailbox', 'ms', undefined, (lab) => firstData(lab, false)],
+  ['the same without the mailbox', 'ms', undefined, (lab) => firstData(lab, false)],
   ['from `join` to a direct connection', 'ms', undefined, directConnection],
   ['longest gap between writes every 20 ms, while the path becomes direct', 'ms', 100, upgrade],
   ['silence after a new address, direct', 's', 3, (lab) => recovery(lab, renumber)],
@@ -37,7 +37,7 @@ const ROWS = [
   ['silence after a router was away for 5 s, direct', 's', 2, (lab) => recovery(lab, restart(5))],
   ['silence after a router was away for 20 s, relayed', 's', 2, (lab) => recovery(lab, restart(20), SYMMETRIC)],
   ['20 MB to an empty tab', 's', 5, (lab) => firstSync(lab, lossyLines(0))],
-  ['… at 1 % loss', 's', 20, (lab) => firstSync(lab, lossyLines(1))],
+  ['the same at 1 % loss', 's', 20, (lab) => firstSync(lab, lossyLines(1))],
   ['20 MB written while connected directly, at 1 % loss', 's', undefined, largeWrite],
   ['idle traffic of a member at the server, direct', 'KB/min', 10, (lab) => idleTraffic(lab)],
   ['idle traffic of a member at the server, relayed', 'KB/min', 10, (lab) => idleTraffic(lab, SYMMETRIC)],
