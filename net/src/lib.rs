@@ -33,7 +33,6 @@
 //! Architecture invariant: being offline is no error. Only an `OpenError` keeps a replica from
 //! working.
 
-mod checked;
 mod discovery;
 mod error;
 mod gossip;
@@ -43,7 +42,7 @@ mod link;
 pub mod mailbox;
 mod membership;
 #[cfg(test)]
-mod memory;
+mod memory_swarm;
 mod node;
 mod open;
 mod options;
@@ -53,6 +52,7 @@ mod runtime;
 mod status;
 pub mod storage;
 mod transport;
+mod validated_options;
 
 pub use error::{ImportError, OpenError, StoreError};
 pub use gossipstore_core::{

@@ -7,7 +7,6 @@ use gossipstore_core::{
 };
 
 use crate::{
-    checked::ValidatedOptions,
     error::OpenError,
     handle::Handle,
     membership,
@@ -16,6 +15,7 @@ use crate::{
     runtime::clock::Clock,
     status::StorageKind,
     storage::{Storage, loading::Loading, partial_store::PartialStore, takeover::take_over, writer::StorageWriter},
+    validated_options::ValidatedOptions,
 };
 
 /// Opens a store. Returns the node, a future that does the network and storage work, and the handle

@@ -19,15 +19,14 @@
 //! The library offers the same relay for tests and for embedding: [`Relay::start`], then
 //! [`Relay::run`].
 
-mod bucket;
 mod circuits;
 mod cluster;
 mod connections;
-mod entrance;
 mod folder;
 mod http;
 mod identity;
 mod limits;
+mod listener;
 mod mailboxes;
 mod metrics;
 mod options;
@@ -39,11 +38,12 @@ mod source;
 mod stun;
 mod tasks;
 mod tls;
+mod token_bucket;
 
 pub use cluster::ClusterOptions;
-pub use entrance::{AddressRange, InvalidRange};
 pub use identity::{Identity, IdentityError};
 pub use limits::Limits;
+pub use listener::{AddressRange, InvalidRange};
 pub use mailboxes::MailboxOptions;
 pub use options::{Options, StartError};
 pub use server::Relay;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use libp2p::connection_limits::ConnectionLimits;
 
-use crate::bucket::Rate;
+use crate::token_bucket::Rate;
 
 const KIB: u64 = 1024;
 const MIB: u64 = 1024 * KIB;

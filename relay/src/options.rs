@@ -5,7 +5,7 @@ use std::{error::Error, fmt, io, net::SocketAddr, path::PathBuf, time::Duration}
 use libp2p::Multiaddr;
 
 use crate::{
-    cluster::ClusterOptions, entrance::AddressRange, identity::Identity, limits::Limits, mailboxes::MailboxOptions,
+    cluster::ClusterOptions, identity::Identity, limits::Limits, listener::AddressRange, mailboxes::MailboxOptions,
     tls::TlsOptions,
 };
 

@@ -18,8 +18,8 @@ use web_time::Instant;
 
 use crate::{
     framing::{Flag, PAYLOAD_BYTES_MAX, encode_flag, encode_payload},
+    js_error::words,
     state::State,
-    thrown::words,
 };
 
 /// Maximum number of bytes in a channel that the browser has not sent yet. At 50 MB/s they last for

@@ -79,6 +79,8 @@ mod handler;
 #[cfg(target_arch = "wasm32")]
 mod handshake;
 #[cfg(target_arch = "wasm32")]
+mod js_error;
+#[cfg(target_arch = "wasm32")]
 mod outbound;
 #[cfg(target_arch = "wasm32")]
 mod peer;
@@ -87,8 +89,6 @@ mod signaling;
 mod state;
 #[cfg(target_arch = "wasm32")]
 mod stream;
-#[cfg(target_arch = "wasm32")]
-mod thrown;
 #[cfg(target_arch = "wasm32")]
 mod transport;
 mod turn;

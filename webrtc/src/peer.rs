@@ -21,9 +21,9 @@ use crate::{
     channel::{Channel, Common},
     config::Config,
     error::{ConnectionError, Error},
+    js_error::words,
     outbound::{Outbound, sweep},
     signaling::CANDIDATES_MAX,
-    thrown::words,
 };
 
 /// The label of a data channel that the dialler creates, because the browser only connects if there

@@ -6,7 +6,7 @@ use libp2p::{Swarm, swarm::SwarmEvent};
 use rand::SeedableRng as _;
 
 use super::*;
-use crate::memory;
+use crate::memory_swarm;
 
 fn random(of: &PeerId) -> StdRng {
     StdRng::from_seed(*blake3::hash(&of.to_bytes()).as_bytes())
@@ -37,7 +37,7 @@ impl Side {
     }
 
     fn of(store: &str) -> Self {
-        let (swarm, address) = memory::swarm(|peer| links(store, peer));
+        let (swarm, address) = memory_swarm::swarm(|peer| links(store, peer));
         Self {
             swarm,
             address,

@@ -10,7 +10,7 @@ use gossipstore_core::{
 };
 use libp2p::PeerId;
 
-use super::{Post, PostError, failure::Failure};
+use super::{Post, PostError, sync_error::Failure};
 use crate::{
     replica::SharedReplica,
     status::{RelayState, RelayStatus},

@@ -6,14 +6,14 @@
 //! Its `schedule` chooses the times, and its `client` does the `reading` and `uploading`.
 
 mod client;
-mod copy;
-mod failure;
+mod http_client;
+mod mailbox_sync;
 #[cfg(not(target_arch = "wasm32"))]
-mod http;
-mod keeper;
-mod post;
+mod native_http_client;
 mod reading;
+mod relay_copy;
 mod schedule;
+mod sync_error;
 mod uploading;
 
 use std::{
@@ -25,10 +25,10 @@ use std::{
 use futures::StreamExt as _;
 use gossipstore_core::membership::Secret;
 
+pub use self::http_client::{Post, PostError};
+use self::mailbox_sync::Keeper;
 #[cfg(not(target_arch = "wasm32"))]
-pub use self::http::Http;
-use self::keeper::Keeper;
-pub use self::post::{Post, PostError};
+pub use self::native_http_client::Http;
 use crate::{
     replica::{SharedReplica, events::WatchedPrefixes},
     status::MailboxState,

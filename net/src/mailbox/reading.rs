@@ -13,7 +13,7 @@ use gossipstore_core::{
 
 use super::{
     client::{Client, PAUSE},
-    failure::Failure,
+    sync_error::Failure,
 };
 use crate::{replica::SharedReplica, runtime::yield_now::YieldNow};
 

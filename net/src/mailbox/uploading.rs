@@ -10,7 +10,7 @@ use gossipstore_core::{
 
 use super::{
     client::{Client, PAUSE},
-    failure::Failure,
+    sync_error::Failure,
 };
 use crate::runtime::{random::random_bytes, yield_now::YieldNow};
 

@@ -27,7 +27,6 @@ use rand::{
 use web_time::Instant;
 
 use crate::{
-    checked::ValidatedOptions,
     discovery::{
         members::{MEMBERS_WANTED, Members},
         namespaces::Namespaces,
@@ -59,6 +58,7 @@ use crate::{
         writer::{StorageEvent, StorageWriter},
     },
     transport::{direct, known_relays::KnownRelays},
+    validated_options::ValidatedOptions,
 };
 
 /// How many gossip messages are published in one turn. The queues of the links can then drain while

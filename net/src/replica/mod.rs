@@ -4,7 +4,6 @@
 //! Architecture invariant: all outputs of an input are processed before the next input.
 //! `State::feed` is the only place that gives inputs to the replica.
 
-mod board;
 pub(crate) mod events;
 pub(crate) mod import;
 pub(crate) mod loads;
@@ -12,6 +11,7 @@ pub(crate) mod local_peers;
 pub(crate) mod mailboxes;
 mod outgoing;
 mod persistence;
+mod status;
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -31,11 +31,11 @@ use gossipstore_core::{
 };
 use web_time::Instant;
 
-pub(crate) use self::{
-    board::{Linked, PathReport},
-    outgoing::Outgoing,
-};
 use self::{loads::Lacking, local_peers::LocalPeer, mailboxes::MailboxReport, outgoing::OutgoingQueue};
+pub(crate) use self::{
+    outgoing::Outgoing,
+    status::{Linked, PathReport},
+};
 use crate::{
     error::StoreError,
     link::rate_limit::Cost,

@@ -1,12 +1,12 @@
 //! The status of a node, as applications show it to people: where the data is stored, which members
 //! are linked, and the reasons for problems.
 
-mod counters;
+mod refusals;
 
 use libp2p::PeerId;
 use serde::Serialize;
 
-pub use self::counters::Refusals;
+pub use self::refusals::Refusals;
 
 /// The result of [`crate::Handle::status`]. All fields describe the same moment.
 #[derive(Clone, PartialEq, Debug, Serialize)]

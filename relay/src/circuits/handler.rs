@@ -20,8 +20,8 @@ use tokio::time::Sleep;
 
 use super::wire::{self, HOP, Request, STOP};
 use crate::{
-    bucket::Bucket,
     limits::{ASKED_PER_CONNECTION, RESERVATION_DURATION},
+    token_bucket::Bucket,
 };
 
 /// Maximum number of requests of one connection that are read at the same time. The streams of

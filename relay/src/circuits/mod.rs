@@ -8,7 +8,7 @@
 //! registered under which namespace. It responds with [`Circuits::reserve`], [`Circuits::connect`]
 //! or [`Circuits::refuse`].
 
-mod carry;
+mod forward;
 mod handler;
 mod wire;
 
@@ -33,16 +33,16 @@ use tokio::sync::watch;
 
 pub(crate) use self::wire::{Services, Status};
 use self::{
-    carry::{End, carry},
+    forward::{End, carry},
     handler::{Handler, ToHandler},
     wire::{HopMessage, Limit, Request, Reservation},
 };
 use crate::{
-    bucket::Bucket,
     limits::{self, Limits},
     shares::Shares,
     source::{Site, Source},
     tasks::Tasks,
+    token_bucket::Bucket,
 };
 
 /// Time in which a member must read a response, or accept a circuit.
@@ -269,7 +269,7 @@ impl Circuits {
 
     /// Returns the token buckets for the bytes that one end of a circuit sends: its own, and the
     /// one that it shares with the other circuits of its site.
-    fn buckets(&mut self, source: Source, now: Instant) -> carry::Buckets {
+    fn buckets(&mut self, source: Source, now: Instant) -> forward::Buckets {
         let mut buckets = vec![Arc::new(Mutex::new(Bucket::new(self.limits.circuit_rate(), now)))];
         if !source.is_local() {
             buckets.push(Arc::clone(&self.traffic(source, now).bytes));
@@ -315,7 +315,7 @@ fn answer(asked: Asked, message: HopMessage) {
 async fn circuit(
     asked: Asked,
     to: oneshot::Receiver<Stream>,
-    [from_member, from_other]: [carry::Buckets; 2],
+    [from_member, from_other]: [forward::Buckets; 2],
     limit: Limit,
     limits: Limits,
 ) {

@@ -7,13 +7,13 @@
 //! All mailboxes lie in one folder: `mailbox` is a folder inside it, `pack` a file in that, and
 //! `sweep` deletes expired data. `sizes` and `quota` limit how much is stored.
 
-mod answer;
 mod locks;
 mod mailbox;
 mod name;
 mod pack;
 mod quota;
 mod refusal;
+mod reply;
 mod sizes;
 mod sweep;
 
@@ -29,16 +29,16 @@ use std::{
 use gossipstore_core::mailbox::{Action, Request};
 use tokio::sync::Semaphore;
 
-pub(crate) use self::{
-    answer::{Answer, Rest},
-    refusal::Refusal,
-};
 use self::{
     locks::Locks,
     mailbox::{Mailbox, Run},
     name::Name,
     quota::Quota,
     sizes::Sizes,
+};
+pub(crate) use self::{
+    refusal::Refusal,
+    reply::{Answer, Rest},
 };
 use crate::{cluster::Cluster, folder, metrics::Metrics, source::Source};
 

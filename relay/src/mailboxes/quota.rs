@@ -7,8 +7,8 @@ use std::{
 };
 
 use crate::{
-    bucket::{Bucket, Rate},
     source::{Site, Source},
+    token_bucket::{Bucket, Rate},
 };
 
 const GIB: u64 = 1024 * 1024 * 1024;

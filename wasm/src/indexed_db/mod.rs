@@ -9,10 +9,10 @@
 //! Write transactions ask for strict durability: they complete when the data is on the disk, not
 //! when the operating system has promised to write it.
 
-mod link;
+mod database;
 mod log_rotation;
 mod opening;
-mod writing;
+mod pending_write;
 
 use std::{
     cell::{Cell, RefCell},
@@ -36,7 +36,7 @@ use web_sys::{
 };
 
 pub use self::opening::Creation;
-use self::{link::Link, log_rotation::LogRotation, opening::Opened, writing::Writing};
+use self::{database::Link, log_rotation::LogRotation, opening::Opened, pending_write::Writing};
 use crate::{error::message_of, listener::first_of};
 
 /// The object store of the records.

@@ -8,9 +8,9 @@
 #![cfg(target_arch = "wasm32")]
 
 mod bare;
-mod ending;
+mod closing;
+mod connecting;
 mod hostile;
-mod meeting;
 mod streams;
 mod support;
 

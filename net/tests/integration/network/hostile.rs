@@ -11,7 +11,7 @@ use gossipstore_core::{
 use gossipstore_net::{NodeEvent, Refusals};
 
 #[cfg(target_os = "linux")]
-use super::alone::Alone;
+use super::member_process::Alone;
 use super::{
     hostile_peer::{Hostile, SYNC, Seen, frame, hello, invented, send, txn},
     presence::{present, says},

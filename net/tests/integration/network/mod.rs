@@ -4,16 +4,16 @@
 //! checks at each event of a node. If the condition is not met within [`support::PATIENCE`], the
 //! test fails and prints the node's status.
 
-#[cfg(target_os = "linux")]
-mod alone;
-mod apart;
-mod catching_up;
+mod catch_up;
+mod discovery;
 mod hostile;
 mod hostile_peer;
 mod large_group;
 mod local;
 mod mailbox;
-mod meeting;
+#[cfg(target_os = "linux")]
+mod member_process;
+mod partition;
 mod presence;
 mod relays;
 mod support;

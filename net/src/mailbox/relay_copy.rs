@@ -13,8 +13,8 @@ use rand::rngs::SmallRng;
 
 use super::{
     client::Client,
-    failure::Failure,
     schedule::{Schedule, Step},
+    sync_error::Failure,
 };
 use crate::{replica::mailboxes::MailboxReport, storage::Pending, transport::address::RelayAddress};
 

@@ -19,13 +19,13 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::compat::TokioAsyncReadCompatExt as _;
 
 use super::{
-    clients::{Clients, Remote},
-    closing::Closing,
-    patient::Patient,
+    client_addresses::{Clients, Remote},
+    close_timeout::Closing,
+    pre_auth_limit::Unproven,
     proxy_protocol,
     requests::{Asked, Connection, First, Socket},
-    unproven::Unproven,
     websocket::WebSocket,
+    write_timeout::Patient,
 };
 use crate::{http::Http, source::Source, tasks::Seat};
 

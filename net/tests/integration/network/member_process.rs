@@ -19,7 +19,12 @@ pub(crate) struct Alone {
 impl Alone {
     pub(crate) async fn open(store: &str, relay: &RunningRelay) -> Self {
         let mut process = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "network::alone::member_alone", "--ignored", "--nocapture"])
+            .args([
+                "--exact",
+                "network::member_process::member_alone",
+                "--ignored",
+                "--nocapture",
+            ])
             .envs([("GOSSIPSTORE_STORE", store), ("GOSSIPSTORE_RELAY", &relay.address)])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

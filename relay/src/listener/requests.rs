@@ -28,8 +28,8 @@ use tokio::{
 };
 
 use super::{
-    clients::{Clients, Remote, is_forwarded},
-    patient::Patient,
+    client_addresses::{Clients, Remote, is_forwarded},
+    write_timeout::Patient,
 };
 use crate::{
     http::{Body, Client, Http},

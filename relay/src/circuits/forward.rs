@@ -8,7 +8,7 @@ use std::{
 
 use futures::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-use crate::bucket::Bucket;
+use crate::token_bucket::Bucket;
 
 /// Size of the read buffer for each direction, in bytes.
 const BUFFER_BYTES: usize = 8 * 1024;
@@ -79,7 +79,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::bucket::Rate;
+    use crate::token_bucket::Rate;
 
     /// Returns a member's end of a stream, and the relay's.
     async fn member(buckets: Buckets) -> (TcpStream, End<TcpStream>) {

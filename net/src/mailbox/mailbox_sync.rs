@@ -12,7 +12,7 @@ use rand::{SeedableRng as _, rngs::SmallRng};
 use super::{
     Post, PostError,
     client::{Client, Relay},
-    copy::{Located, RelayCopy},
+    relay_copy::{Located, RelayCopy},
     schedule::Step,
 };
 use crate::{

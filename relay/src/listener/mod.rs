@@ -11,15 +11,15 @@
 //! ask for a WebSocket moves to tasks of its own, so that long HTTP requests take no places from
 //! handshakes.
 
-mod clients;
-mod closing;
-mod patient;
+mod client_addresses;
+mod close_timeout;
+mod pre_auth_limit;
 mod proxies;
 mod proxy_protocol;
 mod requests;
-mod unproven;
 mod upgrade;
 mod websocket;
+mod write_timeout;
 
 use std::{
     future::{Ready, ready},
@@ -44,7 +44,7 @@ use tokio_rustls::TlsAcceptor;
 
 pub use self::proxies::{AddressRange, InvalidRange};
 use self::{
-    clients::Clients,
+    client_addresses::Clients,
     proxies::TrustedProxies,
     requests::{Asked, Connection},
     upgrade::{Arrival, Greeted, Upgrade},
