@@ -5,8 +5,7 @@ use ciborium::Value as Cbor;
 use data_encoding::BASE64;
 use serde_json::{Value as Json, json};
 
-/// JavaScript's `Number.MAX_SAFE_INTEGER`.
-const INTEGER_MAX: f64 = 9_007_199_254_740_991.0;
+const SAFE_INTEGER_MAX: f64 = 9_007_199_254_740_991.0;
 
 /// Returns the bytes that the package stores for `JSON.parse(text)`.
 pub(crate) fn encode(text: &str) -> Result<Vec<u8>, serde_json::Error> {
@@ -29,7 +28,7 @@ fn to_cbor(value: Json) -> Cbor {
         Json::Number(number) => {
             let number = number.as_f64().unwrap_or(f64::NAN);
             // The comparison of bits keeps -0 a float.
-            let is_integer = number.abs() <= INTEGER_MAX && (number as i64 as f64).to_bits() == number.to_bits();
+            let is_integer = number.abs() <= SAFE_INTEGER_MAX && (number as i64 as f64).to_bits() == number.to_bits();
             if is_integer {
                 (number as i64).into()
             } else {

@@ -19,7 +19,7 @@ use gossipstore_net::{Handle, NodeEvent};
 
 use crate::{
     arguments::{Arguments, Command},
-    member::{Member, private_file, summary},
+    member::{Member, open_private_file, summary},
 };
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
@@ -54,10 +54,10 @@ async fn run(mut arguments: Arguments) -> Result<ExitCode> {
         _ => {}
     }
     let member = Member::open(&arguments).await?;
-    let is_endless = matches!(arguments.command, Command::Replicate { .. } | Command::Watch { .. });
+    let runs_until_signal = matches!(arguments.command, Command::Replicate { .. } | Command::Watch { .. });
     let outcome = tokio::select! {
         biased;
-        Ok(()) = stop_signal() => if is_endless { Ok(ExitCode::SUCCESS) } else { Err("interrupted".into()) },
+        Ok(()) = stop_signal() => if runs_until_signal { Ok(ExitCode::SUCCESS) } else { Err("interrupted".into()) },
         outcome = execute(arguments.command, &member) => outcome,
     };
     member.close().await;
@@ -191,16 +191,16 @@ async fn report_status(store: &Handle) {
 /// Writes a file so that a failure leaves the previous one intact.
 fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
     // A device or a link, such as /dev/stdout, must not be replaced.
-    if path.symlink_metadata().is_ok_and(|found| !found.is_file()) {
+    if path.symlink_metadata().is_ok_and(|metadata| !metadata.is_file()) {
         return fs::write(path, bytes);
     }
-    let mut beside = path.as_os_str().to_owned();
-    beside.push(".new");
-    let mut file = private_file(beside.as_ref())?;
+    let mut temp_path = path.as_os_str().to_owned();
+    temp_path.push(".new");
+    let mut file = open_private_file(temp_path.as_ref())?;
     file.set_len(0)?;
     file.write_all(bytes)?;
     file.sync_all()?;
-    fs::rename(beside, path)
+    fs::rename(temp_path, path)
 }
 
 async fn stop_signal() -> io::Result<()> {

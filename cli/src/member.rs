@@ -10,17 +10,17 @@ use std::{
 use futures::StreamExt as _;
 use gossipstore_net::{
     Handle, Invitation, MailboxState, OpenError, Options, Status,
-    mailbox::{Http, Mailboxes},
+    mailbox::{Mailboxes, NativeHttpClient},
     storage::RedbStorage,
 };
 
 use crate::{Result, arguments::Arguments};
 
 /// The store's name in its file. It is always the same, so that the file alone opens the store.
-const NAME: &str = "store";
+const STORE_NAME: &str = "store";
 
 /// The time in which members who are online are usually linked.
-const MEMBERS_LINKED_AFTER: Duration = Duration::from_secs(2);
+const LINK_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 /// The longest wait for the last upload.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -39,10 +39,10 @@ impl Member {
         let has_joined = file.is_some_and(Path::exists);
         let mut options = match &arguments.invitation {
             Some(link) => Options {
-                name: NAME.into(),
-                ..Options::join(invitation_in(link, has_joined)?)
+                name: STORE_NAME.into(),
+                ..Options::join(parse_invitation(link, has_joined)?)
             },
-            None if has_joined => Options::new(NAME),
+            None if has_joined => Options::new(STORE_NAME),
             None => return Err("no store is named; set GOSSIPSTORE_INVITATION to an invitation or link".into()),
         };
         if !arguments.relay.is_empty() {
@@ -50,7 +50,7 @@ impl Member {
         }
         let (node, store) = match file {
             Some(file) => {
-                private_file(file).map_err(|error| format!("cannot open {}: {error}", file.display()))?;
+                open_private_file(file).map_err(|error| format!("cannot open {}: {error}", file.display()))?;
                 let opened = gossipstore_net::open_stored(options, RedbStorage::open(file)?).await;
                 if opened.is_err() && !has_joined {
                     // The next start would take the empty file for a new store.
@@ -67,7 +67,7 @@ impl Member {
             None => gossipstore_net::open(options)?,
         };
         tokio::spawn(node.run());
-        let mailboxes = (!arguments.no_mailbox).then(|| store.mailboxes(Http::default()));
+        let mailboxes = (!arguments.no_mailbox).then(|| store.mailboxes(NativeHttpClient::default()));
         if let Some(mailboxes) = mailboxes.clone() {
             tokio::spawn(mailboxes.run());
         }
@@ -95,9 +95,9 @@ impl Member {
         self.store.close().await;
     }
 
-    async fn until(&self, is_so: impl Fn(&Status) -> bool) {
+    async fn wait_until(&self, condition: impl Fn(&Status) -> bool) {
         let mut events = self.store.events();
-        while !is_so(&self.store.status()) && events.next().await.is_some() {}
+        while !condition(&self.store.status()) && events.next().await.is_some() {}
     }
 
     /// Waits until another member holds the same data, or a mailbox if no member is linked.
@@ -112,14 +112,14 @@ impl Member {
             }
             // An empty mailbox may be new, while a member who has the data is being dialled.
             if self.is_blank() {
-                tokio::time::sleep(MEMBERS_LINKED_AFTER.min(timeout / 2)).await;
+                tokio::time::sleep(LINK_GRACE_PERIOD.min(timeout / 2)).await;
             }
-            self.until(is_saved).await;
+            self.wait_until(is_saved).await;
         };
         let synced = async {
             tokio::select! {
                 () = with_mailbox => {}
-                () = self.until(|status| status.peers.iter().any(|peer| peer.in_sync)) => {}
+                () = self.wait_until(|status| status.peers.iter().any(|peer| peer.in_sync)) => {}
             }
         };
         tokio::time::timeout(timeout, synced).await.map_err(|_| {
@@ -155,7 +155,7 @@ pub(crate) fn summary(status: &Status) -> String {
 }
 
 /// Opens a file for writing. If it is new, only its owner can read it.
-pub(crate) fn private_file(path: &Path) -> io::Result<File> {
+pub(crate) fn open_private_file(path: &Path) -> io::Result<File> {
     let mut options = File::options();
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
@@ -170,7 +170,7 @@ fn is_saved(status: &Status) -> bool {
             .any(|mailbox| mailbox.state == MailboxState::Saved)
 }
 
-fn invitation_in(link: &str, has_joined: bool) -> Result<Invitation> {
+fn parse_invitation(link: &str, has_joined: bool) -> Result<Invitation> {
     let fragment = link.split_once('#').map_or(link, |(_, fragment)| fragment);
     let text = fragment.split(['&', '?']).find_map(|part| part.strip_prefix("join="));
     // A service keeps its arguments, and must start again after the invitation has expired.

@@ -124,7 +124,7 @@ async fn failures_name_the_reason() {
         ("export backup", "no backup was written"),
         ("import missing", "cannot read missing"),
     ] {
-        let said = shell.run(line, 2).await;
-        assert!(said.contains(reason), "{said}");
+        let output = shell.run(line, 2).await;
+        assert!(output.contains(reason), "{output}");
     }
 }

@@ -17,7 +17,7 @@ pub enum OpenError {
     /// More relays were given than a node connects to.
     TooManyRelays {
         /// The number of relays given.
-        given: usize,
+        count: usize,
         /// The number of relays allowed.
         max: usize,
     },
@@ -53,10 +53,10 @@ impl fmt::Display for OpenError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::EmptyName => write!(f, "the store's name is empty; use a non-empty name"),
-            Self::TooManyRelays { given, max } => {
+            Self::TooManyRelays { count, max } => {
                 write!(
                     f,
-                    "{given} relays were given; at most {max} are allowed, and two or three are enough"
+                    "{count} relays were given; at most {max} are allowed, and two or three are enough"
                 )
             }
             Self::InvalidRelayAddress { address, reason } => {
@@ -214,7 +214,7 @@ pub(crate) fn unreadable(reason: &impl ToString) -> OpenError {
 }
 
 /// Makes the error for a resource that the system did not provide.
-pub(crate) fn refused(error: &impl ToString) -> OpenError {
+pub(crate) fn system_error(error: &impl ToString) -> OpenError {
     let reason = error.to_string();
     OpenError::System { reason }
 }

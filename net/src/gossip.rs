@@ -15,11 +15,11 @@ use rand::{Rng, seq::IteratorRandom as _};
 
 /// The number of links to which a member forwards a message that was new to it. Most members have 6
 /// to 12 links. With 5 instead of 8, one of 84 messages missed somebody in a group of 12 tabs.
-const FORWARDED_TO: usize = 8;
+const FANOUT: usize = 8;
 
 /// The number of messages that are remembered at least, to recognise copies of them. A tab that
 /// writes as fast as it can takes some seconds for so many.
-const REMEMBERED_MIN: usize = 32 * 1024;
+const SEEN_CACHE_MIN: usize = 32 * 1024;
 
 /// The length of a [`Group`] in front of each message, in bytes.
 const GROUP_BYTES: usize = 8;
@@ -35,79 +35,77 @@ pub(crate) struct Gossip {
     group: Group,
     /// The hashes of the latest messages.
     recent: HashSet<u64>,
-    /// Those before. When `recent` is full, it takes their place.
-    former: HashSet<u64>,
+    /// The hashes before those. `recent` replaces them when it is full.
+    previous: HashSet<u64>,
     /// The peers that have forwarded messages which were known here. They receive messages from
     /// others, too. All other peers may depend on this member alone, so they get every message.
-    informed: OrderedSet<Peer>,
+    redundant_peers: OrderedSet<Peer>,
 }
 
 impl Gossip {
     /// Makes the state of a member without links.
     pub(crate) fn new(local: &PeerId) -> Self {
         Self {
-            group: part(local),
+            group: group_bits(local),
             recent: HashSet::new(),
-            former: HashSet::new(),
-            informed: OrderedSet::new(),
+            previous: HashSet::new(),
+            redundant_peers: OrderedSet::new(),
         }
     }
 
-    /// Records that a member is linked.
-    pub(crate) fn linked(&mut self, member: &PeerId) {
-        self.group ^= part(member);
+    pub(crate) fn on_linked(&mut self, member: &PeerId) {
+        self.group ^= group_bits(member);
     }
 
-    /// Records that a member is no longer linked.
-    pub(crate) fn unlinked(&mut self, peer: Peer, member: &PeerId) {
-        self.group ^= part(member);
-        self.informed.remove(&peer);
+    pub(crate) fn on_unlinked(&mut self, peer: Peer, member: &PeerId) {
+        self.group ^= group_bits(member);
+        self.redundant_peers.remove(&peer);
     }
 
     /// Returns the bytes to send to all linked members for a message of this replica.
     pub(crate) fn publish(&mut self, message: &[u8]) -> Vec<u8> {
-        self.remember(message);
+        self.insert_seen(message);
         [&self.group.to_le_bytes(), message].concat()
     }
 
     /// Records a message from a peer. Returns whether it is new.
-    pub(crate) fn is_new(&mut self, from: Peer, message: &[u8]) -> bool {
-        let is_new = self.remember(message);
+    pub(crate) fn mark_seen(&mut self, from: Peer, message: &[u8]) -> bool {
+        let is_new = self.insert_seen(message);
         if !is_new {
-            self.informed.insert(from);
+            self.redundant_peers.insert(from);
         }
         is_new
     }
 
     /// Chooses the peers to which these received bytes are forwarded. `others` are all except the
     /// one that they came from.
-    pub(crate) fn forward_to(
+    pub(crate) fn forward_targets(
         &self,
         bytes: &[u8],
         others: impl Iterator<Item = Peer>,
-        random: &mut impl Rng,
+        rng: &mut impl Rng,
     ) -> Vec<Peer> {
         // The author has sent it to all members that are linked here.
         if bytes.starts_with(&self.group.to_le_bytes()) {
             return Vec::new();
         }
-        let (informed, mut chosen) = others.partition::<Vec<_>, _>(|peer| self.informed.contains(peer));
-        let more = FORWARDED_TO.saturating_sub(chosen.len());
-        chosen.extend(informed.into_iter().sample(random, more));
+        let (redundant_peers, mut chosen) = others.partition::<Vec<_>, _>(|peer| self.redundant_peers.contains(peer));
+        let more = FANOUT.saturating_sub(chosen.len());
+        chosen.extend(redundant_peers.into_iter().sample(rng, more));
         chosen
     }
 
     /// Remembers a message. Returns whether it was unknown.
-    fn remember(&mut self, message: &[u8]) -> bool {
+    fn insert_seen(&mut self, message: &[u8]) -> bool {
         let hash = blake3::hash(message);
         let hash = u64::from_le_bytes(*hash.as_bytes().first_chunk().expect("a hash has 32 bytes"));
-        if self.former.contains(&hash) || !self.recent.insert(hash) {
+        if self.previous.contains(&hash) || !self.recent.insert(hash) {
             return false;
         }
-        if self.recent.len() >= REMEMBERED_MIN {
-            self.former = mem::take(&mut self.recent);
+        if self.recent.len() >= SEEN_CACHE_MIN {
+            self.previous = mem::take(&mut self.recent);
             // Links change, so the set is built again. Until then, all peers get all messages.
-            self.informed.clear();
+            self.redundant_peers.clear();
         }
         true
     }
@@ -115,13 +113,13 @@ impl Gossip {
 
 /// Returns the message in received bytes. Bytes that are too short contain an empty one, which the
 /// replica refuses.
-pub(crate) fn message_in(bytes: &[u8]) -> &[u8] {
+pub(crate) fn payload_of(bytes: &[u8]) -> &[u8] {
     bytes.get(GROUP_BYTES..).unwrap_or_default()
 }
 
 /// Returns the part of a member in a [`Group`]. A peer id ends with a public key or its hash, so
 /// the last bytes are random.
-fn part(member: &PeerId) -> Group {
+fn group_bits(member: &PeerId) -> Group {
     let bytes = member.to_bytes();
     u64::from_le_bytes(*bytes.last_chunk().expect("a peer id has more than 8 bytes"))
 }
@@ -138,7 +136,7 @@ mod tests {
     struct Mesh {
         members: Vec<Gossip>,
         links: Vec<Vec<Peer>>,
-        random: SmallRng,
+        rng: SmallRng,
         published: u64,
     }
 
@@ -148,14 +146,14 @@ mod tests {
             let mut mesh = Self {
                 members: ids.iter().map(Gossip::new).collect(),
                 links: vec![Vec::new(); members],
-                random: SmallRng::seed_from_u64(7),
+                rng: SmallRng::seed_from_u64(7),
                 published: 0,
             };
             for (one, other) in links {
-                for (at, to) in [(one, other), (other, one)] {
-                    if !mesh.links[at].contains(&Peer(to as u64)) {
-                        mesh.links[at].push(Peer(to as u64));
-                        mesh.members[at].linked(&ids[to]);
+                for (index, to) in [(one, other), (other, one)] {
+                    if !mesh.links[index].contains(&Peer(to as u64)) {
+                        mesh.links[index].push(Peer(to as u64));
+                        mesh.members[index].on_linked(&ids[to]);
                     }
                 }
             }
@@ -168,17 +166,17 @@ mod tests {
             self.published += 1;
             let message = self.published.to_le_bytes();
             let bytes = self.members[0].publish(&message);
-            assert_eq!(message_in(&bytes), message);
-            let mut underway = VecDeque::new();
-            underway.extend(self.links[0].iter().map(|to| (Peer(0), *to)));
-            while let Some((from, Peer(at))) = underway.pop_front() {
-                let peer = Peer(at);
-                let at = at as usize;
-                received[at] += 1;
-                if self.members[at].is_new(from, &message) {
-                    let others = self.links[at].iter().copied().filter(|to| *to != from);
-                    let to = self.members[at].forward_to(&bytes, others, &mut self.random);
-                    underway.extend(to.into_iter().map(|to| (peer, to)));
+            assert_eq!(payload_of(&bytes), message);
+            let mut in_flight = VecDeque::new();
+            in_flight.extend(self.links[0].iter().map(|to| (Peer(0), *to)));
+            while let Some((from, Peer(index))) = in_flight.pop_front() {
+                let peer = Peer(index);
+                let index = index as usize;
+                received[index] += 1;
+                if self.members[index].mark_seen(from, &message) {
+                    let others = self.links[index].iter().copied().filter(|to| *to != from);
+                    let to = self.members[index].forward_targets(&bytes, others, &mut self.rng);
+                    in_flight.extend(to.into_iter().map(|to| (peer, to)));
                 }
             }
             received
@@ -192,11 +190,11 @@ mod tests {
     }
 
     /// Links each member to this number of others, in addition to those that choose it.
-    fn random_links(members: usize, each: usize, random: &mut SmallRng) -> Vec<(usize, usize)> {
+    fn random_links(members: usize, each: usize, rng: &mut SmallRng) -> Vec<(usize, usize)> {
         let mut links = Vec::new();
         for one in 0..members {
             let others = (0..members).filter(|other| *other != one);
-            links.extend(others.sample(random, each).into_iter().map(|other| (one, other)));
+            links.extend(others.sample(rng, each).into_iter().map(|other| (one, other)));
         }
         links
     }
@@ -215,7 +213,7 @@ mod tests {
 
     #[test]
     fn members_that_depend_on_a_single_link_receive_every_message() {
-        let chain = Mesh::new(9, (1..9).map(|at| (at - 1, at)));
+        let chain = Mesh::new(9, (1..9).map(|index| (index - 1, index)));
         // Two groups with one link between them, and a member with one link to a large group.
         let groups = Mesh::new(24, all_pairs(0..12).chain(all_pairs(12..24)).chain([(11, 12)]));
         let leaf = Mesh::new(13, all_pairs(0..12).chain([(11, 12)]));
@@ -230,9 +228,9 @@ mod tests {
     #[test]
     fn misses_hardly_anybody_in_a_group_that_is_not_fully_linked() {
         let (members, groups, messages) = (12, 100, 20);
-        let (mut random, mut missed) = (SmallRng::seed_from_u64(1), 0);
+        let (mut rng, mut missed) = (SmallRng::seed_from_u64(1), 0);
         for _ in 0..groups {
-            let mut mesh = Mesh::new(members, random_links(members, 4, &mut random));
+            let mut mesh = Mesh::new(members, random_links(members, 4, &mut rng));
             for _ in 0..messages {
                 missed += usize::from(mesh.publish()[1..].contains(&0));
             }
@@ -244,7 +242,7 @@ mod tests {
     fn reaches_nearly_all_of_many_members_with_few_copies() {
         let members = 2_000;
         let mut mesh = Mesh::new(members, random_links(members, 8, &mut SmallRng::seed_from_u64(1)));
-        // The first message fills the sets of informed peers.
+        // The first message fills the sets of redundant peers.
         mesh.publish();
         let received = mesh.publish();
         let missed = received[1..].iter().filter(|copies| **copies == 0).count();
@@ -254,7 +252,7 @@ mod tests {
         );
         let copies = received.iter().sum::<usize>();
         assert!(
-            copies <= members * (FORWARDED_TO + 1) + mesh.links[0].len(),
+            copies <= members * (FANOUT + 1) + mesh.links[0].len(),
             "{copies} copies"
         );
     }
@@ -264,18 +262,20 @@ mod tests {
         let mut gossip = Gossip::new(&PeerId::random());
         let from = Peer(1);
         gossip.publish(b"own");
-        assert!(!gossip.is_new(from, b"own") && gossip.is_new(from, b"first") && !gossip.is_new(from, b"first"));
-        for n in 0..2 * REMEMBERED_MIN {
+        assert!(
+            !gossip.mark_seen(from, b"own") && gossip.mark_seen(from, b"first") && !gossip.mark_seen(from, b"first")
+        );
+        for n in 0..2 * SEEN_CACHE_MIN {
             let message = n.to_le_bytes();
-            assert!(gossip.is_new(from, &message) && !gossip.is_new(from, &message));
-            assert!(gossip.recent.len() + gossip.former.len() <= 2 * REMEMBERED_MIN);
+            assert!(gossip.mark_seen(from, &message) && !gossip.mark_seen(from, &message));
+            assert!(gossip.recent.len() + gossip.previous.len() <= 2 * SEEN_CACHE_MIN);
         }
-        assert!(gossip.is_new(from, b"first"));
+        assert!(gossip.mark_seen(from, b"first"));
     }
 
     #[test]
     fn bytes_that_are_too_short_are_an_empty_message() {
-        assert!(message_in(&[1; GROUP_BYTES - 1]).is_empty());
-        assert_eq!(message_in(&[1; GROUP_BYTES + 1]), [1]);
+        assert!(payload_of(&[1; GROUP_BYTES - 1]).is_empty());
+        assert_eq!(payload_of(&[1; GROUP_BYTES + 1]), [1]);
     }
 }

@@ -14,7 +14,7 @@ use gossipstore_core::{
 
 use crate::{
     error::{ImportError, StoreError},
-    mailbox::{Mailboxes, Post},
+    mailbox::{HttpClient, Mailboxes},
     replica::{
         SharedReplica,
         events::{Events, NodeEvent, WatchedPrefixes},
@@ -112,22 +112,22 @@ impl Handle {
     /// value.
     pub fn export(&self) -> impl Future<Output = Result<Vec<u8>, StoreError>> + use<> {
         let handle = self.clone();
-        let at_once = (!self.read(Replica::is_fetching)).then(|| handle.snapshot());
+        let immediate = (!self.read(Replica::is_fetching)).then(|| handle.snapshot());
         async move {
-            let snapshot = match at_once {
+            let snapshot = match immediate {
                 Some(snapshot) => snapshot,
                 None => {
                     handle.replica.fetch_all().await;
                     handle.snapshot()
                 }
             };
-            let mut export = snapshot.whole().await??;
+            let mut export = snapshot.resolve().await??;
             let mut yield_now = YieldNow::default();
             loop {
                 if let Some(file) = export.step(EXPORT_SLICE_BYTES) {
                     return Ok(file);
                 }
-                yield_now.take().await;
+                yield_now.wait().await;
             }
         }
     }
@@ -135,10 +135,10 @@ impl Handle {
     fn snapshot(&self) -> Read<Result<Export, StoreError>> {
         self.read_values(|replica, values| {
             let mut lost = None;
-            let snapshot = Export::new(replica.id(), replica.store(), |absent| {
-                let value = values.of_absent(absent);
+            let snapshot = Export::new(replica.id(), replica.store(), |value_ref| {
+                let value = values.get_by_ref(value_ref);
                 if value.is_none() {
-                    lost = Some(absent.key.clone());
+                    lost = Some(value_ref.key.clone());
                 }
                 value
             });
@@ -159,9 +159,9 @@ impl Handle {
     }
 
     /// Returns the encrypted copies of this store at its relays. They are read and updated while
-    /// [`Mailboxes::run`] is polled. `post` sends the requests.
-    pub fn mailboxes(&self, post: impl Post) -> Mailboxes {
-        Mailboxes::new(Arc::clone(&self.replica), self.invitation.secret.clone(), post)
+    /// [`Mailboxes::run`] is polled. `http` sends the requests.
+    pub fn mailboxes(&self, http: impl HttpClient) -> Mailboxes {
+        Mailboxes::new(Arc::clone(&self.replica), self.invitation.secret.clone(), http)
     }
 
     /// Links this store with another one of this process, which must have the same
@@ -207,30 +207,30 @@ impl Handle {
         mut read: impl FnMut(&Replica, &mut Values) -> T + MaybeSend + 'static,
     ) -> Read<T> {
         let mut values = Values::default();
-        if let Some(whole) = self.replica.try_read(&mut read, &mut values) {
-            return Read::Now(whole);
+        if let Some(result) = self.replica.try_read(&mut read, &mut values) {
+            return Read::Now(result);
         }
         let replica = Arc::clone(&self.replica);
         Read::Later(Box::pin(async move {
             loop {
                 let loaded = replica.load(std::mem::take(&mut values.missing)).await?;
-                let (found, lacking): (Vec<_>, Vec<_>) = loaded.into_iter().partition(|(_, value)| value.is_some());
-                let found = found.into_iter().map(|(absent, value)| (absent.dot, value));
+                let (found, not_stored): (Vec<_>, Vec<_>) = loaded.into_iter().partition(|(_, value)| value.is_some());
+                let found = found.into_iter().map(|(value_ref, value)| (value_ref.dot, value));
                 values.read.extend(found);
-                let lacking: Vec<Dot> = lacking.into_iter().map(|(absent, _)| absent.dot).collect();
-                if !lacking.is_empty() {
-                    replica.fetch(lacking.clone()).await;
+                let not_stored: Vec<Dot> = not_stored.into_iter().map(|(value_ref, _)| value_ref.dot).collect();
+                if !not_stored.is_empty() {
+                    replica.fetch(not_stored.clone()).await;
                     // Fetched values are in memory, or back in the storage.
                     let lost = replica.read(|replica| {
-                        let lost = lacking.into_iter().filter(|dot| replica.lacks_value(dot));
+                        let lost = not_stored.into_iter().filter(|dot| replica.lacks_value(dot));
                         lost.collect::<Vec<_>>()
                     });
                     values.read.extend(lost.into_iter().map(|dot| (dot, None)));
                 }
                 // The replica may have changed in the meantime, so this call may need further
                 // values.
-                if let Some(whole) = replica.try_read(&mut read, &mut values) {
-                    return Ok(whole);
+                if let Some(result) = replica.try_read(&mut read, &mut values) {
+                    return Ok(result);
                 }
             }
         }))
@@ -245,9 +245,9 @@ impl Handle {
         let lost = StoreError::ValueLost { key: key.clone() };
         let read = self.read_values(move |replica, values| {
             let (dot, body) = replica.winner(&key)?;
-            Some(values.of(dot, &key, body))
+            Some(values.get(dot, &key, body))
         });
-        async move { read.whole().await?.map(|value| value.ok_or(lost)).transpose() }
+        async move { read.resolve().await?.map(|value| value.ok_or(lost)).transpose() }
     }
 
     /// Reads values of a [`NodeEvent::Changed`] event that are not in memory. Replaced values stay
@@ -255,10 +255,10 @@ impl Handle {
     ///
     /// # Errors
     /// Fails if the storage cannot be read.
-    pub fn load(&self, absent: Vec<ValueRef>) -> impl Future<Output = Result<Vec<(Dot, Value)>, StorageError>> + use<> {
-        let loaded = self.replica.load(absent);
+    pub fn load(&self, refs: Vec<ValueRef>) -> impl Future<Output = Result<Vec<(Dot, Value)>, StorageError>> + use<> {
+        let loaded = self.replica.load(refs);
         async move {
-            let found = |(absent, value): (ValueRef, Option<Value>)| Some((absent.dot, value?));
+            let found = |(value_ref, value): (ValueRef, Option<Value>)| Some((value_ref.dot, value?));
             Ok(loaded.await?.into_iter().filter_map(found).collect())
         }
     }
@@ -266,14 +266,14 @@ impl Handle {
     /// Returns a stream of the events from this call on, until the store is closed. Each call makes
     /// an independent stream.
     pub fn events(&self) -> impl Stream<Item = NodeEvent> + Send + Unpin + use<> {
-        self.replica.listen(None)
+        self.replica.subscribe(None)
     }
 
     /// As [`Handle::events`], for a subscriber that only needs the changes of keys under these
     /// prefixes, and of keys in conflict. [`Events::take_unwatched`] tells whether there were
     /// others.
     pub fn events_under(&self, watched: &WatchedPrefixes) -> Events {
-        self.replica.listen(Some(watched.clone()))
+        self.replica.subscribe(Some(watched.clone()))
     }
 
     /// Publishes the presence value of a tab (or of another user of the store) to all linked
@@ -287,7 +287,7 @@ impl Handle {
         if bytes > PRESENCE_BYTES_MAX {
             return Err(StoreError::PresenceTooLarge { bytes });
         }
-        self.replica.tell(Input::Present { id, value })
+        self.replica.try_feed(Input::Present { id, value })
     }
 
     /// Restores presences that another opening of this store on this device knew a moment ago. They
@@ -297,7 +297,7 @@ impl Handle {
     /// # Errors
     /// Fails if the store is closed.
     pub fn recall(&self, presences: Vec<(PresenceId, Value)>, former: Option<PresenceHost>) -> Result<(), StoreError> {
-        self.replica.tell(Input::Recalled { presences, former })
+        self.replica.try_feed(Input::Recalled { presences, former })
     }
 
     /// Returns the presences that have changed since an earlier call. `since` is `changes` of that

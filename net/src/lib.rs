@@ -26,10 +26,11 @@
 //! see each other's gossip and exchange sessions. Two browsers also try a direct WebRTC connection,
 //! which then replaces the circuit.
 //!
-//! Architecture invariant: only `transport`, `node::swarm` and `runtime::yield_now` depend on the
-//! platform.
-//! Architecture invariant: no state machine here reads a clock or draws random numbers; `node`
-//! passes both in.
+//! Architecture invariant: only `transport`, `storage`, `node::swarm`, `runtime::yield_now` and the
+//! HTTP client of `mailbox` depend on the platform.
+//! Architecture invariant: the state machines of `discovery`, `gossip`, `link::multipath`,
+//! `link::liveness`, `link::rate_limit` and `mailbox::schedule` read no clock and draw no random
+//! numbers; their callers pass both in.
 //! Architecture invariant: being offline is no error. Only an `OpenError` keeps a replica from
 //! working.
 

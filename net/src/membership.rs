@@ -11,7 +11,7 @@ use gossipstore_core::{
 };
 
 use crate::{
-    error::{OpenError, refused, unreadable},
+    error::{OpenError, system_error, unreadable},
     options::Options,
     runtime::random::random_bytes,
     storage::{Storage, StorageError},
@@ -20,23 +20,26 @@ use crate::{
 
 /// How often the record is read again after another process has written it in the meantime, or
 /// after the connection to the storage was lost. Another process writes it only once.
-const TRIES_MAX: usize = 8;
+const ATTEMPTS_MAX: usize = 8;
 
 /// Returns the membership for a store that is in memory only.
 pub(crate) fn in_memory(options: &Options) -> Result<Membership, OpenError> {
-    determine(options, StoredMembership::New)
+    resolve(options, StoredMembership::New)
 }
 
 /// Returns the membership of a stored store, and whether the storage was empty. The record is
 /// durable when this returns.
-pub(crate) async fn stored(options: &Options, storage: &mut dyn Storage) -> Result<(Membership, bool), OpenError> {
-    for _ in 0..TRIES_MAX {
+pub(crate) async fn load_or_create(
+    options: &Options,
+    storage: &mut dyn Storage,
+) -> Result<(Membership, bool), OpenError> {
+    for _ in 0..ATTEMPTS_MAX {
         let reader = storage.reader();
         let [state, last] = StoredMembership::keys().map(|key| reader.last(&key));
         let (state, last) = try_join(state, last).await.map_err(OpenError::Unreachable)?;
         let records = [&state, &last].map(|record| record.as_ref().map(|(key, record)| (&key[..], &record[..])));
         let found = StoredMembership::read(records).map_err(|error| unreadable(&error))?;
-        let membership = determine(options, found.clone())?;
+        let membership = resolve(options, found.clone())?;
         let transaction = match &found {
             StoredMembership::Member(before) if *before == membership => return Ok((membership, false)),
             StoredMembership::Member(_) => membership.renew(),
@@ -57,7 +60,7 @@ pub(crate) async fn stored(options: &Options, storage: &mut dyn Storage) -> Resu
 }
 
 /// Determines the membership from the stored record, the recovery invitation and the options.
-fn determine(options: &Options, found: StoredMembership) -> Result<Membership, OpenError> {
+fn resolve(options: &Options, found: StoredMembership) -> Result<Membership, OpenError> {
     if options.name.is_empty() {
         return Err(OpenError::EmptyName);
     }
@@ -65,7 +68,9 @@ fn determine(options: &Options, found: StoredMembership) -> Result<Membership, O
     // secret.
     let (secret, relays, replica) = match found {
         StoredMembership::New => match &options.recovery_invitation {
-            Some(Invitation { secret, relays, .. }) if options.secret.as_ref().is_none_or(|given| given == secret) => {
+            Some(Invitation { secret, relays, .. })
+                if options.secret.as_ref().is_none_or(|requested| requested == secret) =>
+            {
                 (Some(secret.clone()), Some(relays.clone()), None)
             }
             _ => (None, None, None),
@@ -73,23 +78,23 @@ fn determine(options: &Options, found: StoredMembership) -> Result<Membership, O
         StoredMembership::Member(stored) => (Some(stored.secret), Some(stored.relays), Some(stored.replica)),
     };
     let secret = match (secret, &options.secret) {
-        (Some(secret), Some(given)) if secret != *given => {
+        (Some(secret), Some(requested)) if secret != *requested => {
             let name = options.name.clone();
             return Err(OpenError::NameTaken { name });
         }
         (Some(secret), _) => secret,
-        (None, Some(given)) => given.clone(),
+        (None, Some(requested)) => requested.clone(),
         (None, None) => random().map(Secret::new)?,
     };
     let relays = match (&options.relays, relays) {
-        (Some(given), _) => {
+        (Some(requested), _) => {
             // Invalid relays are refused before they are stored.
-            address::parse(given)?;
-            given.clone()
+            address::parse(requested)?;
+            requested.clone()
         }
         // Another version may have stored relay addresses that this version does not support.
-        (None, Some(kept)) if address::parse(&kept).is_err() => usable(kept),
-        (None, kept) => kept.unwrap_or_default(),
+        (None, Some(persisted)) if address::parse(&persisted).is_err() => valid_relays(persisted),
+        (None, persisted) => persisted.unwrap_or_default(),
     };
     let replica = replica.map_or_else(|| random().map(ReplicaId), Ok)?;
     Ok(Membership {
@@ -99,20 +104,20 @@ fn determine(options: &Options, found: StoredMembership) -> Result<Membership, O
     })
 }
 
-fn usable(relays: Vec<String>) -> Vec<String> {
-    let mut usable = Vec::new();
+fn valid_relays(relays: Vec<String>) -> Vec<String> {
+    let mut valid_relays = Vec::new();
     for relay in relays {
-        usable.push(relay);
-        if let Err(error) = address::parse(&usable) {
+        valid_relays.push(relay);
+        if let Err(error) = address::parse(&valid_relays) {
             tracing::warn!(%error, "a stored relay address is invalid and is ignored");
-            usable.pop();
+            valid_relays.pop();
         }
     }
-    usable
+    valid_relays
 }
 
 fn random<const N: usize>() -> Result<[u8; N], OpenError> {
-    random_bytes().map_err(|error| refused(&error))
+    random_bytes().map_err(|error| system_error(&error))
 }
 
 #[cfg(test)]
@@ -127,8 +132,8 @@ mod tests {
 
     const RELAY: &str = "/ip4/127.0.0.1/tcp/4001/ws/p2p/12D3KooWPjceQrSwdWXPyLLeABRXmuqt69Rg3sBYbU1Nft9HyQ6X";
 
-    fn opened(options: &Options, storage: &mut MemoryStorage) -> Result<Membership, OpenError> {
-        block_on(stored(options, storage)).map(|(membership, _)| membership)
+    fn open(options: &Options, storage: &mut MemoryStorage) -> Result<Membership, OpenError> {
+        block_on(load_or_create(options, storage)).map(|(membership, _)| membership)
     }
 
     fn bytes(hex: &str) -> Vec<u8> {
@@ -143,47 +148,53 @@ mod tests {
     #[test]
     fn creates_one_secret_and_remembers_the_relays_given_last() {
         let mut storage = MemoryStorage::default();
-        let first = opened(&Options::new("list").relays([RELAY]), &mut storage).unwrap();
+        let first = open(&Options::new("list").relays([RELAY]), &mut storage).unwrap();
         assert_eq!(first.relays, [RELAY]);
-        assert_eq!(opened(&Options::new("list"), &mut storage), Ok(first.clone()));
+        assert_eq!(open(&Options::new("list"), &mut storage), Ok(first.clone()));
         let none: [&str; 0] = [];
-        let alone = opened(&Options::new("list").relays(none), &mut storage).unwrap();
+        let alone = open(&Options::new("list").relays(none), &mut storage).unwrap();
         assert_eq!((&alone.secret, alone.relays.len()), (&first.secret, 0));
-        assert_eq!(opened(&Options::new("list"), &mut storage), Ok(alone));
-        let another = opened(&Options::new("list"), &mut MemoryStorage::default()).unwrap();
+        assert_eq!(open(&Options::new("list"), &mut storage), Ok(alone));
+        let another = open(&Options::new("list"), &mut MemoryStorage::default()).unwrap();
         assert_ne!(another.secret, first.secret);
         assert_ne!(in_memory(&Options::new("list")), in_memory(&Options::new("list")));
     }
 
     #[test]
     fn restores_the_store_of_the_recovery_invitation_when_nothing_is_stored() {
-        let remembered = Invitation {
+        let recovery = Invitation {
             name: "the name in the invitation".into(),
             secret: Secret::new([1; 32]),
             relays: vec![RELAY.into()],
             expires: None,
         };
-        let options = Options::new("list").recovery_invitation(Some(remembered.clone()));
+        let options = Options::new("list").recovery_invitation(Some(recovery.clone()));
         let mut storage = MemoryStorage::default();
-        let (again, is_new) = block_on(stored(&options, &mut storage)).unwrap();
-        assert_eq!((&again.secret, &again.relays), (&remembered.secret, &remembered.relays));
+        let (reopened, is_new) = block_on(load_or_create(&options, &mut storage)).unwrap();
+        assert_eq!(
+            (&reopened.secret, &reopened.relays),
+            (&recovery.secret, &recovery.relays)
+        );
         assert!(is_new);
-        assert_eq!(block_on(stored(&options, &mut storage)), Ok((again.clone(), false)));
-        assert_eq!(in_memory(&options).unwrap().secret, again.secret);
+        assert_eq!(
+            block_on(load_or_create(&options, &mut storage)),
+            Ok((reopened.clone(), false))
+        );
+        assert_eq!(in_memory(&options).unwrap().secret, reopened.secret);
         // A secret in the options and a stored membership both take precedence over the recovery
         // invitation.
-        let given = Secret::new([2; 32]);
-        let other = opened(&options.clone().secret(given.clone()), &mut MemoryStorage::default()).unwrap();
-        assert_eq!(other.secret, given);
+        let explicit = Secret::new([2; 32]);
+        let other = open(&options.clone().secret(explicit.clone()), &mut MemoryStorage::default()).unwrap();
+        assert_eq!(other.secret, explicit);
         let mut storage = MemoryStorage::default();
-        let stored = opened(&Options::new("list"), &mut storage).unwrap();
-        assert_eq!(opened(&options, &mut storage), Ok(stored));
+        let stored = open(&Options::new("list"), &mut storage).unwrap();
+        assert_eq!(open(&options, &mut storage), Ok(stored));
     }
 
     #[test]
     fn does_not_store_invalid_relays() {
         let mut storage = MemoryStorage::default();
-        let refused = opened(&Options::new("list").relays(["nowhere"]), &mut storage);
+        let refused = open(&Options::new("list").relays(["nowhere"]), &mut storage);
         assert!(matches!(refused, Err(OpenError::InvalidRelayAddress { .. })));
         assert_eq!(block_on(storage.reader().last(&[255])), Ok(None));
     }
@@ -191,11 +202,14 @@ mod tests {
     #[test]
     fn opens_a_store_although_a_stored_relay_is_invalid() {
         let mut storage = MemoryStorage::default();
-        let mut kept = opened(&Options::new("list"), &mut storage).unwrap();
-        kept.relays = ["nowhere", RELAY].map(str::to_owned).into();
-        block_on(storage.write(Arc::new(kept.renew()))).unwrap();
-        let again = opened(&Options::new("list"), &mut storage).unwrap();
-        assert_eq!((again.secret, again.relays), (kept.secret, vec![RELAY.to_owned()]));
+        let mut persisted = open(&Options::new("list"), &mut storage).unwrap();
+        persisted.relays = ["nowhere", RELAY].map(str::to_owned).into();
+        block_on(storage.write(Arc::new(persisted.renew()))).unwrap();
+        let reopened = open(&Options::new("list"), &mut storage).unwrap();
+        assert_eq!(
+            (reopened.secret, reopened.relays),
+            (persisted.secret, vec![RELAY.to_owned()])
+        );
     }
 
     #[test]
@@ -203,15 +217,12 @@ mod tests {
         let (ours, theirs) = (Secret::new([1; 32]), Secret::new([2; 32]));
         let mut storage = MemoryStorage::default();
         let options = Options::new("list").secret(ours.clone());
-        let joined = opened(&options, &mut storage).unwrap();
+        let joined = open(&options, &mut storage).unwrap();
         assert_eq!(joined.secret, ours);
-        assert_eq!(opened(&options, &mut storage), Ok(joined.clone()));
+        assert_eq!(open(&options, &mut storage), Ok(joined.clone()));
+        assert_eq!(open(&Options::new("list").secret(theirs), &mut storage), other_store());
         assert_eq!(
-            opened(&Options::new("list").secret(theirs), &mut storage),
-            other_store()
-        );
-        assert_eq!(
-            opened(&Options::new("list"), &mut storage),
+            open(&Options::new("list"), &mut storage),
             Ok(joined),
             "nothing was changed"
         );
@@ -228,9 +239,9 @@ mod tests {
             stored.changes.insert(bytes(&key), Some(bytes(&record)));
         }
         block_on(storage.write(Arc::new(stored))).unwrap();
-        let given = Options::new("list").secret(Secret::new([1; 32]));
-        for options in [given, Options::new("list")] {
-            let refused = opened(&options, &mut storage);
+        let explicit = Options::new("list").secret(Secret::new([1; 32]));
+        for options in [explicit, Options::new("list")] {
+            let refused = open(&options, &mut storage);
             assert!(matches!(refused, Err(OpenError::Unreadable { .. })), "{refused:?}");
         }
     }

@@ -32,10 +32,10 @@ use crate::{
 /// an error: the status reports them, and the node retries them for as long as it runs.
 pub fn open(options: Options) -> Result<(Node, Handle), OpenError> {
     let membership = membership::in_memory(&options)?;
-    let checked = ValidatedOptions::new(options, membership)?;
+    let validated = ValidatedOptions::new(options, membership)?;
     let mut clock = Clock::new();
-    let replica = Replica::new(checked.config(), clock.now());
-    start(checked, replica, clock, None)
+    let replica = Replica::new(validated.config(), clock.now());
+    start(validated, replica, clock, None)
 }
 
 /// Opens a store like [`open`], with its data loaded from `storage` and saved there.
@@ -50,7 +50,7 @@ pub async fn open_stored(options: Options, storage: impl Storage) -> Result<(Nod
 /// already. Use it to read single keys while the rest loads; otherwise call [`open_stored`], which
 /// does all steps.
 pub struct Opening {
-    checked: ValidatedOptions,
+    validated: ValidatedOptions,
     resume_from: Option<Dot>,
     clock: Clock,
     writer: StorageWriter,
@@ -75,19 +75,19 @@ impl Opening {
     pub async fn begin(options: Options, mut storage: Box<dyn Storage>) -> Result<Self, OpenError> {
         let (resume_from, takes_over) = (options.resume_from, options.takes_over);
         let kind = storage.kind();
-        let (membership, is_new) = membership::stored(&options, &mut *storage).await?;
-        let checked = ValidatedOptions::new(options, membership)?;
+        let (membership, is_new) = membership::load_or_create(&options, &mut *storage).await?;
+        let validated = ValidatedOptions::new(options, membership)?;
         let mut clock = Clock::new();
         if takes_over {
-            take_over(&mut *storage, checked.disk).await?;
+            take_over(&mut *storage, validated.disk_id).await?;
         }
-        let sizes = Sizes::within(&checked.cache);
+        let sizes = Sizes::within(&validated.cache);
         // The planner for an empty storage. `finish` replaces it if there are records.
-        let mut writer = StorageWriter::new(storage, StoragePlanner::new(checked.disk, sizes));
-        let records = Records::new(checked.config(), clock.now(), Reading::new(checked.disk, sizes));
+        let mut writer = StorageWriter::new(storage, StoragePlanner::new(validated.disk_id, sizes));
+        let records = Records::new(validated.config(), clock.now(), Reading::new(validated.disk_id, sizes));
         let loading = Loading::begin(writer.storage(), records).await?;
         Ok(Self {
-            checked,
+            validated,
             resume_from,
             clock,
             writer,
@@ -99,7 +99,7 @@ impl Opening {
 
     /// Returns the id of the store, which is the same for all its members.
     pub fn store(&self) -> StoreId {
-        self.checked.invitation.secret.store()
+        self.validated.invitation.secret.store()
     }
 
     /// Returns whether the storage was empty.
@@ -110,16 +110,16 @@ impl Opening {
     /// Returns a view that can read single keys before everything is loaded. Returns `None` if an
     /// older version wrote the data, or if there is so little to load that a view is not
     /// worthwhile.
-    pub fn early(&mut self) -> Option<PartialStore> {
-        let (points, totals) = self.loading.opening().glimpse()?;
+    pub fn partial_store(&mut self) -> Option<PartialStore> {
+        let (point_reader, totals) = self.loading.opening().glimpse()?;
         Some(PartialStore {
             store: self.store(),
-            replica: self.checked.replica,
-            points,
+            replica: self.validated.replica,
+            point_reader,
             totals,
             reader: self.writer.storage().reader(),
             kind: self.kind,
-            relays: self.checked.shown_relays(),
+            relays: self.validated.initial_relay_status(),
         })
     }
 
@@ -133,11 +133,11 @@ impl Opening {
                 if let Some(last) = self.resume_from {
                     replica.resume_after(last);
                 }
-                self.writer.continue_with(disk);
+                self.writer.set_planner(disk);
                 replica
             }
-            None => Replica::new(self.checked.config(), self.clock.now()),
+            None => Replica::new(self.validated.config(), self.clock.now()),
         };
-        start(self.checked, replica, self.clock, Some(self.writer))
+        start(self.validated, replica, self.clock, Some(self.writer))
     }
 }

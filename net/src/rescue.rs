@@ -6,7 +6,7 @@ use gossipstore_core::{
 };
 
 use crate::{
-    error::{OpenError, refused},
+    error::{OpenError, system_error},
     runtime::{random::random_bytes, yield_now::YieldNow},
     storage::Storage,
 };
@@ -19,7 +19,7 @@ use crate::{
 /// # Errors
 /// Fails if the storage cannot be read at all, or if the system provides no random bytes.
 pub async fn rescue(name: &str, mut storage: impl Storage) -> Result<Option<Rescued>, OpenError> {
-    let seed = random_bytes().map_err(|error| refused(&error))?;
+    let seed = random_bytes().map_err(|error| system_error(&error))?;
     let mut rescue = Rescue::new(StoreId::from_name(name));
     let mut yield_now = YieldNow::default();
     let mut last: Option<Vec<u8>> = None;
@@ -39,7 +39,7 @@ pub async fn rescue(name: &str, mut storage: impl Storage) -> Result<Option<Resc
             Some((key, _)) => last = Some(key),
             None => break,
         }
-        yield_now.take().await;
+        yield_now.wait().await;
     }
     Ok(rescue.finish(seed))
 }

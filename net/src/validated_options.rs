@@ -9,7 +9,7 @@ use gossipstore_core::{
 };
 
 use crate::{
-    error::{OpenError, refused},
+    error::{OpenError, system_error},
     options::{IceServer, Options},
     runtime::random::random_bytes,
     status::{RelayState, RelayStatus},
@@ -23,7 +23,7 @@ pub(crate) struct ValidatedOptions {
     pub(crate) relays: Vec<RelayAddress>,
     pub(crate) ice: Option<Vec<IceServer>>,
     /// The id written into the stored data, so that it is not mistaken for another store's.
-    pub(crate) disk: StoreId,
+    pub(crate) disk_id: StoreId,
     pub(crate) replica: ReplicaId,
     pub(crate) cache: Limits,
     seed: [u8; 32],
@@ -37,7 +37,7 @@ impl ValidatedOptions {
     pub(crate) fn new(options: Options, membership: Membership) -> Result<Self, OpenError> {
         let relays = address::parse(&membership.relays)?;
         Ok(Self {
-            disk: StoreId::from_name(&options.name),
+            disk_id: StoreId::from_name(&options.name),
             replica: membership.replica,
             invitation: Invitation {
                 name: options.name,
@@ -48,26 +48,26 @@ impl ValidatedOptions {
             relays,
             ice: options.ice,
             cache: options.cache,
-            seed: random_bytes().map_err(|error| refused(&error))?,
+            seed: random_bytes().map_err(|error| system_error(&error))?,
         })
     }
 
     pub(crate) fn config(&self) -> Config {
         let config = Config::new(self.invitation.secret.store(), self.seed);
         // The values that a session brings are in memory in addition to the cache.
-        let cached = usize::try_from(self.cache.max_bytes()).unwrap_or(usize::MAX);
+        let cache_bytes = usize::try_from(self.cache.max_bytes()).unwrap_or(usize::MAX);
         Config {
             replica: self.replica,
             values: self.cache,
-            value_bytes_max: cached.clamp(SESSION_VALUE_BYTES_MIN, config.value_bytes_max),
+            value_bytes_max: cache_bytes.clamp(SESSION_VALUE_BYTES_MIN, config.value_bytes_max),
             ..config
         }
     }
 
     /// The status of the relays before any was reached.
-    pub(crate) fn shown_relays(&self) -> Vec<RelayStatus> {
-        let shown = |address: &RelayAddress| RelayStatus {
-            address: address.given.clone(),
+    pub(crate) fn initial_relay_status(&self) -> Vec<RelayStatus> {
+        let status = |address: &RelayAddress| RelayStatus {
+            address: address.text.clone(),
             state: RelayState::Connecting,
             error: None,
             unresponsive: false,
@@ -75,6 +75,6 @@ impl ValidatedOptions {
             peer: address.peer,
             services: None,
         };
-        self.relays.iter().map(shown).collect()
+        self.relays.iter().map(status).collect()
     }
 }

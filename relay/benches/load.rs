@@ -21,9 +21,9 @@ use libp2p::{Multiaddr, PeerId};
 const IDLE: usize = 5_000;
 const CIRCUITS: usize = 200;
 const WRITE_BYTES: usize = 4_000;
-const WRITE_EVERY: Duration = Duration::from_millis(200);
+const WRITE_INTERVAL: Duration = Duration::from_millis(200);
 const NEWCOMERS: usize = 600;
-const NEWCOMER_EVERY: Duration = Duration::from_millis(100);
+const NEWCOMER_INTERVAL: Duration = Duration::from_millis(100);
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 struct Relay {
@@ -111,9 +111,9 @@ async fn member(store: String, relays: &[&Relay]) -> Handle {
     store
 }
 
-async fn until(store: &Handle, is_so: impl Fn(&Status) -> bool) {
+async fn until(store: &Handle, condition: impl Fn(&Status) -> bool) {
     let mut events = store.events();
-    while !is_so(&store.status()) {
+    while !condition(&store.status()) {
         tokio::time::timeout(TIMEOUT, events.next()).await.unwrap();
     }
 }
@@ -135,7 +135,7 @@ async fn circuit(number: usize, relay: &Relay) -> Handle {
     let reader = member(format!("pair {number}"), &[relay]).await;
     until(&reader, |status| !status.peers.is_empty()).await;
     tokio::spawn(async move {
-        let mut next = tokio::time::interval(WRITE_EVERY);
+        let mut next = tokio::time::interval(WRITE_INTERVAL);
         for byte in (0..=u8::MAX).cycle() {
             next.tick().await;
             put(&writer, "key", vec![byte; WRITE_BYTES]).await;
@@ -155,7 +155,7 @@ async fn drain() -> Duration {
         pairs.push((writer, reader));
     }
     assert!(stopping.metric("circuits") > 0);
-    let began = Instant::now();
+    let start = Instant::now();
     Command::new("kill")
         .arg(stopping.process.id().to_string())
         .status()
@@ -165,14 +165,14 @@ async fn drain() -> Duration {
         put(writer, "key", vec![1]).await;
         until(reader, |status| status.storage.used_bytes > 0).await;
     }
-    let took = began.elapsed();
+    let elapsed = start.elapsed();
     futures::future::join_all(
         pairs
             .iter()
             .flat_map(|(writer, reader)| [writer.close(), reader.close()]),
     )
     .await;
-    took
+    elapsed
 }
 
 /// Returns how long newcomers take to connect, and then to get a reservation. They have their own
@@ -181,7 +181,7 @@ async fn drain() -> Duration {
 async fn time_newcomers(relay: &Relay) -> (Vec<Duration>, Vec<Duration>) {
     let mut times = Vec::new();
     for _ in 0..NEWCOMERS {
-        tokio::time::sleep(NEWCOMER_EVERY).await;
+        tokio::time::sleep(NEWCOMER_INTERVAL).await;
         let mut newcomer = client::Client::new(&relay.address);
         let dialled = Instant::now();
         newcomer.connect().await;
@@ -231,9 +231,9 @@ async fn main() {
     };
     let bytes = received();
     let ticks = relay.ticks();
-    let began = Instant::now();
+    let start = Instant::now();
     let (connecting, reserving) = std::thread::scope(|scope| scope.spawn(|| time_newcomers(&relay)).join().unwrap());
-    let seconds = began.elapsed().as_secs_f64();
+    let seconds = start.elapsed().as_secs_f64();
     let rate = (received() - bytes) / seconds / CIRCUITS as f64 / 1_000.0;
     println!(
         "| beside them, each of {} circuits carries | {rate:.1} KB/s | 20 KB/s |",

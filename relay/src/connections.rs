@@ -23,7 +23,7 @@ use crate::{shares::Shares, source::Source};
 pub(crate) struct Connections {
     shares: Shares<ConnectionId>,
     peers: HashMap<ConnectionId, PeerId>,
-    given_up: VecDeque<(ConnectionId, PeerId)>,
+    evicted: VecDeque<(ConnectionId, PeerId)>,
 }
 
 impl Connections {
@@ -31,11 +31,11 @@ impl Connections {
         Self {
             shares: Shares::new(capacity, per_address),
             peers: HashMap::new(),
-            given_up: VecDeque::new(),
+            evicted: VecDeque::new(),
         }
     }
 
-    fn ended(&mut self, connection: ConnectionId) {
+    fn release(&mut self, connection: ConnectionId) {
         self.shares.free(&connection);
         self.peers.remove(&connection);
     }
@@ -52,13 +52,13 @@ impl NetworkBehaviour for Connections {
         _: &Multiaddr,
         remote: &Multiaddr,
     ) -> Result<THandler<Self>, ConnectionDenied> {
-        let given_up = self
+        let evicted = self
             .shares
             .take(connection, Source::of(remote))
             .map_err(ConnectionDenied::new)?;
         self.peers.insert(connection, peer);
-        self.given_up
-            .extend(given_up.and_then(|connection| self.peers.remove_entry(&connection)));
+        self.evicted
+            .extend(evicted.and_then(|connection| self.peers.remove_entry(&connection)));
         Ok(dummy::ConnectionHandler)
     }
 
@@ -75,9 +75,9 @@ impl NetworkBehaviour for Connections {
 
     fn on_swarm_event(&mut self, event: FromSwarm) {
         match event {
-            FromSwarm::ConnectionClosed(closed) => self.ended(closed.connection_id),
+            FromSwarm::ConnectionClosed(closed) => self.release(closed.connection_id),
             // Another behaviour denied the connection.
-            FromSwarm::ListenFailure(failure) => self.ended(failure.connection_id),
+            FromSwarm::ListenFailure(failure) => self.release(failure.connection_id),
             _ => {}
         }
     }
@@ -87,7 +87,7 @@ impl NetworkBehaviour for Connections {
     }
 
     fn poll(&mut self, _: &mut Context<'_>) -> Poll<ToSwarm<Self::ToSwarm, THandlerInEvent<Self>>> {
-        match self.given_up.pop_front() {
+        match self.evicted.pop_front() {
             Some((connection, peer_id)) => Poll::Ready(ToSwarm::CloseConnection {
                 peer_id,
                 connection: CloseConnection::One(connection),

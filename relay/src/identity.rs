@@ -93,7 +93,7 @@ impl Identity {
     /// # Errors
     /// Returns an error if the file cannot be read or created, contains something else, or is in
     /// use by another relay.
-    pub fn at(path: &Path) -> Result<Self, IdentityError> {
+    pub fn load_or_create(path: &Path) -> Result<Self, IdentityError> {
         let unreadable = |error| IdentityError::Unreadable {
             path: path.to_owned(),
             error,
@@ -142,16 +142,16 @@ impl Identity {
             .expect("an Ed25519 key can be encoded");
         let mut name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?.to_owned();
         name.push(format!(".{}.new", std::process::id()));
-        let beside = path.with_file_name(name);
-        let written = create_private(&beside).and_then(|mut file| {
+        let temp_path = path.with_file_name(name);
+        let written = create_private(&temp_path).and_then(|mut file| {
             file.write_all(&bytes)?;
             file.sync_all()?;
-            fs::rename(&beside, path)
+            fs::rename(&temp_path, path)
         });
         if written.is_err() {
             // The caller reports the first error. A failure to remove the temporary file is not
             // worth a report.
-            let _ = fs::remove_file(&beside);
+            let _ = fs::remove_file(&temp_path);
         }
         written
     }

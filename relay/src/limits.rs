@@ -68,14 +68,14 @@ pub(crate) const RESERVATION_DURATION: Duration = Duration::from_secs(60 * 60);
 
 /// Rate limit for the reservation and circuit requests of one address. Many members may share an
 /// address (a school, an office), and they all reconnect at once after a restart of the relay.
-pub(crate) const ASKED_PER_ADDRESS: Rate = Rate {
+pub(crate) const REQUEST_RATE_PER_ADDRESS: Rate = Rate {
     burst: 4_096,
     per_second: 20,
 };
 
 /// Rate limit for the reservation and circuit requests of one member. A dozen circuits at once are
 /// normal; an endless series of new ones is not.
-pub(crate) const ASKED_PER_PEER: Rate = Rate {
+pub(crate) const REQUEST_RATE_PER_PEER: Rate = Rate {
     burst: 128,
     per_second: 1,
 };
@@ -83,9 +83,9 @@ pub(crate) const ASKED_PER_PEER: Rate = Rate {
 /// Rate limit for the reservation and circuit requests of one connection. The connection's own task
 /// resets the streams of further requests, so that they do not load the event loop that serves all
 /// members.
-pub(crate) const ASKED_PER_CONNECTION: Rate = Rate {
-    burst: 2 * ASKED_PER_PEER.burst,
-    per_second: 4 * ASKED_PER_PEER.per_second,
+pub(crate) const REQUEST_RATE_PER_CONNECTION: Rate = Rate {
+    burst: 2 * REQUEST_RATE_PER_PEER.burst,
+    per_second: 4 * REQUEST_RATE_PER_PEER.per_second,
 };
 
 /// Shortest and longest lifetime of a registration, in seconds. A request without a lifetime gets
@@ -112,7 +112,7 @@ pub(crate) const REQUESTS_PER_MINUTE: u32 = 192;
 /// all are due at once, to register and to discover under the namespaces of two days. That leaves
 /// room for ten stores in one process; a tab has one. Each request needs up to 8 KiB until it is
 /// read, and [`DISCOVERED_BYTES_MAX`] until its response is read.
-pub(crate) const REQUESTS_AT_ONCE: usize = 2 * REGISTRATIONS_PER_PEER;
+pub(crate) const CONCURRENT_REQUESTS_MAX: usize = 2 * REGISTRATIONS_PER_PEER;
 
 /// Maximum number of members in one discovery response. Members ask for as many, and connect to far
 /// fewer. To get the rest, a member asks again with the cookie.

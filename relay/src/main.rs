@@ -24,16 +24,16 @@ const EXIT_NOT_STARTED: u8 = 2;
 fn main() -> ExitCode {
     let arguments = match sources::read() {
         Ok(arguments) => arguments,
-        Err(error) => return refuse(&error),
+        Err(error) => return exit_with_error(&error),
     };
     log_to_stderr(&arguments);
     let runtime = match tokio::runtime::Runtime::new() {
         Ok(runtime) => runtime,
-        Err(error) => return refuse(&format!("cannot start the runtime: {error}")),
+        Err(error) => return exit_with_error(&format!("cannot start the runtime: {error}")),
     };
     match runtime.block_on(serve(arguments)) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(error) => refuse(&error),
+        Err(error) => exit_with_error(&error),
     }
 }
 
@@ -133,7 +133,7 @@ fn log_to_stderr(arguments: &Arguments) {
     }
 }
 
-fn refuse(error: &str) -> ExitCode {
+fn exit_with_error(error: &str) -> ExitCode {
     // If standard error is closed, there is no other place to report to.
     let _ = writeln!(io::stderr(), "gossipstore-relay: {error}");
     ExitCode::from(EXIT_NOT_STARTED)

@@ -7,7 +7,7 @@ use prometheus_client::{
     registry::{Registry, Unit},
 };
 
-use crate::refusals::Refused;
+use crate::refusals::RefusalKind;
 
 /// The metrics of a relay.
 #[derive(Debug)]
@@ -98,18 +98,18 @@ impl Metrics {
     }
 
     pub(crate) fn set_counts(&self, counts: Counts) {
-        self.connections.set(gauged(counts.connections));
-        self.reservations.set(gauged(counts.reservations));
-        self.circuits.set(gauged(counts.circuits));
-        self.registrations.set(gauged(counts.registrations));
+        self.connections.set(gauge_value(counts.connections));
+        self.reservations.set(gauge_value(counts.reservations));
+        self.circuits.set(gauge_value(counts.circuits));
+        self.registrations.set(gauge_value(counts.registrations));
     }
 
     pub(crate) fn set_mailboxes(&self, count: usize, bytes: u64) {
-        self.mailboxes.set(gauged(count));
+        self.mailboxes.set(gauge_value(count));
         self.mailbox_bytes.set(i64::try_from(bytes).unwrap_or(i64::MAX));
     }
 
-    pub(crate) fn count_refusal(&self, kind: Refused) {
+    pub(crate) fn count_refusal(&self, kind: RefusalKind) {
         let kind = kind.name();
         self.refusals.get_or_create(&RefusalLabels { kind }).inc();
     }
@@ -123,6 +123,6 @@ impl Metrics {
     }
 }
 
-pub(crate) fn gauged(count: usize) -> i64 {
+pub(crate) fn gauge_value(count: usize) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }

@@ -3,11 +3,11 @@
 use std::{fmt, mem, time::Duration};
 
 /// Interval at which the counters are logged, unless all are zero.
-pub(crate) const TOLD_EVERY: Duration = Duration::from_secs(60);
+pub(crate) const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A kind of request that the relay can refuse.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(crate) enum Refused {
+pub(crate) enum RefusalKind {
     Connection,
     Reservation,
     Circuit,
@@ -15,7 +15,7 @@ pub(crate) enum Refused {
     Request,
 }
 
-impl Refused {
+impl RefusalKind {
     /// Returns the name in the metrics.
     pub(crate) fn name(self) -> &'static str {
         match self {
@@ -41,12 +41,12 @@ pub(crate) struct Refusals {
 }
 
 impl Refusals {
-    pub(crate) fn count(&mut self, kind: Refused) {
+    pub(crate) fn count(&mut self, kind: RefusalKind) {
         *match kind {
-            Refused::Connection => &mut self.connections,
-            Refused::Reservation => &mut self.reservations,
-            Refused::Circuit => &mut self.circuits,
-            Refused::Request => &mut self.requests,
+            RefusalKind::Connection => &mut self.connections,
+            RefusalKind::Reservation => &mut self.reservations,
+            RefusalKind::Circuit => &mut self.circuits,
+            RefusalKind::Request => &mut self.requests,
         } += 1;
     }
 
@@ -81,9 +81,9 @@ mod tests {
         let mut refused = Refusals::default();
         assert_eq!(refused.take(), None);
         refused.circuits = 2;
-        let told = refused.take().expect("something was refused");
+        let taken = refused.take().expect("something was refused");
         assert_eq!(
-            told.to_string(),
+            taken.to_string(),
             "0 connections, 0 reservations, 2 circuits, 0 requests"
         );
         assert_eq!(refused.take(), None);

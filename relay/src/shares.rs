@@ -14,7 +14,7 @@ use crate::source::{Site, Source};
 pub(crate) struct Shares<K> {
     capacity: usize,
     per_source: usize,
-    held: HashMap<K, Site>,
+    in_use: HashMap<K, Site>,
     /// The items of each site, oldest first.
     sites: HashMap<Site, Vec<(K, Source)>>,
 }
@@ -36,7 +36,7 @@ impl<K: Copy + Eq + Hash> Shares<K> {
         Self {
             capacity,
             per_source,
-            held: HashMap::new(),
+            in_use: HashMap::new(),
             sites: HashMap::new(),
         }
     }
@@ -44,35 +44,40 @@ impl<K: Copy + Eq + Hash> Shares<K> {
     /// Takes an item, unless `key` holds one already. Returns the key that had to be evicted for
     /// it, if any; the caller has to end its use.
     pub(crate) fn take(&mut self, key: K, source: Source) -> Result<Option<K>, Full> {
-        if self.held.contains_key(&key) {
+        if self.in_use.contains_key(&key) {
             return Ok(None);
         }
-        let given_up = self.room_for(source)?;
-        given_up.iter().for_each(|other| self.free(other));
+        let evicted = self.room_for(source)?;
+        evicted.iter().for_each(|other| self.free(other));
         let site = source.site();
-        self.held.insert(key, site);
+        self.in_use.insert(key, site);
         self.sites.entry(site).or_default().push((key, source));
-        Ok(given_up)
+        Ok(evicted)
     }
 
     /// Checks whether an item is available for this source. Returns the key that has to be evicted
     /// for it, if any.
     pub(crate) fn room_for(&self, source: Source) -> Result<Option<K>, Full> {
         let site = source.site();
-        let of_site = self.sites.get(&site).map_or(&[][..], Vec::as_slice);
-        let of_source = of_site.iter().filter(|(_, other)| *other == source).count();
-        let is_over = of_source >= self.per_source || of_site.len() >= self.per_source.saturating_mul(site.shares());
-        if is_over && !source.is_local() {
+        let site_items = self.sites.get(&site).map_or(&[][..], Vec::as_slice);
+        let source_count = site_items.iter().filter(|(_, other)| *other == source).count();
+        let is_over_limit =
+            source_count >= self.per_source || site_items.len() >= self.per_source.saturating_mul(site.shares());
+        if is_over_limit && !source.is_local() {
             return Err(Full);
         }
-        if self.held.len() < self.capacity {
+        if self.in_use.len() < self.capacity {
             return Ok(None);
         }
         // Evict the newest item of the site that holds most, but only if that site then still holds
         // at least as many as the newcomer.
-        let most = self.sites.values().max_by_key(|of_site| of_site.len()).ok_or(Full)?;
-        let &(newest, _) = most.last().ok_or(Full)?;
-        if most.len() > of_site.len() + 1 {
+        let largest = self
+            .sites
+            .values()
+            .max_by_key(|site_items| site_items.len())
+            .ok_or(Full)?;
+        let &(newest, _) = largest.last().ok_or(Full)?;
+        if largest.len() > site_items.len() + 1 {
             Ok(Some(newest))
         } else {
             Err(Full)
@@ -80,10 +85,10 @@ impl<K: Copy + Eq + Hash> Shares<K> {
     }
 
     pub(crate) fn free(&mut self, key: &K) {
-        let Some(site) = self.held.remove(key) else { return };
-        if let Some(of_site) = self.sites.get_mut(&site) {
-            of_site.retain(|(other, _)| other != key);
-            if of_site.is_empty() {
+        let Some(site) = self.in_use.remove(key) else { return };
+        if let Some(site_items) = self.sites.get_mut(&site) {
+            site_items.retain(|(other, _)| other != key);
+            if site_items.is_empty() {
                 self.sites.remove(&site);
             }
         }
@@ -91,7 +96,7 @@ impl<K: Copy + Eq + Hash> Shares<K> {
 
     /// Returns the number of items in use.
     pub(crate) fn len(&self) -> usize {
-        self.held.len()
+        self.in_use.len()
     }
 }
 
@@ -168,6 +173,6 @@ mod tests {
         take(&mut shares, 0, 2, source("198.51.100.7"));
         shares.free(&0);
         shares.free(&1);
-        assert!(shares.held.is_empty() && shares.sites.is_empty());
+        assert!(shares.in_use.is_empty() && shares.sites.is_empty());
     }
 }

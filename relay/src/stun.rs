@@ -15,22 +15,22 @@ use tokio::net::UdpSocket;
 const REQUEST_BYTES_MAX: usize = 548;
 
 /// Answers requests until the task is dropped.
-pub(crate) async fn serve(socket: UdpSocket, answered: Counter) {
+pub(crate) async fn serve(socket: UdpSocket, response_count: Counter) {
     let mut request = [0; REQUEST_BYTES_MAX];
     loop {
         // Errors concern single datagrams, which clients repeat.
         if let Ok((length, from)) = socket.recv_from(&mut request).await
-            && let Some(answer) = answer(&request[..length], from)
-            && socket.send_to(&answer, from).await.is_ok()
+            && let Some(response) = respond(&request[..length], from)
+            && socket.send_to(&response, from).await.is_ok()
         {
-            answered.inc();
+            response_count.inc();
         }
     }
 }
 
 /// Returns the answer to a binding request, or `None` for any other datagram. It has only the one
 /// attribute that is needed, so that forged requests amplify traffic as little as possible.
-fn answer(request: &[u8], from: SocketAddr) -> Option<Vec<u8>> {
+fn respond(request: &[u8], from: SocketAddr) -> Option<Vec<u8>> {
     let request = MessageDecoder::<RawAttribute>::new()
         .decode_from_bytes(request)
         .ok()?
@@ -38,9 +38,9 @@ fn answer(request: &[u8], from: SocketAddr) -> Option<Vec<u8>> {
     if request.class() != MessageClass::Request || request.method() != BINDING {
         return None;
     }
-    let mut answer = Message::<Attribute>::new(MessageClass::SuccessResponse, BINDING, request.transaction_id());
-    answer.add_attribute(XorMappedAddress::new((from.ip().to_canonical(), from.port()).into()));
-    MessageEncoder::new().encode_into_bytes(answer).ok()
+    let mut response = Message::<Attribute>::new(MessageClass::SuccessResponse, BINDING, request.transaction_id());
+    response.add_attribute(XorMappedAddress::new((from.ip().to_canonical(), from.port()).into()));
+    MessageEncoder::new().encode_into_bytes(response).ok()
 }
 
 #[cfg(test)]
@@ -57,8 +57,8 @@ mod tests {
         let request = [b"\0\x01\0\0", ID].concat();
         let expected = [b"\x01\x01\0\x0c", ID, b"\0\x20\0\x08\0\x01\xa1\x47\xe1\x12\xa6\x43"].concat();
         for from in ["192.0.2.1:32853", "[::ffff:192.0.2.1]:32853"] {
-            assert_eq!(answer(&request, from.parse().unwrap()).unwrap(), expected);
-            assert_eq!(answer(&expected, from.parse().unwrap()), None);
+            assert_eq!(respond(&request, from.parse().unwrap()).unwrap(), expected);
+            assert_eq!(respond(&expected, from.parse().unwrap()), None);
         }
     }
 
@@ -66,7 +66,7 @@ mod tests {
         #[test]
         fn no_datagram_gets_a_longer_answer(length in 0..40_u8, rest in prop::collection::vec(0..9_u8, 0..40)) {
             let request = [&[0, 1, 0, length], ID, &rest].concat();
-            prop_assert!(answer(&request, ([192, 0, 2, 1], 1).into()).is_none_or(|answer| answer.len() == 32));
+            prop_assert!(respond(&request, ([192, 0, 2, 1], 1).into()).is_none_or(|response| response.len() == 32));
         }
     }
 }

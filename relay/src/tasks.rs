@@ -17,27 +17,27 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct Tasks<T> {
     running: JoinSet<T>,
-    seats: Arc<Mutex<Seats>>,
+    slots: Arc<Mutex<Slots>>,
 }
 
 /// A handle with which a task changes the source to which it counts.
 #[derive(Debug)]
-pub(crate) struct Seat(Arc<Mutex<Seats>>);
+pub(crate) struct Permit(Arc<Mutex<Slots>>);
 
-/// Places at a scarcer resource, which some of the tasks need for a while, such as memory for a
+/// Slots of a scarcer resource, which some of the tasks need for a while, such as memory for a
 /// large upload. A task that is evicted for another source is aborted.
 #[derive(Clone, Debug)]
-pub(crate) struct Places(Arc<Mutex<Seats>>);
+pub(crate) struct SlotPool(Arc<Mutex<Slots>>);
 
-/// A place that a task occupies until it drops this value.
+/// A slot that a task occupies until it drops this value.
 #[derive(Debug)]
-pub(crate) struct Place {
-    places: Places,
+pub(crate) struct SlotGuard {
+    pool: SlotPool,
     task: Id,
 }
 
 #[derive(Debug)]
-struct Seats {
+struct Slots {
     shares: Shares<Id>,
     tasks: HashMap<Id, (AbortHandle, Source)>,
 }
@@ -46,25 +46,25 @@ impl<T: Send + 'static> Tasks<T> {
     pub(crate) fn new(capacity: usize, per_source: usize) -> Self {
         Self {
             running: JoinSet::new(),
-            seats: Seats::new(capacity, per_source),
+            slots: Slots::new(capacity, per_source),
         }
     }
 
     /// Returns whether another task of this source may run.
     pub(crate) fn has_room_for(&self, source: Source) -> bool {
-        lock(&self.seats).shares.room_for(source).is_ok()
+        lock(&self.slots).shares.room_for(source).is_ok()
     }
 
     /// Runs a task, unless the limit of its source is reached.
-    pub(crate) fn spawn<F>(&mut self, source: Source, task: impl FnOnce(Seat) -> F) -> Result<(), Full>
+    pub(crate) fn spawn<F>(&mut self, source: Source, task: impl FnOnce(Permit) -> F) -> Result<(), Full>
     where
         F: Future<Output = T> + Send + 'static,
     {
-        // Keep the lock until the task is registered, because the task may call `Seat::move_to` at
-        // once.
-        let mut seats = lock(&self.seats);
-        let task = self.running.spawn(task(Seat(Arc::clone(&self.seats))));
-        seats.take(task.clone(), source).inspect_err(|_| task.abort())
+        // Keep the lock until the task is registered, because the task may call `Permit::move_to`
+        // at once.
+        let mut slots = lock(&self.slots);
+        let task = self.running.spawn(task(Permit(Arc::clone(&self.slots))));
+        slots.take(task.clone(), source).inspect_err(|_| task.abort())
     }
 
     /// Returns the number of running tasks.
@@ -73,13 +73,13 @@ impl<T: Send + 'static> Tasks<T> {
     }
 
     /// Returns the result of the next task that completes. Pending also if no task runs.
-    pub(crate) fn poll_ended(&mut self, context: &mut Context<'_>) -> Poll<T> {
-        while let Poll::Ready(Some(ended)) = self.running.poll_join_next_with_id(context) {
-            let (id, result) = match ended {
+    pub(crate) fn poll_join_next(&mut self, cx: &mut Context<'_>) -> Poll<T> {
+        while let Poll::Ready(Some(joined)) = self.running.poll_join_next_with_id(cx) {
+            let (id, result) = match joined {
                 Ok((id, result)) => (id, Some(result)),
                 Err(error) => (error.id(), None),
             };
-            lock(&self.seats).free(id);
+            lock(&self.slots).free(id);
             if let Some(result) = result {
                 return Poll::Ready(result);
             }
@@ -88,52 +88,52 @@ impl<T: Send + 'static> Tasks<T> {
     }
 }
 
-impl Seat {
+impl Permit {
     /// Counts the calling task to another source. If the limit of that source is reached, the task
     /// is aborted.
     pub(crate) fn move_to(&self, source: Source) -> Result<(), Full> {
-        let mut seats = lock(&self.0);
+        let mut slots = lock(&self.0);
         // The task is missing if it has just been evicted.
-        let (task, _) = seats.free(tokio::task::id()).ok_or(Full)?;
-        seats.take(task.clone(), source).inspect_err(|_| task.abort())
+        let (task, _) = slots.free(tokio::task::id()).ok_or(Full)?;
+        slots.take(task.clone(), source).inspect_err(|_| task.abort())
     }
 
-    /// Like [`Self::move_to`], but if the limit is reached, the task keeps its seat and runs on.
+    /// Like [`Self::move_to`], but if the limit is reached, the task keeps its permit and runs on.
     pub(crate) fn try_move_to(&self, source: Source) -> Result<(), Full> {
-        let mut seats = lock(&self.0);
-        let (task, before) = seats.free(tokio::task::id()).ok_or(Full)?;
-        seats.take(task.clone(), source).or_else(|full| {
-            // This succeeds: the seat has just become free.
-            seats.take(task, before)?;
+        let mut slots = lock(&self.0);
+        let (task, before) = slots.free(tokio::task::id()).ok_or(Full)?;
+        slots.take(task.clone(), source).or_else(|full| {
+            // This succeeds: the slot has just become free.
+            slots.take(task, before)?;
             Err(full)
         })
     }
 
-    /// Takes a place for the calling task.
-    pub(crate) fn take_place(&self, places: &Places, source: Source) -> Result<Place, Full> {
+    /// Takes a slot for the calling task.
+    pub(crate) fn acquire_slot(&self, pool: &SlotPool, source: Source) -> Result<SlotGuard, Full> {
         let id = tokio::task::id();
         let (task, _) = lock(&self.0).tasks.get(&id).cloned().ok_or(Full)?;
-        lock(&places.0).take(task, source)?;
-        Ok(Place {
-            places: places.clone(),
+        lock(&pool.0).take(task, source)?;
+        Ok(SlotGuard {
+            pool: pool.clone(),
             task: id,
         })
     }
 }
 
-impl Places {
+impl SlotPool {
     pub(crate) fn new(capacity: usize, per_source: usize) -> Self {
-        Self(Seats::new(capacity, per_source))
+        Self(Slots::new(capacity, per_source))
     }
 }
 
-impl Drop for Place {
+impl Drop for SlotGuard {
     fn drop(&mut self) {
-        lock(&self.places.0).free(self.task);
+        lock(&self.pool.0).free(self.task);
     }
 }
 
-impl Seats {
+impl Slots {
     fn new(capacity: usize, per_source: usize) -> Arc<Mutex<Self>> {
         Arc::new(Mutex::new(Self {
             shares: Shares::new(capacity, per_source),
@@ -142,10 +142,10 @@ impl Seats {
     }
 
     fn take(&mut self, task: AbortHandle, source: Source) -> Result<(), Full> {
-        if let Some(given_up) = self.shares.take(task.id(), source)?
-            && let Some((given_up, _)) = self.tasks.remove(&given_up)
+        if let Some(evicted) = self.shares.take(task.id(), source)?
+            && let Some((evicted, _)) = self.tasks.remove(&evicted)
         {
-            given_up.abort();
+            evicted.abort();
         }
         self.tasks.insert(task.id(), (task, source));
         Ok(())
@@ -157,9 +157,9 @@ impl Seats {
     }
 }
 
-fn lock(seats: &Mutex<Seats>) -> MutexGuard<'_, Seats> {
+fn lock(slots: &Mutex<Slots>) -> MutexGuard<'_, Slots> {
     // No code panics while it holds the lock, so the data is valid even if the lock is poisoned.
-    seats.lock().unwrap_or_else(PoisonError::into_inner)
+    slots.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn tasks_are_evicted_for_other_sources_and_free_their_seats() {
+    async fn tasks_are_evicted_for_other_sources_and_free_their_permits() {
         let mut tasks = Tasks::new(2, 2);
         let [greedy, other] = ["198.51.100.7", "198.51.100.8"].map(source);
         for _ in 0..2 {
@@ -182,9 +182,9 @@ mod tests {
         assert!(tasks.spawn(greedy, |_| std::future::pending()).is_err());
         for _ in 0..5 {
             tasks.spawn(other, |_| async {}).unwrap();
-            poll_fn(|context| tasks.poll_ended(context)).await;
+            poll_fn(|cx| tasks.poll_join_next(cx)).await;
         }
-        assert_eq!(lock(&tasks.seats).shares.len(), 1, "one task was evicted");
+        assert_eq!(lock(&tasks.slots).shares.len(), 1, "one task was evicted");
         tasks.spawn(greedy, |_| std::future::pending()).unwrap();
     }
 
@@ -192,48 +192,48 @@ mod tests {
     async fn a_task_counts_to_the_source_that_it_moves_to() {
         let mut tasks = Tasks::new(10, 1);
         let [proxy, client] = ["127.0.0.1", "198.51.100.7"].map(source);
-        let claim = move |seat: Seat| async move {
-            let is_seated = seat.move_to(client).is_ok();
-            // A task without a seat is aborted at this point.
+        let claim = move |permit: Permit| async move {
+            let is_admitted = permit.move_to(client).is_ok();
+            // A task without a permit is aborted at this point.
             tokio::task::yield_now().await;
-            is_seated
+            is_admitted
         };
         tasks.spawn(proxy, claim).unwrap();
-        assert!(poll_fn(|context| tasks.poll_ended(context)).await);
+        assert!(poll_fn(|cx| tasks.poll_join_next(cx)).await);
         tasks.spawn(client, |_| std::future::pending()).unwrap();
         tasks.spawn(proxy, claim).unwrap();
-        let ended = tasks.running.join_next().await.unwrap();
-        assert!(ended.unwrap_err().is_cancelled());
+        let joined = tasks.running.join_next().await.unwrap();
+        assert!(joined.unwrap_err().is_cancelled());
     }
 
     #[tokio::test]
-    async fn a_task_that_may_not_move_keeps_its_seat() {
+    async fn a_task_that_may_not_move_keeps_its_permit() {
         let mut tasks = Tasks::new(10, 1);
         let [proxy, client] = ["127.0.0.1", "198.51.100.7"].map(source);
         tasks.spawn(client, |_| std::future::pending()).unwrap();
-        let moves = |seat: Seat| async move {
-            let moved = seat.try_move_to(client);
+        let moves = |permit: Permit| async move {
+            let moved = permit.try_move_to(client);
             tokio::task::yield_now().await;
             moved.is_ok()
         };
         tasks.spawn(proxy, moves).unwrap();
-        assert!(!poll_fn(|context| tasks.poll_ended(context)).await);
+        assert!(!poll_fn(|cx| tasks.poll_join_next(cx)).await);
     }
 
     #[tokio::test]
-    async fn a_place_is_free_again_when_its_task_drops_it() {
+    async fn a_slot_is_free_again_when_its_task_drops_it() {
         let mut tasks = Tasks::new(10, 10);
-        let places = Places::new(1, 1);
+        let pool = SlotPool::new(1, 1);
         let client = source("198.51.100.7");
         for _ in 0..2 {
-            let places = places.clone();
-            let takes = |seat: Seat| async move {
-                let first = seat.take_place(&places, client);
+            let pool = pool.clone();
+            let acquire = |permit: Permit| async move {
+                let first = permit.acquire_slot(&pool, client);
                 first.is_ok()
             };
-            tasks.spawn(client, takes).unwrap();
-            assert!(poll_fn(|context| tasks.poll_ended(context)).await);
+            tasks.spawn(client, acquire).unwrap();
+            assert!(poll_fn(|cx| tasks.poll_join_next(cx)).await);
         }
-        assert_eq!(lock(&places.0).shares.len(), 0);
+        assert_eq!(lock(&pool.0).shares.len(), 0);
     }
 }

@@ -11,12 +11,12 @@ pub(crate) struct Rate {
 
 /// A token bucket for a [`Rate`]. Its only state is the time at which it will be full again.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Bucket {
+pub(crate) struct TokenBucket {
     rate: Rate,
     full_at: Instant,
 }
 
-impl Bucket {
+impl TokenBucket {
     /// Returns a full bucket.
     pub(crate) fn new(rate: Rate, now: Instant) -> Self {
         Self { rate, full_at: now }
@@ -43,11 +43,11 @@ impl Bucket {
     /// Takes `count` tokens if the bucket contains as many, and returns whether it did.
     pub(crate) fn try_take_all(&mut self, count: u64, now: Instant) -> bool {
         let before = *self;
-        let takes = self.take(count, now).is_zero();
-        if !takes {
+        let is_allowed = self.take(count, now).is_zero();
+        if !is_allowed {
             *self = before;
         }
-        takes
+        is_allowed
     }
 }
 
@@ -78,7 +78,7 @@ mod tests {
     #[test]
     fn a_burst_passes_and_later_tokens_are_delayed() {
         let now = Instant::now();
-        let mut bucket = Bucket::new(RATE, now);
+        let mut bucket = TokenBucket::new(RATE, now);
         assert_eq!(bucket.take(100, now), Duration::ZERO);
         assert_eq!(bucket.take(20, now), Duration::from_secs(2));
         assert_eq!(bucket.take(10, now), Duration::from_secs(3));
@@ -90,7 +90,7 @@ mod tests {
     #[test]
     fn a_refused_request_takes_no_token() {
         let now = Instant::now();
-        let mut bucket = Bucket::new(RATE, now);
+        let mut bucket = TokenBucket::new(RATE, now);
         assert_eq!((0..1_000).filter(|_| bucket.try_take(now)).count(), 100);
         let later = now + Duration::from_millis(550);
         assert_eq!((0..1_000).filter(|_| bucket.try_take(later)).count(), 5);

@@ -18,7 +18,7 @@ use crate::error::Failure;
 
 /// Returns a key if the store could contain it. Reads check their keys, too: a key that can never
 /// exist is an error of the application, and not just a missing key.
-pub(crate) fn checked(key: &str) -> Result<Key, Failure> {
+pub(crate) fn parse_key(key: &str) -> Result<Key, Failure> {
     match key.len() {
         0 => Err(CommandError::KeyEmpty.into()),
         bytes if bytes > KEY_BYTES_MAX => Err(CommandError::KeyTooLong { bytes }.into()),
@@ -32,7 +32,7 @@ pub(crate) fn keys(column: &Array) -> Result<Vec<Key>, Failure> {
         .iter()
         .map(|key| {
             let key = key.as_string();
-            checked(&key.ok_or_else(|| Failure::internal("a key is not a string"))?)
+            parse_key(&key.ok_or_else(|| Failure::internal("a key is not a string"))?)
         })
         .collect()
 }
@@ -48,21 +48,21 @@ pub(crate) fn packed_keys(text: &str, units: &[u32]) -> Result<Vec<Key>, Failure
         } else {
             utf8_length(rest, units)
         };
-        let (key, behind) = rest
+        let (key, tail) = rest
             .split_at_checked(length)
             .ok_or_else(|| Failure::internal("the lengths exceed the text of the keys"))?;
-        rest = behind;
-        checked(key)
+        rest = tail;
+        parse_key(key)
     });
     keys.collect()
 }
 
 /// Returns how many bytes of a text are `units` UTF-16 units.
 fn utf8_length(text: &str, units: u32) -> usize {
-    let mut left = units as usize;
+    let mut remaining = units as usize;
     let taken = text.chars().take_while(|character| {
-        let is_taken = left > 0;
-        left = left.saturating_sub(character.len_utf16());
+        let is_taken = remaining > 0;
+        remaining = remaining.saturating_sub(character.len_utf16());
         is_taken
     });
     taken.map(char::len_utf8).sum()
@@ -80,8 +80,8 @@ pub(crate) fn writes(keys: &Array, values: &Array, contexts: Option<&Array>) -> 
     keys.into_iter()
         .zip(values.iter())
         .enumerate()
-        .map(|(at, (key, value))| {
-            let context = contexts.map_or(JsValue::UNDEFINED, |contexts| contexts.get(at as u32));
+        .map(|(index, (key, value))| {
+            let context = contexts.map_or(JsValue::UNDEFINED, |contexts| contexts.get(index as u32));
             let context = context_from(context)?;
             if value.is_null() {
                 return Ok(Write::Delete { key, context });
@@ -114,10 +114,10 @@ pub(crate) fn packed_writes(keys: Vec<Key>, bytes: &[u8], lengths: &[i32]) -> Re
         let Ok(length) = usize::try_from(*length) else {
             return Ok(Write::Delete { key, context });
         };
-        let (value, behind) = rest
+        let (value, tail) = rest
             .split_at_checked(length)
             .ok_or_else(|| Failure::internal("the lengths exceed the bytes of the values"))?;
-        rest = behind;
+        rest = tail;
         let value = value.into();
         Ok(Write::Put { key, value, context })
     });
@@ -142,8 +142,8 @@ pub(crate) fn expected(columns: &Array) -> Result<Vec<Expected>, Failure> {
 
 /// Converts a number that JavaScript represents exactly.
 fn integer(number: f64) -> Result<i64, Failure> {
-    const SAFE_MAX: f64 = 9_007_199_254_740_991.0;
-    if number.fract() == 0.0 && number.abs() <= SAFE_MAX {
+    const SAFE_INTEGER_MAX: f64 = 9_007_199_254_740_991.0;
+    if number.fract() == 0.0 && number.abs() <= SAFE_INTEGER_MAX {
         Ok(number as i64)
     } else {
         Err(Failure::internal("the amount added to a counter is not a safe integer"))
@@ -205,12 +205,12 @@ fn object_of(properties: &[(&'static str, JsValue)]) -> JsValue {
     let object = js_sys::Object::new().into();
     NAMES.with_borrow_mut(|names| {
         for (name, value) in properties {
-            let at = names.iter().position(|(known, _)| known == name).unwrap_or_else(|| {
+            let index = names.iter().position(|(known, _)| known == name).unwrap_or_else(|| {
                 names.push((name, JsValue::from_str(name)));
                 names.len() - 1
             });
             // Cannot fail for a plain object that is not frozen.
-            let _ = js_sys::Reflect::set(&object, &names[at].1, value);
+            let _ = js_sys::Reflect::set(&object, &names[index].1, value);
         }
     });
     object

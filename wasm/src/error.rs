@@ -9,7 +9,7 @@ use gossipstore_core::{
     membership::InvitationError,
     replica::{CommandError, StorageFailure},
 };
-use gossipstore_net::{ImportError, OpenError, StoreError, mailbox::PostError, storage::StorageError};
+use gossipstore_net::{ImportError, OpenError, StoreError, mailbox::HttpError, storage::StorageError};
 use wasm_bindgen::JsValue;
 
 /// The code and message of a call that has failed, ready to be thrown.
@@ -22,10 +22,10 @@ pub struct Failure {
 impl Failure {
     /// Makes the failure for a defect of this package, as opposed to an error of the application or
     /// the network.
-    pub(crate) fn internal(what: impl fmt::Display) -> Self {
+    pub(crate) fn internal(detail: impl fmt::Display) -> Self {
         Self {
             code: "Internal",
-            message: format!("a defect in GossipStore, please report it: {what}"),
+            message: format!("a defect in GossipStore, please report it: {detail}"),
         }
     }
 
@@ -71,8 +71,8 @@ impl From<CommandError> for Failure {
     }
 }
 
-impl From<PostError> for Failure {
-    fn from(error: PostError) -> Self {
+impl From<HttpError> for Failure {
+    fn from(error: HttpError) -> Self {
         Self {
             code: "MailboxUnreachable",
             message: format!("a mailbox cannot be reached: {error}"),

@@ -62,35 +62,37 @@ fn failure(code: &str, message: &str) -> JsValue {
 /// sync may change 100,000 keys that nobody is watching. The change of a deferred value is reported
 /// when the value has arrived.
 async fn changed(revision: u64, changes: &[Change], watched: &[String], handle: &Handle) -> JsValue {
-    let told: Vec<&Change> = changes.iter().filter(|change| is_watched(change, watched)).collect();
-    let others = handle.read(|replica| others(&told, replica));
-    let loaded = load(&told, &others, handle).await;
-    let (deferred, size) = handle.read(|replica| (deferred(&told, replica), replica.len()));
+    let reported: Vec<&Change> = changes.iter().filter(|change| is_watched(change, watched)).collect();
+    let others = handle.read(|replica| others(&reported, replica));
+    let loaded = load(&reported, &others, handle).await;
+    let (deferred, size) = handle.read(|replica| (deferred(&reported, replica), replica.len()));
 
     let value_of = |dot: &Dot, body: &StoredValue| body.here().or_else(|| loaded.get(dot)).cloned();
-    let shown_to_js = |shown: Option<&Winner>| {
-        let value = shown.map(|shown| value_of(&shown.dot, &shown.body));
+    let winner_to_js = |winner: Option<&Winner>| {
+        let value = winner.map(|winner| value_of(&winner.dot, &winner.body));
         value.map_or(JsValue::UNDEFINED, |value| convert::found_to_js(value.as_ref()))
     };
     let (keys, values, previous, origins) = (Array::new(), Array::new(), Array::new(), Array::new());
     let (by, at) = (Array::new(), Array::new());
     let (local, remote) = (JsValue::from_str("local"), JsValue::from_str("remote"));
-    for change in told {
+    for change in reported {
         let value = change.value.as_ref();
-        if value.is_some_and(|shown| deferred.contains(&shown.dot)) {
+        if value.is_some_and(|winner| deferred.contains(&winner.dot)) {
             continue;
         }
         keys.push(&JsValue::from_str(&change.key));
-        values.push(&shown_to_js(value));
+        values.push(&winner_to_js(value));
         // If the dots are equal, a deferred value has arrived, and there is no previous one to
         // report. A previous value that the storage has deleted by now is reported as `null`
         // instead of `undefined`, because the key did have a value.
-        let has_come = |shown: &&Winner| value.is_some_and(|value| value.dot == shown.dot);
-        previous.push(&shown_to_js(change.previous.as_ref().filter(|shown| !has_come(shown))));
-        by.push(&value.map_or(JsValue::UNDEFINED, |shown| {
-            JsValue::from_str(&shown.dot.author.replica().to_string())
+        let has_arrived = |winner: &&Winner| value.is_some_and(|value| value.dot == winner.dot);
+        previous.push(&winner_to_js(
+            change.previous.as_ref().filter(|winner| !has_arrived(winner)),
+        ));
+        by.push(&value.map_or(JsValue::UNDEFINED, |winner| {
+            JsValue::from_str(&winner.dot.author.replica().to_string())
         }));
-        at.push(&value.map_or(JsValue::UNDEFINED, |shown| (shown.time.timestamp().0 as f64).into()));
+        at.push(&value.map_or(JsValue::UNDEFINED, |winner| (winner.time.timestamp().0 as f64).into()));
         origins.push(match change.origin {
             Origin::Local => &local,
             Origin::Remote => &remote,
@@ -124,8 +126,8 @@ async fn changed(revision: u64, changes: &[Change], watched: &[String], handle: 
 
 /// Returns the siblings beside the winner of each key that has any.
 fn others(changes: &[&Change], replica: &Replica) -> Vec<(Key, Vec<Sibling>)> {
-    let crowded = changes.iter().filter(|change| change.siblings > 1);
-    let read = crowded.map(|change| {
+    let conflicted = changes.iter().filter(|change| change.siblings > 1);
+    let read = conflicted.map(|change| {
         let siblings = replica.siblings(&change.key).values;
         (change.key.clone(), siblings.into_iter().skip(1).collect())
     });
@@ -134,19 +136,19 @@ fn others(changes: &[&Change], replica: &Replica) -> Vec<(Key, Vec<Sibling>)> {
 
 /// Loads the evicted values of changes and siblings, as far as that is possible.
 async fn load(changes: &[&Change], others: &[(Key, Vec<Sibling>)], handle: &Handle) -> OrderedMap<Dot, Value> {
-    let shown = changes.iter().flat_map(|change| {
-        let shown = [&change.value, &change.previous].into_iter().flatten();
-        shown.filter_map(|shown| ValueRef::of(shown.dot, &change.key, &shown.body))
+    let winner = changes.iter().flat_map(|change| {
+        let winner = [&change.value, &change.previous].into_iter().flatten();
+        winner.filter_map(|winner| ValueRef::of(winner.dot, &change.key, &winner.body))
     });
     let others = others.iter().flat_map(|(key, others)| {
-        let absent = |other: &Sibling| ValueRef::of(other.dot, key, &other.body);
-        others.iter().filter_map(absent)
+        let value_ref = |other: &Sibling| ValueRef::of(other.dot, key, &other.body);
+        others.iter().filter_map(value_ref)
     });
-    let wanted: Vec<ValueRef> = shown.chain(others).collect();
-    if wanted.is_empty() {
+    let refs: Vec<ValueRef> = winner.chain(others).collect();
+    if refs.is_empty() {
         return OrderedMap::new();
     }
-    handle.load(wanted).await.unwrap_or_default().into_iter().collect()
+    handle.load(refs).await.unwrap_or_default().into_iter().collect()
 }
 
 /// Returns the deferred values among the changes.
@@ -154,6 +156,6 @@ fn deferred(changes: &[&Change], replica: &Replica) -> OrderedSet<Dot> {
     if replica.store().deferred() == 0 {
         return OrderedSet::new();
     }
-    let shown = changes.iter().filter_map(|change| Some(change.value.as_ref()?.dot));
-    shown.filter(|dot| replica.store().is_deferred(dot)).collect()
+    let winner = changes.iter().filter_map(|change| Some(change.value.as_ref()?.dot));
+    winner.filter(|dot| replica.store().is_deferred(dot)).collect()
 }

@@ -12,18 +12,18 @@ pub(crate) fn first_of<const N: usize>(
     target: &EventTarget,
     names: [&'static str; N],
 ) -> (oneshot::Receiver<&'static str>, [Listener; N]) {
-    let (tell, told) = oneshot::channel();
-    let tell = Rc::new(Cell::new(Some(tell)));
+    let (sender, receiver) = oneshot::channel();
+    let sender = Rc::new(Cell::new(Some(sender)));
     let listeners = names.map(|name| {
-        let tell = Rc::clone(&tell);
+        let sender = Rc::clone(&sender);
         Listener::new(target, name, move || {
-            if let Some(tell) = tell.take() {
+            if let Some(sender) = sender.take() {
                 // Fails only if the receiver was dropped.
-                let _ = tell.send(name);
+                let _ = sender.send(name);
             }
         })
     });
-    (told, listeners)
+    (receiver, listeners)
 }
 
 /// An event listener that is removed when it is dropped.
@@ -34,8 +34,8 @@ pub(crate) struct Listener {
 }
 
 impl Listener {
-    fn new(target: &EventTarget, name: &'static str, hear: impl FnMut() + 'static) -> Self {
-        let closure = Closure::<dyn FnMut()>::new(hear);
+    fn new(target: &EventTarget, name: &'static str, callback: impl FnMut() + 'static) -> Self {
+        let closure = Closure::<dyn FnMut()>::new(callback);
         // The browser accepts every function as a listener, so this cannot fail.
         let _ = target.add_event_listener_with_callback(name, closure.as_ref().unchecked_ref::<Function>());
         Self {

@@ -2,7 +2,7 @@
 
 use futures::FutureExt as _;
 use gossipstore_net::{
-    mailbox::{Mailboxes, Post, PostError},
+    mailbox::{HttpClient, HttpError, Mailboxes},
     storage::Pending,
 };
 use js_sys::{Array, Function, Promise, Reflect, Uint8Array};
@@ -22,7 +22,7 @@ impl WasmStore {
     /// `status`, if there was an answer.
     #[wasm_bindgen(js_name = keepMailboxes)]
     pub fn keep_mailboxes(&self, post: Function) -> Result<(), Failure> {
-        let mailboxes = self.handle()?.mailboxes(JsPost(post));
+        let mailboxes = self.handle()?.mailboxes(JsHttpClient(post));
         if self.mailboxes.set(mailboxes.clone()).is_ok() {
             spawn_local(mailboxes.run());
         }
@@ -46,7 +46,7 @@ impl WasmStore {
     pub fn erase_mailboxes(&self) -> Promise {
         let mailboxes = self.mailboxes.get().cloned();
         promise(async move {
-            let unused = || PostError::unanswered("the store was opened without relays, or with `mailbox: false`");
+            let unused = || HttpError::no_response("the store was opened without relays, or with `mailbox: false`");
             mailboxes.ok_or_else(unused)?.erase().await?;
             Ok(JsValue::UNDEFINED)
         })
@@ -62,23 +62,25 @@ impl WasmStore {
     }
 }
 
-struct JsPost(Function);
+struct JsHttpClient(Function);
 
-impl Post for JsPost {
-    fn post(&self, url: &str, body: Vec<u8>, bytes_max: usize) -> Pending<Result<Vec<u8>, PostError>> {
+impl HttpClient for JsHttpClient {
+    fn post(&self, url: &str, body: Vec<u8>, bytes_max: usize) -> Pending<Result<Vec<u8>, HttpError>> {
         let body = Uint8Array::from(&body[..]);
-        let answer = self.0.call3(&JsValue::UNDEFINED, &url.into(), &body, &bytes_max.into());
+        let response = self.0.call3(&JsValue::UNDEFINED, &url.into(), &body, &bytes_max.into());
         async move {
-            let answer = JsFuture::from(Promise::from(answer.map_err(refused)?)).await;
-            answer.map(|answer| Uint8Array::new(&answer).to_vec()).map_err(refused)
+            let response = JsFuture::from(Promise::from(response.map_err(http_error)?)).await;
+            response
+                .map(|response| Uint8Array::new(&response).to_vec())
+                .map_err(http_error)
         }
         .boxed_local()
     }
 }
 
-fn refused(error: JsValue) -> PostError {
+fn http_error(error: JsValue) -> HttpError {
     let status = Reflect::get(&error, &"status".into()).ok();
-    PostError {
+    HttpError {
         status: status.and_then(|status| status.as_f64()).map(|status| status as u16),
         reason: message_of(&error),
     }

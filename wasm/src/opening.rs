@@ -66,13 +66,13 @@ async fn open_on(
 ) -> Result<WasmStore, Failure> {
     let recovery_invitation = options.recovery_invitation.clone();
     let mut opening = Opening::begin(options, storage).await?;
-    let remembered = recovery_invitation.filter(|invitation| invitation.secret.store() == opening.store());
+    let recovered = recovery_invitation.filter(|invitation| invitation.secret.store() == opening.store());
     let lost = opening
         .is_new()
-        .then(|| lost(creation.as_ref(), remembered.is_some()))
+        .then(|| describe_loss(creation.as_ref(), recovered.is_some()))
         .flatten();
-    if let Some(early) = opening.early() {
-        return Ok(WasmStore::load(early, opening, listener, lost));
+    if let Some(partial) = opening.partial_store() {
+        return Ok(WasmStore::load(partial, opening, listener, lost));
     }
     let (node, handle) = opening.finish().await?;
     Ok(WasmStore::start(node, handle, listener, lost))
@@ -80,7 +80,7 @@ async fn open_on(
 
 /// Describes how the stored data was lost, for a store that has none. `is_same` says whether the
 /// recovery invitation has restored the same store.
-fn lost(creation: Option<&Creation>, is_same: bool) -> Option<String> {
+fn describe_loss(creation: Option<&Creation>, is_same: bool) -> Option<String> {
     let reason = match creation.and_then(|creation| creation.lost.as_ref()) {
         Some(reason) => format!("the browser found the database files damaged and deleted them ({reason})"),
         None if is_same => "it was deleted, by the browser for lack of space or by the user".into(),

@@ -90,33 +90,33 @@ impl ScanOptions {
         };
         // Moments are counted for each opening. If the first page was read by another opening, the
         // keys of that moment are unknown, and the range begins anew with this one.
-        let home = replica.presences().home();
-        let began = self.began.as_deref().and_then(|began| moment_of(began, home));
-        let wanted = Wanted {
+        let host = replica.presences().home();
+        let began = self.began.as_deref().and_then(|began| parse_moment(began, host));
+        let limits = PageLimits {
             limit: self.limit.map_or(usize::MAX, |limit| limit as usize),
             values: self.values,
             conflicts: self.conflicts,
             keys_max: if self.bulk { BULK_KEYS_MAX } else { PAGE_KEYS_MAX },
             until: began.unwrap_or(Moment(u64::MAX)),
         };
-        let (items, next) = cut(replica.scan(&scan), wanted);
+        let (items, next) = take_page(replica.scan(&scan), limits);
         let began = match (began, &next) {
-            (Some(began), _) => text_of(began, home),
-            (None, Some(_)) => text_of(replica.moment(), home),
+            (Some(began), _) => format_moment(began, host),
+            (None, Some(_)) => format_moment(replica.moment(), host),
             (None, None) => String::new(),
         };
         let next = next.map(Key::from);
-        let read = items.iter().filter(|_| wanted.values);
-        let crowded = items.iter().filter(|item| self.bulk && item.siblings > 1);
-        let siblings = crowded.map(|item| {
+        let read = items.iter().filter(|_| limits.values);
+        let conflicted = items.iter().filter(|item| self.bulk && item.siblings > 1);
+        let siblings = conflicted.map(|item| {
             let others = replica.siblings(item.key).values.into_iter().skip(1);
-            let others = others.map(|other| values.of(other.dot, item.key, &other.body));
+            let others = others.map(|other| values.get(other.dot, item.key, &other.body));
             (item.key.clone(), others.collect())
         });
         let siblings = siblings.collect();
         Page {
             keys: items.iter().map(|item| item.key.clone()).collect(),
-            values: read.map(|item| values.of(item.dot, item.key, item.body)).collect(),
+            values: read.map(|item| values.get(item.dot, item.key, item.body)).collect(),
             siblings,
             next,
             began,
@@ -124,20 +124,20 @@ impl ScanOptions {
     }
 }
 
-fn text_of(moment: Moment, home: PresenceHost) -> String {
-    format!("{}/{}", home.0, moment.0)
+fn format_moment(moment: Moment, host: PresenceHost) -> String {
+    format!("{}/{}", host.0, moment.0)
 }
 
-/// Parses a moment. Returns `None` if it belongs to another opening than `home`.
-fn moment_of(text: &str, home: PresenceHost) -> Option<Moment> {
-    let (of, moment) = text.split_once('/')?;
-    (of.parse() == Ok(home.0)).then_some(())?;
+/// Parses a moment. Returns `None` if it belongs to another opening than `host`.
+fn parse_moment(text: &str, host: PresenceHost) -> Option<Moment> {
+    let (host_id, moment) = text.split_once('/')?;
+    (host_id.parse() == Ok(host.0)).then_some(())?;
     moment.parse().ok().map(Moment)
 }
 
 /// The caller's filters and limits.
 #[derive(Clone, Copy, Debug)]
-struct Wanted {
+struct PageLimits {
     /// The highest number of keys.
     limit: usize,
     /// Whether the sizes of values count towards the page's limit, because they are copied, too.
@@ -152,10 +152,10 @@ struct Wanted {
 
 /// Returns the first page of `items`, and the key after which the next page begins, unless this is
 /// the last.
-fn cut<'a>(items: impl Iterator<Item = Item<'a>>, wanted: Wanted) -> (Vec<Item<'a>>, Option<&'a str>) {
+fn take_page<'a>(items: impl Iterator<Item = Item<'a>>, limits: PageLimits) -> (Vec<Item<'a>>, Option<&'a str>) {
     let mut page = Vec::new();
     let (mut visits, mut bytes) = (0, 0);
-    let keys_max = wanted.limit.min(wanted.keys_max);
+    let keys_max = limits.limit.min(limits.keys_max);
     if keys_max == 0 {
         return (page, None);
     }
@@ -163,13 +163,13 @@ fn cut<'a>(items: impl Iterator<Item = Item<'a>>, wanted: Wanted) -> (Vec<Item<'
     while let Some(item) = items.next() {
         visits += 1;
         let key = item.key;
-        if item.since <= wanted.until && (!wanted.conflicts || item.siblings > 1) {
-            bytes += if wanted.values { item.body.len() } else { 0 };
+        if item.since <= limits.until && (!limits.conflicts || item.siblings > 1) {
+            bytes += if limits.values { item.body.len() } else { 0 };
             page.push(item);
         }
-        let full = page.len() >= keys_max || bytes >= PAGE_BYTES_MAX || visits >= PAGE_VISITS_MAX;
-        if full {
-            let limit_reached = page.len() >= wanted.limit;
+        let is_full = page.len() >= keys_max || bytes >= PAGE_BYTES_MAX || visits >= PAGE_VISITS_MAX;
+        if is_full {
+            let limit_reached = page.len() >= limits.limit;
             return (page, (!limit_reached && items.peek().is_some()).then_some(key));
         }
     }
@@ -190,7 +190,7 @@ mod tests {
 
     use super::*;
 
-    const ALL: Wanted = Wanted {
+    const ALL: PageLimits = PageLimits {
         keys_max: PAGE_KEYS_MAX,
         limit: usize::MAX,
         values: true,
@@ -228,14 +228,14 @@ mod tests {
 
     /// Returns the sizes of the pages of a whole scan. Panics if a key is missing, repeated or out
     /// of order.
-    fn pages(rows: &[Row], wanted: Wanted) -> Vec<usize> {
+    fn pages(rows: &[Row], limits: PageLimits) -> Vec<usize> {
         let (mut sizes, mut seen, mut next) = (Vec::new(), Vec::new(), None);
         loop {
-            let (page, following) = cut(
+            let (page, following) = take_page(
                 after(rows, next),
-                Wanted {
-                    limit: wanted.limit - seen.len(),
-                    ..wanted
+                PageLimits {
+                    limit: limits.limit - seen.len(),
+                    ..limits
                 },
             );
             sizes.push(page.len());
@@ -247,9 +247,9 @@ mod tests {
         }
         let expected: Vec<_> = rows
             .iter()
-            .filter(|row| !wanted.conflicts || row.siblings > 1)
+            .filter(|row| !limits.conflicts || row.siblings > 1)
             .map(|row| row.key.clone())
-            .take(wanted.limit)
+            .take(limits.limit)
             .collect();
         assert_eq!(seen, expected);
         sizes
@@ -268,7 +268,7 @@ mod tests {
         assert_eq!(pages(&rows(3, PAGE_BYTES_MAX / 2, |_| 1), ALL), [2, 1]);
         assert_eq!(pages(&rows(3, 2 * PAGE_BYTES_MAX, |_| 1), ALL), [1, 1, 1]);
         assert_eq!(
-            pages(&rows(3, 2 * PAGE_BYTES_MAX, |_| 1), Wanted { values: false, ..ALL }),
+            pages(&rows(3, 2 * PAGE_BYTES_MAX, |_| 1), PageLimits { values: false, ..ALL }),
             [3]
         );
     }
@@ -276,15 +276,15 @@ mod tests {
     #[test]
     fn a_limit_ends_the_scan() {
         let rows = rows(600, 10, |_| 1);
-        assert_eq!(pages(&rows, Wanted { limit: 0, ..ALL }), [0]);
-        assert_eq!(pages(&rows, Wanted { limit: 1, ..ALL }), [1]);
-        assert_eq!(pages(&rows, Wanted { limit: 256, ..ALL }), [256]);
-        assert_eq!(pages(&rows, Wanted { limit: 300, ..ALL }), [256, 44]);
+        assert_eq!(pages(&rows, PageLimits { limit: 0, ..ALL }), [0]);
+        assert_eq!(pages(&rows, PageLimits { limit: 1, ..ALL }), [1]);
+        assert_eq!(pages(&rows, PageLimits { limit: 256, ..ALL }), [256]);
+        assert_eq!(pages(&rows, PageLimits { limit: 300, ..ALL }), [256, 44]);
     }
 
     #[test]
     fn a_search_for_conflicts_visits_a_bounded_number_of_keys_per_page() {
-        let conflicts = Wanted { conflicts: true, ..ALL };
+        let conflicts = PageLimits { conflicts: true, ..ALL };
         let rows = rows(PAGE_VISITS_MAX + 1, 10, |n| if n % 10_000 == 0 { 2 } else { 1 });
         assert_eq!(pages(&rows, conflicts), [2, 0]);
     }

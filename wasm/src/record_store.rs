@@ -39,12 +39,12 @@ extern "C" {
 
 /// The records of one store. They are closed when the storage and its readers are dropped.
 #[derive(Clone, Debug)]
-pub struct RecordStore(Rc<Open>);
+pub struct RecordStore(Rc<CloseOnDrop>);
 
 #[derive(Debug)]
-struct Open(JsRecordStore);
+struct CloseOnDrop(JsRecordStore);
 
-impl Drop for Open {
+impl Drop for CloseOnDrop {
     fn drop(&mut self) {
         self.0.close();
     }
@@ -53,11 +53,11 @@ impl Drop for Open {
 impl RecordStore {
     /// Wraps the object, and closes it at the end.
     pub fn new(records: JsRecordStore) -> Self {
-        Self(Rc::new(Open(records)))
+        Self(Rc::new(CloseOnDrop(records)))
     }
 }
 
-fn failed(error: &JsValue) -> StorageError {
+fn storage_error(error: &JsValue) -> StorageError {
     let code = Reflect::get(error, &"code".into()).ok();
     match code.and_then(|code| code.as_string()).as_deref() {
         Some("ENOSPC" | "EDQUOT") => StorageError::Full {
@@ -80,10 +80,10 @@ impl Storage for RecordStore {
     }
 
     fn read(&mut self, after: Option<&[u8]>) -> Pending<Result<Vec<Record>, StorageError>> {
-        let (open, after) = (Rc::clone(&self.0), after.map(Uint8Array::from));
+        let (store, after) = (Rc::clone(&self.0), after.map(Uint8Array::from));
         Box::pin(async move {
-            let found = open.0.read(after, READ_BYTES as u32).await;
-            let found: Array = found.map_err(|error| failed(&error))?.unchecked_into();
+            let found = store.0.read(after, READ_BYTES as u32).await;
+            let found: Array = found.map_err(|error| storage_error(&error))?.unchecked_into();
             let record = |record: JsValue| {
                 let record: Array = record.unchecked_into();
                 (bytes(&record.get(0)), bytes(&record.get(1)))
@@ -93,7 +93,7 @@ impl Storage for RecordStore {
     }
 
     fn write(&mut self, transaction: Arc<Transaction>) -> Pending<Result<(), StorageError>> {
-        let open = Rc::clone(&self.0);
+        let store = Rc::clone(&self.0);
         Box::pin(async move {
             let guard = transaction.guard.as_deref().map(Uint8Array::from);
             let (keys, records) = (Array::new(), Array::new());
@@ -102,8 +102,8 @@ impl Storage for RecordStore {
                 let record = record.as_ref().map(|record| Uint8Array::from(&record[..]));
                 records.push(&record.map_or(JsValue::UNDEFINED, JsValue::from));
             }
-            let written = open.0.write(guard, keys, records).await;
-            let is_written = written.map_err(|error| failed(&error))?.is_truthy();
+            let written = store.0.write(guard, keys, records).await;
+            let is_written = written.map_err(|error| storage_error(&error))?.is_truthy();
             is_written.then_some(()).ok_or(StorageError::Superseded)
         })
     }
@@ -115,9 +115,9 @@ impl Storage for RecordStore {
 
 impl StorageReader for RecordStore {
     fn last(&self, upto: &[u8]) -> Pending<Result<Option<Record>, StorageError>> {
-        let (open, upto) = (Rc::clone(&self.0), Uint8Array::from(upto));
+        let (store, upto) = (Rc::clone(&self.0), Uint8Array::from(upto));
         Box::pin(async move {
-            let found = open.0.last(upto).await.map_err(|error| failed(&error))?;
+            let found = store.0.last(upto).await.map_err(|error| storage_error(&error))?;
             if found.is_undefined() {
                 return Ok(None);
             }

@@ -95,7 +95,7 @@ mod tests {
 
     #[test]
     fn parses_the_peer_and_its_circuit() {
-        for (given, circuit) in [
+        for (text, circuit) in [
             (
                 "/ip4/127.0.0.1/tcp/1/ws/p2p/RELAY/p2p-circuit/webrtc/p2p/PEER",
                 Some("/ip4/127.0.0.1/tcp/1/ws/p2p/RELAY/p2p-circuit/p2p/PEER"),
@@ -107,15 +107,15 @@ mod tests {
             ),
             ("/webrtc/p2p/PEER", None),
         ] {
-            let destination = Destination::parse(&address(given)).expect(given);
-            assert_eq!(destination.peer.to_string(), PEER, "{given}");
-            assert_eq!(destination.circuit.as_ref().map(short).as_deref(), circuit, "{given}");
+            let destination = Destination::parse(&address(text)).expect(text);
+            assert_eq!(destination.peer.to_string(), PEER, "{text}");
+            assert_eq!(destination.circuit.as_ref().map(short).as_deref(), circuit, "{text}");
         }
     }
 
     #[test]
     fn rejects_addresses_of_other_transports() {
-        for given in [
+        for text in [
             "",
             "/webrtc",
             "/p2p/PEER",
@@ -124,13 +124,13 @@ mod tests {
             "/ip4/127.0.0.1/tcp/1/ws/p2p/RELAY/webrtc/p2p/PEER",
             "/ip4/127.0.0.1/udp/1/webrtc-direct/p2p/PEER",
         ] {
-            assert_eq!(Destination::parse(&address(given)), None, "{given}");
+            assert_eq!(Destination::parse(&address(text)), None, "{text}");
         }
     }
 
     #[test]
     fn distinguishes_circuits_from_direct_connections() {
-        for (given, expected) in [
+        for (text, expected) in [
             ("/ip4/127.0.0.1/tcp/1/ws/p2p/RELAY", false),
             ("/ip4/127.0.0.1/tcp/1/ws/p2p/RELAY/p2p-circuit", true),
             ("/ip4/127.0.0.1/tcp/1/ws/p2p/RELAY/p2p-circuit/p2p/PEER", true),
@@ -139,7 +139,7 @@ mod tests {
             ("/webrtc/p2p/MEMBER/p2p-circuit/p2p/PEER", true),
             ("/webrtc/p2p/MEMBER/p2p-circuit/webrtc/p2p/PEER", false),
         ] {
-            assert_eq!(is_circuit(&address(given)), expected, "{given}");
+            assert_eq!(is_circuit(&address(text)), expected, "{text}");
         }
     }
 

@@ -27,7 +27,7 @@ use crate::{
     config::{IceServer, SharedConfig},
     error::Error,
     handler::{Handler, Incoming, Open},
-    request::{DialRequest, NOTICES_MAX, Notice, Request},
+    request::{DialRequest, LISTENER_EVENTS_MAX, ListenerEvent, Request},
     turn::TurnPeers,
 };
 
@@ -47,7 +47,7 @@ pub struct Behaviour {
     addresses: Vec<Multiaddr>,
     listener: Option<Listener>,
     /// Whether there is a listener. Shared with the handlers.
-    listening: Arc<AtomicBool>,
+    is_listening: Arc<AtomicBool>,
     actions: VecDeque<ToSwarm<Infallible, Open>>,
 }
 
@@ -58,10 +58,10 @@ struct Dialling {
 
 /// The connection to the transport, while it listens.
 struct Listener {
-    notices: mpsc::Sender<Notice>,
-    /// Notices that the transport has not accepted yet: one for each address on which the swarm
+    events: mpsc::Sender<ListenerEvent>,
+    /// Events that the transport has not accepted yet: one for each address on which the swarm
     /// listens, and a few streams.
-    backlog: VecDeque<Notice>,
+    backlog: VecDeque<ListenerEvent>,
 }
 
 impl Behaviour {
@@ -86,29 +86,29 @@ impl Behaviour {
             dialling: HashMap::new(),
             addresses: Vec::new(),
             listener: None,
-            listening: Arc::default(),
+            is_listening: Arc::default(),
             actions: VecDeque::new(),
         }
     }
 
     fn dial(&mut self, request: DialRequest) {
-        let DialRequest { to, answer } = request;
+        let DialRequest { to, reply } = request;
         // Use the newest circuit, or wait for one that is being dialled, or else dial a new one.
         if let Some(connection) = self.circuits.get(&to.peer).and_then(|circuits| circuits.last()) {
             self.actions.push_back(ToSwarm::NotifyHandler {
                 peer_id: to.peer,
                 handler: NotifyHandler::One(*connection),
-                event: Open(answer),
+                event: Open(reply),
             });
             return;
         }
         if let Some(dialling) = self.dialling.values_mut().find(|dialling| dialling.peer == to.peer) {
-            dialling.requests.push(DialRequest { to, answer });
+            dialling.requests.push(DialRequest { to, reply });
             return;
         }
         let Some(circuit) = to.circuit.clone() else {
             let reason = "none is open, and the address names no relay to dial one".to_owned();
-            let _ = answer.send(Err(Error::NoCircuit { peer: to.peer, reason }));
+            let _ = reply.send(Err(Error::NoCircuit { peer: to.peer, reason }));
             return;
         };
         let dial = DialOpts::peer_id(to.peer)
@@ -118,23 +118,23 @@ impl Behaviour {
             .build();
         let dialling = Dialling {
             peer: to.peer,
-            requests: vec![DialRequest { to, answer }],
+            requests: vec![DialRequest { to, reply }],
         };
         self.dialling.insert(dial.connection_id(), dialling);
         self.actions.push_back(ToSwarm::Dial { opts: dial });
     }
 
-    fn listen(&mut self, notices: mpsc::Sender<Notice>) {
-        let backlog = self.addresses.iter().cloned().map(Notice::NewAddress).collect();
-        self.listener = Some(Listener { notices, backlog });
-        self.listening.store(true, Ordering::Relaxed);
+    fn listen(&mut self, events: mpsc::Sender<ListenerEvent>) {
+        let backlog = self.addresses.iter().cloned().map(ListenerEvent::NewAddress).collect();
+        self.listener = Some(Listener { events, backlog });
+        self.is_listening.store(true, Ordering::Relaxed);
         let confirmed = self.addresses.iter().cloned().map(ToSwarm::ExternalAddrConfirmed);
         self.actions.extend(confirmed);
     }
 
     fn unlisten(&mut self) {
         self.listener = None;
-        self.listening.store(false, Ordering::Relaxed);
+        self.is_listening.store(false, Ordering::Relaxed);
         let expired = self.addresses.iter().cloned().map(ToSwarm::ExternalAddrExpired);
         self.actions.extend(expired);
     }
@@ -148,7 +148,7 @@ impl Behaviour {
         }
         self.addresses.push(address.clone());
         if let Some(listener) = &mut self.listener {
-            listener.backlog.push_back(Notice::NewAddress(address.clone()));
+            listener.backlog.push_back(ListenerEvent::NewAddress(address.clone()));
             self.actions.push_back(ToSwarm::ExternalAddrConfirmed(address));
         }
     }
@@ -163,7 +163,9 @@ impl Behaviour {
             return;
         }
         if let Some(listener) = &mut self.listener {
-            listener.backlog.push_back(Notice::AddressExpired(address.clone()));
+            listener
+                .backlog
+                .push_back(ListenerEvent::AddressExpired(address.clone()));
             self.actions.push_back(ToSwarm::ExternalAddrExpired(address));
         }
     }
@@ -171,10 +173,10 @@ impl Behaviour {
     /// Returns the handler for a new circuit, with the requests that have waited for it.
     fn handler(&mut self, connection: ConnectionId) -> THandler<Self> {
         let waiting = self.dialling.remove(&connection).into_iter();
-        let answers = waiting
+        let replies = waiting
             .flat_map(|dialling| dialling.requests)
-            .map(|request| request.answer);
-        Either::Left(Handler::new(self.listening.clone(), answers))
+            .map(|request| request.reply);
+        Either::Left(Handler::new(self.is_listening.clone(), replies))
     }
 }
 
@@ -237,7 +239,7 @@ impl NetworkBehaviour for Behaviour {
                 };
                 for request in requests {
                     let reason = error.to_string();
-                    let _ = request.answer.send(Err(Error::NoCircuit { peer, reason }));
+                    let _ = request.reply.send(Err(Error::NoCircuit { peer, reason }));
                 }
             }
             FromSwarm::NewListenAddr(NewListenAddr { addr, .. }) => self.add_address(addr),
@@ -252,8 +254,8 @@ impl NetworkBehaviour for Behaviour {
             Either::Right(never) => unreachable(never),
         };
         match &mut self.listener {
-            Some(listener) if listener.backlog.len() < NOTICES_MAX => {
-                listener.backlog.push_back(Notice::Incoming { from, stream });
+            Some(listener) if listener.backlog.len() < LISTENER_EVENTS_MAX => {
+                listener.backlog.push_back(ListenerEvent::Incoming { from, stream });
             }
             _ => tracing::debug!(%from, "not listening, or too many requests; resetting the signalling stream"),
         }
@@ -275,7 +277,7 @@ impl NetworkBehaviour for Behaviour {
             }
             match self.requests.poll_next_unpin(cx) {
                 Poll::Ready(Some(Request::Dial(request))) => self.dial(request),
-                Poll::Ready(Some(Request::Listen(notices))) => self.listen(notices),
+                Poll::Ready(Some(Request::Listen(events))) => self.listen(events),
                 // The transport was dropped together with its swarm, or there is nothing to do.
                 Poll::Ready(None) | Poll::Pending => return Poll::Pending,
             }
@@ -284,14 +286,14 @@ impl NetworkBehaviour for Behaviour {
 }
 
 impl Listener {
-    /// Sends as many notices as the transport accepts. Returns an error if the transport does not
+    /// Sends as many events as the transport accepts. Returns an error if the transport does not
     /// listen any longer.
     fn poll(&mut self, cx: &mut Context<'_>) -> Result<(), mpsc::SendError> {
-        while self.notices.poll_ready(cx)?.is_ready() {
-            let Some(notice) = self.backlog.pop_front() else {
+        while self.events.poll_ready(cx)?.is_ready() {
+            let Some(event) = self.backlog.pop_front() else {
                 break;
             };
-            self.notices.start_send(notice)?;
+            self.events.start_send(event)?;
         }
         Ok(())
     }

@@ -18,7 +18,7 @@ use web_time::Instant;
 
 use crate::{
     framing::{Flag, PAYLOAD_BYTES_MAX, encode_flag, encode_payload},
-    js_error::words,
+    js_error::error_message,
     state::State,
 };
 
@@ -41,20 +41,20 @@ const LINGER_MAX: Duration = Duration::from_secs(10);
 
 /// State that all channels of a connection share.
 #[derive(Default)]
-pub(crate) struct Common {
+pub(crate) struct SharedState {
     /// The size of the unread data, as [`State::unread_cost`] counts it.
     unread: Cell<usize>,
     /// A reusable buffer for encoding frames.
     frame: RefCell<Vec<u8>>,
     /// Whether a channel has ended, closed or lost its stream since the connection's last check.
-    pub(crate) ended: Cell<bool>,
+    pub(crate) needs_sweep: Cell<bool>,
     /// Wakes the task of the connection.
     pub(crate) driver: AtomicWaker,
 }
 
-impl Common {
-    fn end(&self) {
-        self.ended.set(true);
+impl SharedState {
+    fn notify_ended(&self) {
+        self.needs_sweep.set(true);
         self.driver.wake();
     }
 }
@@ -62,12 +62,12 @@ impl Common {
 /// A data channel.
 pub(crate) struct Channel {
     channel: RtcDataChannel,
-    common: Rc<Common>,
+    shared: Rc<SharedState>,
     state: RefCell<State>,
     phase: Cell<Phase>,
     /// Time at which the channel is released, whatever the other side does. Set when its stream is
     /// dropped or when closing starts.
-    forgotten: Cell<Option<Instant>>,
+    release_at: Cell<Option<Instant>>,
     reader: AtomicWaker,
     writer: AtomicWaker,
     _on_message: Closure<dyn FnMut(MessageEvent)>,
@@ -84,7 +84,7 @@ enum Phase {
 }
 
 impl Channel {
-    pub(crate) fn new(channel: RtcDataChannel, common: Rc<Common>) -> Rc<Self> {
+    pub(crate) fn new(channel: RtcDataChannel, shared: Rc<SharedState>) -> Rc<Self> {
         Rc::new_cyclic(|this: &Weak<Self>| {
             channel.set_binary_type(RtcDataChannelType::Arraybuffer);
             channel.set_buffered_amount_low_threshold(UNSENT_BYTES_LOW);
@@ -112,9 +112,9 @@ impl Channel {
             Self {
                 phase: Cell::new(phase(&channel)),
                 channel,
-                common,
+                shared,
                 state: RefCell::default(),
-                forgotten: Cell::default(),
+                release_at: Cell::default(),
                 reader: AtomicWaker::new(),
                 writer: AtomicWaker::new(),
                 _on_message: on_message,
@@ -140,11 +140,11 @@ impl Channel {
         }
         let payload = &bytes[..bytes.len().min(PAYLOAD_BYTES_MAX)];
         if !payload.is_empty() {
-            let mut frame = self.common.frame.borrow_mut();
+            let mut frame = self.shared.frame.borrow_mut();
             encode_payload(payload, &mut frame);
             self.channel
                 .send_with_u8_array(&frame)
-                .map_err(|error| io::Error::new(io::ErrorKind::ConnectionReset, words(&error)))?;
+                .map_err(|error| io::Error::new(io::ErrorKind::ConnectionReset, error_message(&error)))?;
         }
         Poll::Ready(Ok(payload.len()))
     }
@@ -153,7 +153,7 @@ impl Channel {
     pub(crate) fn poll_finish(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(self.poll_open(cx));
         let flag = self.update(State::finish);
-        self.say(flag);
+        self.send_flag(flag);
         let finished = self.state.borrow().finished();
         if finished.is_none() {
             self.writer.register(cx.waker());
@@ -165,9 +165,9 @@ impl Channel {
     /// its half too, or until a deadline.
     pub(crate) fn abandon(&self) {
         let flag = self.update(State::abandon);
-        self.say(flag);
-        self.forget(Instant::now());
-        self.common.end();
+        self.send_flag(flag);
+        self.schedule_release(Instant::now());
+        self.shared.notify_ended();
     }
 
     /// Returns the channel's number within the connection, or `None` while the channel opens.
@@ -188,29 +188,29 @@ impl Channel {
         if self.phase.get() == Phase::Open {
             self.phase.set(Phase::Closing);
             self.channel.close();
-            self.forget(now);
+            self.schedule_release(now);
         }
     }
 
-    fn forget(&self, now: Instant) {
-        self.forgotten.set(Some(now + LINGER_MAX));
+    fn schedule_release(&self, now: Instant) {
+        self.release_at.set(Some(now + LINGER_MAX));
     }
 
     /// Handles the end of the connection. Browsers do not always report it to each channel.
-    pub(crate) fn lose(&self) {
+    pub(crate) fn on_lost(&self) {
         self.phase.set(Phase::Closed);
-        self.update(State::lose);
+        self.update(State::on_lost);
         self.wake();
     }
 
     /// Returns the time at which the channel can be released. A closed channel can be released
     /// immediately. A channel with a stream, or one that waits to be closed by the side that opened
     /// it, has no such time.
-    pub(crate) fn kept_until(&self, now: Instant) -> Option<Instant> {
+    pub(crate) fn release_time(&self, now: Instant) -> Option<Instant> {
         match self.phase.get() {
             Phase::Closed => Some(now),
             _ if self.is_ended() => None,
-            _ => self.forgotten.get(),
+            _ => self.release_at.get(),
         }
     }
 
@@ -221,24 +221,24 @@ impl Channel {
             // that the state reports a malformed frame.
             Err(_) => Bytes::from_static(&[0xff; 10]),
         };
-        let room = UNREAD_BYTES_MAX.saturating_sub(self.common.unread.get());
-        let answer = self.update(|state| state.receive(message, room));
-        self.say(answer);
+        let capacity = UNREAD_BYTES_MAX.saturating_sub(self.shared.unread.get());
+        let reply = self.update(|state| state.receive(message, capacity));
+        self.send_flag(reply);
         self.wake();
     }
 
     fn on_change(&self) {
         match phase(&self.channel) {
             Phase::Closed => {
-                self.lose();
-                self.common.end();
+                self.on_lost();
+                self.shared.notify_ended();
             }
             Phase::Open if self.phase.get() == Phase::Opening => {
                 self.phase.set(Phase::Open);
                 // If the stream was dropped while the channel opened, the reset is still to be
                 // sent.
                 if self.state.borrow().is_done() {
-                    self.say(Some(Flag::Reset));
+                    self.send_flag(Some(Flag::Reset));
                 }
                 self.wake();
             }
@@ -257,7 +257,7 @@ impl Channel {
     /// Sends a flag. If the stream has then ended, reports the channel to the connection, which
     /// closes the channels that this side opened. A channel on which the other side violates the
     /// protocol is closed immediately.
-    fn say(&self, flag: Option<Flag>) {
+    fn send_flag(&self, flag: Option<Flag>) {
         if self.phase.get() != Phase::Open {
             return;
         }
@@ -267,10 +267,10 @@ impl Channel {
             let _ = self.channel.send_with_u8_array(&encode_flag(flag));
         }
         let state = self.state.borrow();
-        if state.is_misused() {
+        if state.has_protocol_violation() {
             self.close(Instant::now());
         } else if state.is_done() {
-            self.common.end();
+            self.shared.notify_ended();
         }
     }
 
@@ -279,8 +279,8 @@ impl Channel {
         let mut state = self.state.borrow_mut();
         let before = state.unread_cost();
         let result = change(&mut state);
-        let unread = self.common.unread.get() + state.unread_cost() - before;
-        self.common.unread.set(unread);
+        let unread = self.shared.unread.get() + state.unread_cost() - before;
+        self.shared.unread.set(unread);
         result
     }
 
@@ -297,8 +297,8 @@ impl Drop for Channel {
         self.channel.set_onbufferedamountlow(None);
         self.channel.set_onclose(None);
         self.channel.close();
-        let unread = self.common.unread.get() - self.state.borrow().unread_cost();
-        self.common.unread.set(unread);
+        let unread = self.shared.unread.get() - self.state.borrow().unread_cost();
+        self.shared.unread.set(unread);
     }
 }
 

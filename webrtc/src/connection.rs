@@ -54,7 +54,7 @@ impl StreamMuxer for Connection {
                 .linger
                 .as_mut()
                 .is_some_and(|delay| delay.poll_unpin(cx).is_ready());
-            if !self.peer.poll_ended(cx)? && !elapsed {
+            if !self.peer.poll_needs_sweep(cx)? && !elapsed {
                 return Poll::Pending;
             }
             // A channel has ended, or a deadline has passed: close and release channels.

@@ -78,17 +78,19 @@ pub(crate) fn encode_flag(flag: Flag) -> [u8; 3] {
 /// frames.
 #[derive(Default)]
 pub(crate) struct Decoder {
-    /// The rest of the last message.
-    whole: Bytes,
+    message_rest: Bytes,
     /// The beginning of an incomplete frame. At most one of the two buffers contains data.
     partial: BytesMut,
 }
 
 impl Decoder {
     pub(crate) fn push(&mut self, message: Bytes) {
-        debug_assert!(self.whole.is_empty(), "all frames must be read before the next message");
+        debug_assert!(
+            self.message_rest.is_empty(),
+            "all frames must be read before the next message"
+        );
         if self.partial.is_empty() {
-            self.whole = message;
+            self.message_rest = message;
         } else {
             self.partial.extend_from_slice(&message);
         }
@@ -97,17 +99,17 @@ impl Decoder {
     /// Returns the next complete frame, or `None` if more data is needed.
     pub(crate) fn next(&mut self) -> Result<Option<Frame>, Malformed> {
         let buffered = if self.partial.is_empty() {
-            &self.whole[..]
+            &self.message_rest[..]
         } else {
             &self.partial[..]
         };
-        let Some((head, body)) = measure(buffered)? else {
+        let Some((head, body)) = frame_lengths(buffered)? else {
             // Keep the incomplete frame in a buffer that can grow.
-            self.partial.extend_from_slice(&std::mem::take(&mut self.whole));
+            self.partial.extend_from_slice(&std::mem::take(&mut self.message_rest));
             return Ok(None);
         };
         let mut frame = if self.partial.is_empty() {
-            self.whole.split_to(head + body)
+            self.message_rest.split_to(head + body)
         } else {
             self.partial.split_to(head + body).freeze()
         };
@@ -118,7 +120,7 @@ impl Decoder {
 
 /// Returns the size of the length prefix and of the frame behind it. Returns `None` if the frame is
 /// incomplete. A frame that is too long is rejected before the rest of it arrives.
-fn measure(buffered: &[u8]) -> Result<Option<(usize, usize)>, Malformed> {
+fn frame_lengths(buffered: &[u8]) -> Result<Option<(usize, usize)>, Malformed> {
     let (body, rest) = match unsigned_varint::decode::usize(buffered) {
         Ok(decoded) => decoded,
         Err(unsigned_varint::decode::Error::Insufficient) => return Ok(None),
@@ -217,9 +219,9 @@ mod tests {
             let mut messages = Vec::new();
             let mut rest = &bytes[..];
             for cut in cuts.iter().cycle() {
-                let (message, left) = rest.split_at((*cut).min(rest.len()));
+                let (message, tail) = rest.split_at((*cut).min(rest.len()));
                 messages.push(message);
-                rest = left;
+                rest = tail;
                 if rest.is_empty() {
                     break;
                 }

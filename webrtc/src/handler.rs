@@ -19,7 +19,7 @@ use libp2p_swarm::{
     handler::{ConnectionEvent, DialUpgradeError, FullyNegotiatedInbound, FullyNegotiatedOutbound},
 };
 
-use crate::{error::Error, request::Answer, signaling};
+use crate::{error::Error, request::StreamSender, signaling};
 
 /// Maximum number of incoming signalling streams that wait for the behaviour. The other side has no
 /// reason to open a second one before the first has failed.
@@ -28,15 +28,15 @@ const INCOMING_MAX: usize = 4;
 /// The handler of a circuit.
 pub struct Handler {
     /// Whether the transport listens. If not, the signalling protocol is not offered.
-    listening: Arc<AtomicBool>,
-    dials: VecDeque<Answer>,
+    is_listening: Arc<AtomicBool>,
+    dials: VecDeque<StreamSender>,
     incoming: VecDeque<Stream>,
 }
 
 impl Handler {
-    pub(crate) fn new(listening: Arc<AtomicBool>, dials: impl IntoIterator<Item = Answer>) -> Self {
+    pub(crate) fn new(is_listening: Arc<AtomicBool>, dials: impl IntoIterator<Item = StreamSender>) -> Self {
         Self {
-            listening,
+            is_listening,
             dials: dials.into_iter().collect(),
             incoming: VecDeque::new(),
         }
@@ -45,7 +45,7 @@ impl Handler {
 
 /// A request to open a signalling stream.
 #[derive(Debug)]
-pub struct Open(pub(crate) Answer);
+pub struct Open(pub(crate) StreamSender);
 
 /// A signalling stream that the other side has opened.
 pub struct Incoming(pub(crate) Stream);
@@ -62,10 +62,10 @@ impl ConnectionHandler for Handler {
     type InboundProtocol = Either<ReadyUpgrade<StreamProtocol>, DeniedUpgrade>;
     type OutboundProtocol = ReadyUpgrade<StreamProtocol>;
     type InboundOpenInfo = ();
-    type OutboundOpenInfo = Answer;
+    type OutboundOpenInfo = StreamSender;
 
     fn listen_protocol(&self) -> SubstreamProtocol<Self::InboundProtocol> {
-        let protocol = if self.listening.load(Ordering::Relaxed) {
+        let protocol = if self.is_listening.load(Ordering::Relaxed) {
             Either::Left(ReadyUpgrade::new(signaling::PROTOCOL))
         } else {
             Either::Right(DeniedUpgrade)
@@ -78,13 +78,13 @@ impl ConnectionHandler for Handler {
         !self.dials.is_empty()
     }
 
-    fn on_behaviour_event(&mut self, Open(answer): Open) {
-        self.dials.push_back(answer);
+    fn on_behaviour_event(&mut self, Open(reply): Open) {
+        self.dials.push_back(reply);
     }
 
     fn on_connection_event(
         &mut self,
-        event: ConnectionEvent<'_, Self::InboundProtocol, Self::OutboundProtocol, (), Answer>,
+        event: ConnectionEvent<'_, Self::InboundProtocol, Self::OutboundProtocol, (), StreamSender>,
     ) {
         match event {
             ConnectionEvent::FullyNegotiatedInbound(FullyNegotiatedInbound { protocol, .. }) => match protocol {
@@ -114,10 +114,10 @@ impl ConnectionHandler for Handler {
     fn poll(
         &mut self,
         _: &mut Context<'_>,
-    ) -> Poll<ConnectionHandlerEvent<Self::OutboundProtocol, Answer, Self::ToBehaviour>> {
-        if let Some(answer) = self.dials.pop_front() {
+    ) -> Poll<ConnectionHandlerEvent<Self::OutboundProtocol, StreamSender, Self::ToBehaviour>> {
+        if let Some(reply) = self.dials.pop_front() {
             return Poll::Ready(ConnectionHandlerEvent::OutboundSubstreamRequest {
-                protocol: SubstreamProtocol::new(ReadyUpgrade::new(signaling::PROTOCOL), answer),
+                protocol: SubstreamProtocol::new(ReadyUpgrade::new(signaling::PROTOCOL), reply),
             });
         }
         if let Some(stream) = self.incoming.pop_front() {

@@ -19,13 +19,13 @@ use crate::{
     connection::Connection,
     error::{ConnectionError, Error},
     peer::{Change, Peer, Role},
-    signaling::{CANDIDATES_MAX, Kind, Message, Signals},
+    signaling::{CANDIDATES_MAX, Kind, Message, SignalingStream},
     turn::TurnPeers,
 };
 
 /// Time for which the dialler keeps the signalling stream open after it is connected. A listener
 /// that sees the end of the stream before it is connected itself gives up.
-const FAREWELL_PATIENCE: Duration = Duration::from_secs(5);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The state of one handshake.
 pub(crate) struct Handshake {
@@ -48,10 +48,10 @@ impl Handshake {
     pub(crate) async fn run(
         &self,
         remote: PeerId,
-        side: LocalBoxFuture<'_, Result<Peer, Error>>,
+        future: LocalBoxFuture<'_, Result<Peer, Error>>,
     ) -> Result<(PeerId, Connection), Error> {
         let after = self.config.handshake_timeout;
-        let result = match select(side, Delay::new(after)).await {
+        let result = match select(future, Delay::new(after)).await {
             Either::Left((result, _)) => result,
             Either::Right(_) => Err(Error::TimedOut { after }),
         };
@@ -76,8 +76,8 @@ impl Handshake {
         }
     }
 
-    fn record(&self, candidate: &str, is_theirs: bool) {
-        self.candidates.borrow_mut().get_or_insert_default()[usize::from(is_theirs)].add(candidate);
+    fn record(&self, candidate: &str, is_remote: bool) {
+        self.candidates.borrow_mut().get_or_insert_default()[usize::from(is_remote)].add(candidate);
     }
 }
 
@@ -86,23 +86,23 @@ pub(crate) async fn dial<S>(stream: S, handshake: &Handshake) -> Result<Peer, Er
 where
     S: AsyncRead + AsyncWrite + Unpin + 'static,
 {
-    let mut signals = Signals::new(stream);
+    let mut signaling = SignalingStream::new(stream);
     let mut peer = Peer::new(&handshake.config, Role::Dialler)?;
     let offer = peer.offer().await?;
-    signals
+    signaling
         .send(Kind::SdpOffer, offer.get_sdp().unwrap_or_default())
         .await?;
     peer.set_local(&offer).await?;
-    let answer = expect(&mut signals, Kind::SdpAnswer, "expected an SDP answer").await?;
+    let answer = expect(&mut signaling, Kind::SdpAnswer, "expected an SDP answer").await?;
     peer.set_remote(RtcSdpType::Answer, &answer).await?;
-    exchange_candidates(handshake, &peer, &mut signals, Role::Dialler).await?;
+    exchange_candidates(handshake, &peer, &mut signaling, Role::Dialler).await?;
     spawn_local(async move {
-        let patience = Delay::new(FAREWELL_PATIENCE);
-        let farewell = async {
-            while let Ok(Some(_)) = signals.receive().await {}
-            signals.close().await
+        let timeout = Delay::new(CLOSE_TIMEOUT);
+        let close = async {
+            while let Ok(Some(_)) = signaling.receive().await {}
+            signaling.close().await
         };
-        select(pin!(farewell), patience).await;
+        select(pin!(close), timeout).await;
     });
     Ok(peer)
 }
@@ -112,57 +112,57 @@ pub(crate) async fn accept<S>(stream: S, handshake: &Handshake) -> Result<Peer, 
 where
     S: AsyncRead + AsyncWrite + Unpin + 'static,
 {
-    let mut signals = Signals::new(stream);
+    let mut signaling = SignalingStream::new(stream);
     let mut peer = Peer::new(&handshake.config, Role::Listener)?;
-    let offer = expect(&mut signals, Kind::SdpOffer, "expected an SDP offer").await?;
+    let offer = expect(&mut signaling, Kind::SdpOffer, "expected an SDP offer").await?;
     peer.set_remote(RtcSdpType::Offer, &offer).await?;
     let answer = peer.answer().await?;
-    signals
+    signaling
         .send(Kind::SdpAnswer, answer.get_sdp().unwrap_or_default())
         .await?;
     peer.set_local(&answer).await?;
-    exchange_candidates(handshake, &peer, &mut signals, Role::Listener).await?;
+    exchange_candidates(handshake, &peer, &mut signaling, Role::Listener).await?;
     spawn_local(async move {
-        select(pin!(signals.close()), Delay::new(FAREWELL_PATIENCE)).await;
+        select(pin!(signaling.close()), Delay::new(CLOSE_TIMEOUT)).await;
     });
     Ok(peer)
 }
 
-async fn expect<S>(signals: &mut Signals<S>, kind: Kind, otherwise: &'static str) -> Result<String, Error>
+async fn expect<S>(signaling: &mut SignalingStream<S>, kind: Kind, error_text: &'static str) -> Result<String, Error>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let message = signals.receive().await?.ok_or(Error::Protocol(otherwise))?;
-    message.expect(kind, otherwise)
+    let message = signaling.receive().await?.ok_or(Error::Protocol(error_text))?;
+    message.expect(kind, error_text)
 }
 
 /// Exchanges ICE candidates with the other side until the connection is open.
 async fn exchange_candidates<S>(
     handshake: &Handshake,
     peer: &Peer,
-    signals: &mut Signals<S>,
+    signaling: &mut SignalingStream<S>,
     role: Role,
 ) -> Result<(), Error>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let mut received = 0;
-    let mut ended = false;
+    let mut is_stream_closed = false;
     loop {
         let step = poll_fn(|cx| {
             if let Poll::Ready(change) = peer.poll_change(cx, role) {
                 return Poll::Ready(change.map(Step::Change).map_err(Error::from));
             }
-            if ended {
+            if is_stream_closed {
                 return Poll::Pending;
             }
-            signals.poll_receive(cx).map_ok(Step::Message)
+            signaling.poll_receive(cx).map_ok(Step::Message)
         });
         match step.await? {
             Step::Change(Change::Connected) => return Ok(()),
-            Step::Change(Change::Candidate(json)) if !ended => {
+            Step::Change(Change::Candidate(json)) if !is_stream_closed => {
                 handshake.record(&json, false);
-                signals.send(Kind::IceCandidate, json).await?;
+                signaling.send(Kind::IceCandidate, json).await?;
             }
             Step::Change(Change::Candidate(_)) => {}
             Step::Message(Some(message)) => {
@@ -176,7 +176,7 @@ where
             }
             // The other side has sent all its candidates. One of them may still lead to a
             // connection.
-            Step::Message(None) => ended = true,
+            Step::Message(None) => is_stream_closed = true,
         }
     }
 }

@@ -3,8 +3,7 @@
 use js_sys::Reflect;
 use wasm_bindgen::JsValue;
 
-/// Returns the message of a thrown value.
-pub(crate) fn words(thrown: &JsValue) -> String {
+pub(crate) fn error_message(thrown: &JsValue) -> String {
     let message = Reflect::get(thrown, &"message".into()).ok();
     message
         .and_then(|message| message.as_string())

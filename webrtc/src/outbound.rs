@@ -27,7 +27,7 @@ const ENDED_MAX: usize = 128;
 /// Maximum time for which new channels wait until the ended ones are closed. A browser without a
 /// response repeats its request after 0.4 and 1.2 seconds. Channels that are still open after that
 /// will hardly close.
-const CLOSING_MAX: Duration = Duration::from_secs(3);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The channels, in the order in which they were opened.
 #[derive(Default)]
@@ -65,7 +65,7 @@ impl Outbound {
     /// Returns the time of the next deadline.
     pub(crate) fn sweep(&mut self, now: Instant) -> Option<Instant> {
         self.closing = match self.closing.take() {
-            Some(closing) => closing.proceed(now),
+            Some(closing) => closing.advance(now),
             None => self.close_ended(now),
         };
         let next = sweep(&mut self.channels, now);
@@ -83,17 +83,17 @@ impl Outbound {
         let closing = Closing {
             others: others.cloned().collect(),
             last: last.clone(),
-            until: now + CLOSING_MAX,
+            until: now + CLOSE_TIMEOUT,
         };
         closing.others.iter().for_each(|channel| channel.close(now));
-        closing.proceed(now)
+        closing.advance(now)
     }
 }
 
 impl Closing {
     /// Closes the last channel once the others are closed. Returns `None` when all are closed or
     /// the time limit is reached.
-    fn proceed(mut self, now: Instant) -> Option<Self> {
+    fn advance(mut self, now: Instant) -> Option<Self> {
         self.others.retain(|channel| !channel.is_closed());
         if self.others.is_empty() {
             self.last.close(now);
@@ -104,6 +104,6 @@ impl Closing {
 
 /// Releases channels whose deadline has passed. Returns the next deadline.
 pub(crate) fn sweep(channels: &mut Vec<Rc<Channel>>, now: Instant) -> Option<Instant> {
-    channels.retain(|channel| channel.kept_until(now).is_none_or(|until| until > now));
-    channels.iter().filter_map(|channel| channel.kept_until(now)).min()
+    channels.retain(|channel| channel.release_time(now).is_none_or(|until| until > now));
+    channels.iter().filter_map(|channel| channel.release_time(now)).min()
 }

@@ -18,20 +18,19 @@ use web_sys::{
 use web_time::Instant;
 
 use crate::{
-    channel::{Channel, Common},
+    channel::{Channel, SharedState},
     config::Config,
     error::{ConnectionError, Error},
-    js_error::words,
+    js_error::error_message,
     outbound::{Outbound, sweep},
     signaling::CANDIDATES_MAX,
 };
 
 /// The label of a data channel that the dialler creates, because the browser only connects if there
 /// is one. It carries no data.
-const INIT: &str = "init";
+const INIT_LABEL: &str = "init";
 
-/// The label of the data channels that carry streams.
-const STREAM: &str = "";
+const STREAM_LABEL: &str = "";
 
 /// Maximum number of open channels from the other side: as many as browsers have numbers for.
 const INBOUND_MAX: usize = 512;
@@ -48,7 +47,7 @@ pub(crate) fn is_supported() -> bool {
 /// A peer connection. Dropping it closes the connection.
 pub(crate) struct Peer {
     pub(crate) connection: RtcPeerConnection,
-    told: Rc<Told>,
+    state: Rc<EventState>,
     /// The dialler's `init` channel. It stays open: closing it while streams are being opened has
     /// stalled browsers and lost channels.
     _init: Option<RtcDataChannel>,
@@ -69,9 +68,9 @@ const PAGE_HIDE: &str = "pagehide";
 
 /// State that the browser's events have reported.
 #[derive(Default)]
-struct Told {
-    connected: Cell<bool>,
-    ended: Cell<Option<ConnectionError>>,
+struct EventState {
+    is_connected: Cell<bool>,
+    end_reason: Cell<Option<ConnectionError>>,
     candidates: RefCell<VecDeque<String>>,
     /// The other side's `init` channel.
     init: RefCell<Option<RtcDataChannel>>,
@@ -79,7 +78,7 @@ struct Told {
     /// The open channels: `inbound` were opened by the other side, `outbound` by this one.
     inbound: RefCell<Vec<Rc<Channel>>>,
     outbound: RefCell<Outbound>,
-    common: Rc<Common>,
+    shared: Rc<SharedState>,
     handshake: AtomicWaker,
     /// Wakers of the tasks that wait for a stream from the other side, and for room to open one.
     acceptor: AtomicWaker,
@@ -117,19 +116,19 @@ impl Peer {
             return Err(Error::Unsupported);
         }
         let connection = RtcPeerConnection::new_with_configuration(&configuration(config))
-            .map_err(|error| refused("new RTCPeerConnection", &error))?;
-        let told = Rc::<Told>::default();
+            .map_err(|error| browser_error("new RTCPeerConnection", &error))?;
+        let state = Rc::<EventState>::default();
         let on_candidate = Closure::<dyn FnMut(RtcPeerConnectionIceEvent)>::new({
-            let told = told.clone();
-            move |event: RtcPeerConnectionIceEvent| told.on_candidate(&event)
+            let state = state.clone();
+            move |event: RtcPeerConnectionIceEvent| state.on_candidate(&event)
         });
         let on_channel = Closure::<dyn FnMut(RtcDataChannelEvent)>::new({
-            let told = told.clone();
-            move |event: RtcDataChannelEvent| told.on_channel(event.channel())
+            let state = state.clone();
+            move |event: RtcDataChannelEvent| state.on_channel(event.channel())
         });
         let on_change = Closure::<dyn FnMut(Event)>::new({
-            let (told, connection) = (told.clone(), connection.clone());
-            move |_| told.on_change(&connection)
+            let (state, connection) = (state.clone(), connection.clone());
+            move |_| state.on_change(&connection)
         });
         connection.set_onicecandidate(Some(on_candidate.as_ref().unchecked_ref()));
         connection.set_ondatachannel(Some(on_channel.as_ref().unchecked_ref()));
@@ -140,7 +139,7 @@ impl Peer {
         });
         let mut peer = Self {
             connection,
-            told,
+            state,
             _init: None,
             sctp: None,
             _on_candidate: on_candidate,
@@ -150,10 +149,10 @@ impl Peer {
         };
         page()
             .add_event_listener_with_callback(PAGE_HIDE, peer.on_page_hide.as_ref().unchecked_ref())
-            .map_err(|error| refused("addEventListener", &error))?;
+            .map_err(|error| browser_error("addEventListener", &error))?;
         if role == Role::Dialler {
-            let init = peer.create_channel(INIT);
-            peer._init = Some(init.map_err(|error| refused("createDataChannel", &error))?);
+            let init = peer.create_channel(INIT_LABEL);
+            peer._init = Some(init.map_err(|error| browser_error("createDataChannel", &error))?);
         }
         Ok(peer)
     }
@@ -214,17 +213,17 @@ impl Peer {
 
     /// Returns the next event of the handshake.
     pub(crate) fn poll_change(&self, cx: &mut Context<'_>, role: Role) -> Poll<Result<Change, ConnectionError>> {
-        let told = &self.told;
-        told.handshake.register(cx.waker());
-        if let Some(error) = told.ended.get() {
+        let state = &self.state;
+        state.handshake.register(cx.waker());
+        if let Some(error) = state.end_reason.get() {
             return Poll::Ready(Err(error));
         }
         // For the listener, the dialler's channel is the first sign over the new connection. Only
         // then does the listener know that the dialler is connected, too.
-        if told.connected.get() && (role == Role::Dialler || told.heard()) {
+        if state.is_connected.get() && (role == Role::Dialler || state.has_remote_channel()) {
             return Poll::Ready(Ok(Change::Connected));
         }
-        match told.candidates.borrow_mut().pop_front() {
+        match state.candidates.borrow_mut().pop_front() {
             Some(candidate) => Poll::Ready(Ok(Change::Candidate(candidate))),
             None => Poll::Pending,
         }
@@ -232,9 +231,9 @@ impl Peer {
 
     /// Returns the next stream that the other side has opened.
     pub(crate) fn poll_accept(&self, cx: &mut Context<'_>) -> Poll<Result<Rc<Channel>, ConnectionError>> {
-        self.check()?;
-        self.told.acceptor.register(cx.waker());
-        match self.told.incoming.borrow_mut().pop_front() {
+        self.ensure_open()?;
+        self.state.acceptor.register(cx.waker());
+        match self.state.incoming.borrow_mut().pop_front() {
             Some(channel) => Poll::Ready(Ok(channel)),
             None => Poll::Pending,
         }
@@ -242,16 +241,19 @@ impl Peer {
 
     /// Opens a new stream, when there is room for one.
     pub(crate) fn poll_open(&self, cx: &mut Context<'_>) -> Poll<Result<Rc<Channel>, ConnectionError>> {
-        self.check()?;
-        self.told.opener.register(cx.waker());
-        let mut outbound = self.told.outbound.borrow_mut();
+        self.ensure_open()?;
+        self.state.opener.register(cx.waker());
+        let mut outbound = self.state.outbound.borrow_mut();
         if !outbound.has_room() {
             return Poll::Pending;
         }
-        let channel = match self.create_channel(STREAM) {
+        let channel = match self.create_channel(STREAM_LABEL) {
             Ok(channel) => channel,
             Err(error) => {
-                tracing::debug!(error = words(&error), "the browser did not create a data channel");
+                tracing::debug!(
+                    error = error_message(&error),
+                    "the browser did not create a data channel"
+                );
                 // All channel numbers may be in use. The end of another channel then frees one.
                 if outbound.is_empty() {
                     return Poll::Ready(Err(ConnectionError::NoChannel));
@@ -259,7 +261,7 @@ impl Peer {
                 return Poll::Pending;
             }
         };
-        let channel = Channel::new(channel, self.told.common.clone());
+        let channel = Channel::new(channel, self.state.shared.clone());
         outbound.push(channel.clone());
         Poll::Ready(Ok(channel))
     }
@@ -267,19 +269,19 @@ impl Peer {
     /// Closes ended channels and releases those whose deadline has passed. Returns the next
     /// deadline.
     pub(crate) fn sweep(&self, now: Instant) -> Option<Instant> {
-        let told = &self.told;
-        told.common.ended.set(false);
-        let inbound = sweep(&mut told.inbound.borrow_mut(), now);
-        let outbound = told.outbound.borrow_mut().sweep(now);
-        told.opener.wake();
+        let state = &self.state;
+        state.shared.needs_sweep.set(false);
+        let inbound = sweep(&mut state.inbound.borrow_mut(), now);
+        let outbound = state.outbound.borrow_mut().sweep(now);
+        state.opener.wake();
         inbound.into_iter().chain(outbound).min()
     }
 
     /// Returns whether a change requires a call of [`Self::sweep`], apart from its deadline.
-    pub(crate) fn poll_ended(&self, cx: &mut Context<'_>) -> Result<bool, ConnectionError> {
-        self.told.common.driver.register(cx.waker());
-        self.check()?;
-        Ok(self.told.common.ended.get())
+    pub(crate) fn poll_needs_sweep(&self, cx: &mut Context<'_>) -> Result<bool, ConnectionError> {
+        self.state.shared.driver.register(cx.waker());
+        self.ensure_open()?;
+        Ok(self.state.shared.needs_sweep.get())
     }
 
     /// Closes the connection and removes its event handlers.
@@ -293,11 +295,11 @@ impl Peer {
             let _ = sctp.remove_event_listener_with_callback("statechange", listener);
         }
         self.connection.close();
-        self.told.end(ConnectionError::Closed);
+        self.state.end(ConnectionError::Closed);
     }
 
-    fn check(&self) -> Result<(), ConnectionError> {
-        self.told.ended.get().map_or(Ok(()), Err)
+    fn ensure_open(&self) -> Result<(), ConnectionError> {
+        self.state.end_reason.get().map_or(Ok(()), Err)
     }
 
     fn create_channel(&self, label: &str) -> Result<RtcDataChannel, JsValue> {
@@ -333,7 +335,7 @@ fn page() -> EventTarget {
     js_sys::global().unchecked_into()
 }
 
-impl Told {
+impl EventState {
     fn on_candidate(&self, event: &RtcPeerConnectionIceEvent) {
         // `None` or an empty candidate marks the end of the candidates. The other side does not
         // need to know: it tries each candidate as it arrives.
@@ -352,7 +354,7 @@ impl Told {
     }
 
     fn on_channel(&self, channel: RtcDataChannel) {
-        if channel.label() == INIT && self.init.borrow().is_none() {
+        if channel.label() == INIT_LABEL && self.init.borrow().is_none() {
             self.init.replace(Some(channel));
             self.handshake.wake();
             return;
@@ -363,7 +365,7 @@ impl Told {
             channel.close();
             return;
         }
-        let channel = Channel::new(channel, self.common.clone());
+        let channel = Channel::new(channel, self.shared.clone());
         inbound.push(channel.clone());
         incoming.push_back(channel);
         self.acceptor.wake();
@@ -372,7 +374,7 @@ impl Told {
 
     fn on_change(&self, connection: &RtcPeerConnection) {
         match connection.connection_state() {
-            RtcPeerConnectionState::Connected => self.connected.set(true),
+            RtcPeerConnectionState::Connected => self.is_connected.set(true),
             RtcPeerConnectionState::Failed => self.end(ConnectionError::Failed),
             RtcPeerConnectionState::Closed => self.end(ConnectionError::Closed),
             // The state `disconnected` is temporary: the path may recover.
@@ -385,30 +387,31 @@ impl Told {
         self.handshake.wake();
     }
 
-    /// Returns whether the other side has opened a channel.
-    fn heard(&self) -> bool {
+    fn has_remote_channel(&self) -> bool {
         self.init.borrow().is_some() || !self.inbound.borrow().is_empty()
     }
 
-    fn end(&self, why: ConnectionError) {
-        if self.ended.get().is_none() {
-            self.ended.set(Some(why));
+    fn end(&self, reason: ConnectionError) {
+        if self.end_reason.get().is_none() {
+            self.end_reason.set(Some(reason));
         }
         self.incoming.borrow_mut().clear();
-        self.inbound.borrow().iter().for_each(|channel| channel.lose());
-        self.outbound.borrow().iter().for_each(|channel| channel.lose());
-        for waker in [&self.handshake, &self.acceptor, &self.opener, &self.common.driver] {
+        self.inbound.borrow().iter().for_each(|channel| channel.on_lost());
+        self.outbound.borrow().iter().for_each(|channel| channel.on_lost());
+        for waker in [&self.handshake, &self.acceptor, &self.opener, &self.shared.driver] {
             waker.wake();
         }
     }
 }
 
 async fn call(name: &'static str, promise: Promise) -> Result<JsValue, Error> {
-    JsFuture::from(promise).await.map_err(|error| refused(name, &error))
+    JsFuture::from(promise)
+        .await
+        .map_err(|error| browser_error(name, &error))
 }
 
-fn refused(call: &'static str, error: &JsValue) -> Error {
-    let reason = words(error);
+fn browser_error(call: &'static str, error: &JsValue) -> Error {
+    let reason = error_message(error);
     Error::Browser { call, reason }
 }
 

@@ -59,21 +59,21 @@ impl Message {
     }
 
     /// Returns the data if the message is of this kind, and otherwise an error with the text
-    /// `otherwise`.
-    pub(crate) fn expect(self, kind: Kind, otherwise: &'static str) -> Result<String, Error> {
+    /// `error_text`.
+    pub(crate) fn expect(self, kind: Kind, error_text: &'static str) -> Result<String, Error> {
         if self.kind != Some(kind as i32) {
-            return Err(Error::Protocol(otherwise));
+            return Err(Error::Protocol(error_text));
         }
         Ok(self.data.unwrap_or_default())
     }
 }
 
 /// A signalling stream.
-pub(crate) struct Signals<S> {
+pub(crate) struct SignalingStream<S> {
     stream: Framed<S, prost_codec::Codec<Message>>,
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Signals<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> SignalingStream<S> {
     pub(crate) fn new(stream: S) -> Self {
         Self {
             stream: Framed::new(stream, prost_codec::Codec::new(MESSAGE_BYTES_MAX)),
@@ -81,7 +81,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Signals<S> {
     }
 
     pub(crate) async fn send(&mut self, kind: Kind, data: String) -> Result<(), Error> {
-        self.stream.send(Message::new(kind, data)).await.map_err(broken)
+        self.stream
+            .send(Message::new(kind, data))
+            .await
+            .map_err(signaling_error)
     }
 
     /// Returns the next message, or `None` when the other side has closed its half of the stream.
@@ -91,16 +94,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Signals<S> {
 
     pub(crate) fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Message>, Error>> {
         let message = ready!(self.stream.poll_next_unpin(cx));
-        Poll::Ready(message.transpose().map_err(broken))
+        Poll::Ready(message.transpose().map_err(signaling_error))
     }
 
     /// Closes this side's half of the stream.
     pub(crate) async fn close(&mut self) -> Result<(), Error> {
-        self.stream.close().await.map_err(broken)
+        self.stream.close().await.map_err(signaling_error)
     }
 }
 
-fn broken(error: prost_codec::Error) -> Error {
+fn signaling_error(error: prost_codec::Error) -> Error {
     Error::Signaling(io::Error::from(error))
 }
 
@@ -112,7 +115,7 @@ mod tests {
     use super::*;
 
     fn received(bytes: &[u8]) -> Result<Option<Message>, Error> {
-        block_on(Signals::new(Cursor::new(bytes.to_vec())).receive())
+        block_on(SignalingStream::new(Cursor::new(bytes.to_vec())).receive())
     }
 
     #[test]
@@ -123,7 +126,7 @@ mod tests {
             (Kind::IceCandidate, "null", b"\x08\x08\x02\x12\x04null"),
         ] {
             let mut stream = Cursor::new(Vec::new());
-            block_on(Signals::new(&mut stream).send(kind, data.into())).unwrap();
+            block_on(SignalingStream::new(&mut stream).send(kind, data.into())).unwrap();
             assert_eq!(stream.into_inner(), expected);
             let message = received(expected).unwrap().expect("a message");
             assert_eq!(message.expect(kind, "").unwrap(), data);
@@ -163,15 +166,15 @@ mod tests {
     proptest! {
         #[test]
         fn random_bytes_cause_no_panic(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
-            let mut signals = Signals::new(Cursor::new(bytes));
-            while let Ok(Some(_)) = block_on(signals.receive()) {}
+            let mut signaling = SignalingStream::new(Cursor::new(bytes));
+            while let Ok(Some(_)) = block_on(signaling.receive()) {}
         }
     }
 
     #[test]
     fn closes_its_half_of_the_stream() {
         let mut stream = Cursor::new(Vec::new());
-        block_on(Signals::new(&mut stream).close()).unwrap();
+        block_on(SignalingStream::new(&mut stream).close()).unwrap();
         block_on(stream.close()).unwrap();
     }
 }

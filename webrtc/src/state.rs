@@ -9,7 +9,8 @@
 //!          └── STOP_SENDING received ──▶ Stopped ── close ──▶ Finishing
 //! ```
 //!
-//! A [`Break`] ends both halves at once: a RESET, sent or received, or the loss of the channel.
+//! An abort ([`AbortReason`]) ends both halves at once: a RESET, sent or received, or the loss of
+//! the channel.
 
 use std::{collections::VecDeque, io};
 
@@ -32,7 +33,7 @@ pub(crate) struct State {
     decoder: Decoder,
     read: Read,
     write: Write,
-    broken: Option<Break>,
+    abort_reason: Option<AbortReason>,
     unread: VecDeque<Bytes>,
     unread_cost: usize,
 }
@@ -61,7 +62,7 @@ enum Write {
 
 /// The reason why a stream ended early.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Break {
+enum AbortReason {
     /// The other side has reset the stream.
     Reset,
     /// This side has reset the stream, because too much data was unread.
@@ -74,9 +75,9 @@ enum Break {
     Lost,
 }
 
-impl Break {
+impl AbortReason {
     fn error(self) -> io::Error {
-        let (kind, words) = match self {
+        let (kind, message) = match self {
             Self::Reset => (io::ErrorKind::ConnectionReset, "the other side reset the stream"),
             Self::Overrun => (
                 io::ErrorKind::ConnectionAborted,
@@ -89,44 +90,44 @@ impl Break {
                 "the data channel was closed before the end of the stream",
             ),
         };
-        io::Error::new(kind, words)
+        io::Error::new(kind, message)
     }
 }
 
 impl State {
-    /// Processes a message of the channel. `room` is the number of bytes by which the unread data
-    /// of the whole connection may still grow. Returns the flag to send in response, if any.
-    pub(crate) fn receive(&mut self, message: Bytes, room: usize) -> Option<Flag> {
-        if self.broken.is_some() {
+    /// Processes a message of the channel. `capacity` is the number of bytes by which the unread
+    /// data of the whole connection may still grow. Returns the flag to send in response, if any.
+    pub(crate) fn receive(&mut self, message: Bytes, capacity: usize) -> Option<Flag> {
+        if self.abort_reason.is_some() {
             return None;
         }
-        let room = self.unread_cost + room;
-        let mut answer = None;
+        let capacity = self.unread_cost + capacity;
+        let mut reply = None;
         self.decoder.push(message);
         loop {
             let frame = match self.decoder.next() {
                 Ok(Some(frame)) => frame,
-                Ok(None) => return answer,
-                Err(_) => return self.give_up(Break::Malformed),
+                Ok(None) => return reply,
+                Err(_) => return self.reset(AbortReason::Malformed),
             };
             let flag = frame.known_flag();
             let payload = frame.into_payload();
             if self.read == Read::Open && !payload.is_empty() {
                 self.unread_cost += cost(&payload);
                 self.unread.push_back(payload);
-                if self.unread_cost > room.min(UNREAD_BYTES_MAX) {
-                    return self.give_up(Break::Overrun);
+                if self.unread_cost > capacity.min(UNREAD_BYTES_MAX) {
+                    return self.reset(AbortReason::Overrun);
                 }
             }
             match flag {
                 Some(Flag::Fin) => {
                     self.read = Read::Finished;
-                    answer = Some(Flag::FinAck);
+                    reply = Some(Flag::FinAck);
                 }
                 Some(Flag::StopSending) if self.write == Write::Open => self.write = Write::Stopped,
                 Some(Flag::FinAck) if self.write == Write::Finishing => self.write = Write::Finished,
                 Some(Flag::Reset) => {
-                    self.break_off(Break::Reset);
+                    self.abort(AbortReason::Reset);
                     return None;
                 }
                 Some(Flag::StopSending | Flag::FinAck) | None => {}
@@ -136,26 +137,26 @@ impl State {
 
     /// Handles the end of the channel, which the other side may have closed, or which ended with
     /// its connection.
-    pub(crate) fn lose(&mut self) {
+    pub(crate) fn on_lost(&mut self) {
         // If both sides have sent a FIN, the other side may close the channel before its FIN_ACK is
         // delivered.
         if self.write == Write::Finishing && self.read == Read::Finished {
             self.write = Write::Finished;
         }
-        if !self.is_done() && self.broken.is_none() {
+        if !self.is_done() && self.abort_reason.is_none() {
             // Data that was received before can still be read.
-            self.broken = Some(Break::Lost);
+            self.abort_reason = Some(AbortReason::Lost);
         }
     }
 
     /// Handles the drop of the stream by its owner. Returns the flag to send, if any.
     pub(crate) fn abandon(&mut self) -> Option<Flag> {
-        self.forget();
-        if self.broken.is_some() {
+        self.discard_unread();
+        if self.abort_reason.is_some() {
             return None;
         }
         match (self.write, self.read) {
-            (Write::Open | Write::Stopped, _) => self.give_up(Break::Dropped),
+            (Write::Open | Write::Stopped, _) => self.reset(AbortReason::Dropped),
             (_, Read::Open) => {
                 self.read = Read::Discarding;
                 Some(Flag::StopSending)
@@ -178,19 +179,19 @@ impl State {
                 self.unread.pop_front();
             }
         }
-        match (filled, self.read, self.broken) {
+        match (filled, self.read, self.abort_reason) {
             (1.., _, _) => Some(Ok(filled)),
             (0, Read::Finished, _) => Some(Ok(0)),
-            (0, _, Some(why)) => Some(Err(why.error())),
+            (0, _, Some(reason)) => Some(Err(reason.error())),
             (0, _, None) => buffer.is_empty().then_some(Ok(0)),
         }
     }
 
     /// Returns an error if no more bytes may be sent.
     pub(crate) fn writable(&self) -> io::Result<()> {
-        let closed = |words| Err(io::Error::new(io::ErrorKind::BrokenPipe, words));
-        match (self.broken, self.write) {
-            (Some(why), _) => Err(why.error()),
+        let closed = |message| Err(io::Error::new(io::ErrorKind::BrokenPipe, message));
+        match (self.abort_reason, self.write) {
+            (Some(reason), _) => Err(reason.error()),
             (None, Write::Open) => Ok(()),
             (None, Write::Stopped) => closed("the other side has stopped reading"),
             (None, Write::Finishing | Write::Finished) => closed("the stream was closed for writing"),
@@ -199,7 +200,7 @@ impl State {
 
     /// Closes the stream for writing. Returns the flag to send, if any.
     pub(crate) fn finish(&mut self) -> Option<Flag> {
-        if self.broken.is_none() && matches!(self.write, Write::Open | Write::Stopped) {
+        if self.abort_reason.is_none() && matches!(self.write, Write::Open | Write::Stopped) {
             self.write = Write::Finishing;
             return Some(Flag::Fin);
         }
@@ -208,9 +209,9 @@ impl State {
 
     /// Returns whether all written bytes have been acknowledged, or `None` if that is still open.
     pub(crate) fn finished(&self) -> Option<io::Result<()>> {
-        match (self.write, self.broken) {
+        match (self.write, self.abort_reason) {
             (Write::Finished, _) => Some(Ok(())),
-            (_, Some(why)) => Some(Err(why.error())),
+            (_, Some(reason)) => Some(Err(reason.error())),
             _ => None,
         }
     }
@@ -218,13 +219,13 @@ impl State {
     /// Returns whether both halves have ended, so that the channel can be closed.
     pub(crate) fn is_done(&self) -> bool {
         let ended = self.write == Write::Finished && self.read == Read::Finished;
-        ended || self.broken.is_some_and(|why| why != Break::Lost)
+        ended || self.abort_reason.is_some_and(|reason| reason != AbortReason::Lost)
     }
 
     /// Returns whether this side has reset the stream because of the data that it received. The
     /// other side may continue to send such data.
-    pub(crate) fn is_misused(&self) -> bool {
-        matches!(self.broken, Some(Break::Overrun | Break::Malformed))
+    pub(crate) fn has_protocol_violation(&self) -> bool {
+        matches!(self.abort_reason, Some(AbortReason::Overrun | AbortReason::Malformed))
     }
 
     /// Returns the size of the unread data, including the overhead of each frame.
@@ -232,19 +233,19 @@ impl State {
         self.unread_cost
     }
 
-    fn give_up(&mut self, why: Break) -> Option<Flag> {
-        self.break_off(why);
+    fn reset(&mut self, reason: AbortReason) -> Option<Flag> {
+        self.abort(reason);
         Some(Flag::Reset)
     }
 
-    fn break_off(&mut self, why: Break) {
-        self.broken.get_or_insert(why);
+    fn abort(&mut self, reason: AbortReason) {
+        self.abort_reason.get_or_insert(reason);
         if self.read == Read::Open {
-            self.forget();
+            self.discard_unread();
         }
     }
 
-    fn forget(&mut self) {
+    fn discard_unread(&mut self) {
         self.unread = VecDeque::new();
         self.unread_cost = 0;
     }
@@ -261,17 +262,17 @@ mod tests {
     use super::*;
     use crate::framing::{PAYLOAD_BYTES_MAX, encode_flag, encode_payload};
 
-    const ROOM: usize = usize::MAX / 2;
+    const CAPACITY: usize = usize::MAX / 2;
 
     impl State {
         fn data(&mut self, payload: &[u8]) -> Option<Flag> {
             let mut frame = Vec::new();
             encode_payload(payload, &mut frame);
-            self.receive(frame.into(), ROOM)
+            self.receive(frame.into(), CAPACITY)
         }
 
         fn flag(&mut self, flag: Flag) -> Option<Flag> {
-            self.receive(Bytes::copy_from_slice(&encode_flag(flag)), ROOM)
+            self.receive(Bytes::copy_from_slice(&encode_flag(flag)), CAPACITY)
         }
 
         /// Returns the result of the next read: bytes, the kind of an error, or `None` if nothing
@@ -388,7 +389,7 @@ mod tests {
     fn a_lost_channel_is_an_error_after_the_received_data() {
         let mut state = State::default();
         state.data(b"half");
-        state.lose();
+        state.on_lost();
         assert_eq!(state.next(), Some(Ok(b"half".to_vec())));
         assert_eq!(state.next(), Some(Err(io::ErrorKind::ConnectionReset)));
         assert!(state.writable().is_err());
@@ -400,12 +401,12 @@ mod tests {
         let mut state = State::default();
         state.flag(Flag::Fin);
         state.finish();
-        state.lose();
+        state.on_lost();
         assert_eq!(state.close(), Some(Ok(())));
 
         let mut unanswered = State::default();
         unanswered.finish();
-        unanswered.lose();
+        unanswered.on_lost();
         assert_eq!(unanswered.close(), Some(Err(io::ErrorKind::ConnectionReset)));
     }
 
@@ -414,13 +415,13 @@ mod tests {
         for payload in [&[0; PAYLOAD_BYTES_MAX][..], &[0]] {
             let mut state = State::default();
             let mut frames = 0;
-            let answer = loop {
+            let reply = loop {
                 frames += 1;
                 if let Some(flag) = state.data(payload) {
                     break flag;
                 }
             };
-            assert_eq!(answer, Flag::Reset);
+            assert_eq!(reply, Flag::Reset);
             assert_eq!(frames, UNREAD_BYTES_MAX / (payload.len() + UNREAD_BYTES_PER_FRAME) + 1);
             assert_eq!(state.unread_cost(), 0);
             assert_eq!(state.next(), Some(Err(io::ErrorKind::ConnectionAborted)));
@@ -442,7 +443,10 @@ mod tests {
     #[test]
     fn resets_the_stream_after_an_invalid_frame() {
         let mut state = State::default();
-        assert_eq!(state.receive(Bytes::from_static(&[0xff; 10]), ROOM), Some(Flag::Reset));
+        assert_eq!(
+            state.receive(Bytes::from_static(&[0xff; 10]), CAPACITY),
+            Some(Flag::Reset)
+        );
         assert_eq!(state.next(), Some(Err(io::ErrorKind::InvalidData)));
     }
 
@@ -468,7 +472,7 @@ mod tests {
             let mut state = State::default();
             for (index, message) in messages.into_iter().enumerate() {
                 let was_done = state.is_done();
-                state.receive(message.into(), ROOM);
+                state.receive(message.into(), CAPACITY);
                 prop_assert!(state.is_done() || !was_done);
                 if index < reads {
                     state.read(&mut [0; 3]);

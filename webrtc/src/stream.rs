@@ -15,7 +15,7 @@ use send_wrapper::SendWrapper;
 use crate::channel::Channel;
 
 /// Time in which the other side must acknowledge the end of a stream. js-libp2p waits as long.
-const FIN_ACK_PATIENCE: Duration = Duration::from_secs(10);
+const FIN_ACK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A stream of a direct connection, on a data channel of its own.
 ///
@@ -24,14 +24,14 @@ const FIN_ACK_PATIENCE: Duration = Duration::from_secs(10);
 /// closed for writing resets it.
 pub struct Stream {
     channel: SendWrapper<Rc<Channel>>,
-    patience: Option<Delay>,
+    fin_ack_timer: Option<Delay>,
 }
 
 impl Stream {
     pub(crate) fn new(channel: Rc<Channel>) -> Self {
         Self {
             channel: SendWrapper::new(channel),
-            patience: None,
+            fin_ack_timer: None,
         }
     }
 }
@@ -59,12 +59,12 @@ impl AsyncWrite for Stream {
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if let Poll::Ready(finished) = self.channel.poll_finish(cx) {
-            self.patience = None;
+            self.fin_ack_timer = None;
             return Poll::Ready(finished);
         }
-        let patience = self.patience.get_or_insert_with(|| Delay::new(FIN_ACK_PATIENCE));
-        ready!(patience.poll_unpin(cx));
-        self.patience = None;
+        let fin_ack_timer = self.fin_ack_timer.get_or_insert_with(|| Delay::new(FIN_ACK_TIMEOUT));
+        ready!(fin_ack_timer.poll_unpin(cx));
+        self.fin_ack_timer = None;
         Poll::Ready(Err(io::Error::new(
             io::ErrorKind::TimedOut,
             "the other side did not acknowledge the end of the stream",

@@ -27,7 +27,7 @@ use crate::{
     error::Error,
     handshake::{self, Handshake},
     peer::is_supported,
-    request::{DialRequest, NOTICES_MAX, Notice, REQUESTS_MAX, Request},
+    request::{DialRequest, LISTENER_EVENTS_MAX, ListenerEvent, REQUESTS_MAX, Request},
     turn::TurnPeers,
 };
 
@@ -66,9 +66,9 @@ pub struct Transport {
 
 struct Listener {
     id: ListenerId,
-    notices: mpsc::Receiver<Notice>,
+    events: mpsc::Receiver<ListenerEvent>,
     /// Whether the listener was removed but the swarm has not been notified yet.
-    closed: bool,
+    is_closed: bool,
 }
 
 impl libp2p_core::Transport for Transport {
@@ -87,12 +87,12 @@ impl libp2p_core::Transport for Transport {
         if self.listener.is_some() {
             return Err(TransportError::Other(Error::AlreadyListening));
         }
-        let (notices, received) = mpsc::channel(NOTICES_MAX);
-        self.pending = Some(Request::Listen(notices));
+        let (events, received) = mpsc::channel(LISTENER_EVENTS_MAX);
+        self.pending = Some(Request::Listen(events));
         self.listener = Some(Listener {
             id,
-            notices: received,
-            closed: false,
+            events: received,
+            is_closed: false,
         });
         Ok(())
     }
@@ -100,8 +100,8 @@ impl libp2p_core::Transport for Transport {
     fn remove_listener(&mut self, id: ListenerId) -> bool {
         let listener = self.listener.as_mut().filter(|listener| listener.id == id);
         listener.is_some_and(|listener| {
-            listener.notices.close();
-            !std::mem::replace(&mut listener.closed, true)
+            listener.events.close();
+            !std::mem::replace(&mut listener.is_closed, true)
         })
     }
 
@@ -115,17 +115,17 @@ impl libp2p_core::Transport for Transport {
         let mut requests = self.requests.clone();
         let peer = to.peer;
         let stream = async move {
-            let (answer, answered) = oneshot::channel();
-            let request = Request::Dial(DialRequest { to, answer });
+            let (reply, response) = oneshot::channel();
+            let request = Request::Dial(DialRequest { to, reply });
             requests.send(request).await.map_err(|_| Error::BehaviourDropped)?;
-            answered.await.map_err(|_| Error::NoCircuit {
+            response.await.map_err(|_| Error::NoCircuit {
                 peer,
                 reason: "the circuit was closed before the signalling stream was open".into(),
             })?
         };
         let dial = async move {
-            let side = async { handshake::dial(stream.await?, &state).await };
-            state.run(peer, side.boxed_local()).await
+            let future = async { handshake::dial(stream.await?, &state).await };
+            state.run(peer, future.boxed_local()).await
         };
         // `SendWrapper` is sound here: the browser's objects never leave this thread, the only one
         // in WebAssembly.
@@ -145,33 +145,33 @@ impl libp2p_core::Transport for Transport {
             return Poll::Pending;
         };
         let listener_id = listener.id;
-        if listener.closed {
+        if listener.is_closed {
             this.listener = None;
             let reason = Ok(());
             return Poll::Ready(TransportEvent::ListenerClosed { listener_id, reason });
         }
         loop {
-            let Poll::Ready(Some(notice)) = listener.notices.poll_next_unpin(cx) else {
+            let Poll::Ready(Some(event)) = listener.events.poll_next_unpin(cx) else {
                 return Poll::Pending;
             };
-            return Poll::Ready(match notice {
-                Notice::NewAddress(listen_addr) => TransportEvent::NewAddress {
+            return Poll::Ready(match event {
+                ListenerEvent::NewAddress(listen_addr) => TransportEvent::NewAddress {
                     listener_id,
                     listen_addr,
                 },
-                Notice::AddressExpired(listen_addr) => TransportEvent::AddressExpired {
+                ListenerEvent::AddressExpired(listen_addr) => TransportEvent::AddressExpired {
                     listener_id,
                     listen_addr,
                 },
-                Notice::Incoming { from, .. } if Arc::strong_count(&this.incoming) > INCOMING_MAX => {
+                ListenerEvent::Incoming { from, .. } if Arc::strong_count(&this.incoming) > INCOMING_MAX => {
                     tracing::debug!(%from, "too many incoming connections; resetting the signalling stream");
                     continue;
                 }
-                Notice::Incoming { from, stream } => {
+                ListenerEvent::Incoming { from, stream } => {
                     let state = Handshake::new(this.config.lock().clone(), this.turn_peers.clone());
-                    let place = this.incoming.clone();
+                    let slot = this.incoming.clone();
                     let accept = async move {
-                        let _place = place;
+                        let _slot = slot;
                         state.run(from, handshake::accept(stream, &state).boxed_local()).await
                     };
                     TransportEvent::Incoming {

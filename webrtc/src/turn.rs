@@ -27,7 +27,7 @@ mod browser {
     use super::*;
 
     /// Browsers may change to a better pair of candidates later, and not all have an event for it.
-    const CHECK_EVERY: Duration = Duration::from_secs(2);
+    const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
     impl TurnPeers {
         /// Keeps the entry of a connection up to date until it is closed. Resolves after the first
@@ -36,8 +36,8 @@ mod browser {
             let mut is_listed = false;
             let mut update = move |uses_turn| {
                 let mut peers = self.lock();
-                if let Some(at) = peers.iter().position(|other| is_listed && *other == peer) {
-                    peers.swap_remove(at);
+                if let Some(index) = peers.iter().position(|other| is_listed && *other == peer) {
+                    peers.swap_remove(index);
                 }
                 peers.extend(Some(peer).filter(|_| uses_turn));
                 is_listed = uses_turn;
@@ -46,7 +46,7 @@ mod browser {
             spawn_local(async move {
                 while connection.connection_state() != RtcPeerConnectionState::Closed {
                     update(uses_turn(&connection).await);
-                    Delay::new(CHECK_EVERY).await;
+                    Delay::new(CHECK_INTERVAL).await;
                 }
                 update(false);
             });

@@ -3,7 +3,7 @@
 //! Members are dialled through the relays that reported them. Those that a linked member has
 //! introduced are dialled through it if there is no relay, or if the relay does not lead to them.
 //!
-//! A node does not connect to all members. It seeks [`MEMBERS_WANTED`] links, chosen at random,
+//! A node does not connect to all members. It seeks [`MEMBERS_TARGET`] links, chosen at random,
 //! because gossip over a random mesh reaches all members in a few hops, while a full mesh costs
 //! each node one link for every member. Incoming connections are always accepted, because a new
 //! node that meets only refusals would be isolated. A node with more than [`MEMBERS_MAX`] links
@@ -25,11 +25,11 @@ use rand::{
     seq::{IteratorRandom as _, SliceRandom as _},
 };
 
-use crate::{discovery::registrations::REGISTERED_FOR_SECONDS, runtime::backoff::Backoff};
+use crate::{discovery::registrations::REGISTRATION_TTL_SECONDS, runtime::backoff::Backoff};
 
 /// How many links a node seeks. Gossip needs about six for a mesh that stays connected when a few
 /// links are lost.
-pub(crate) const MEMBERS_WANTED: usize = 6;
+pub(crate) const MEMBERS_TARGET: usize = 6;
 
 /// The most links a node keeps. Twice as many as it seeks, because on average as many members dial
 /// it.
@@ -43,7 +43,7 @@ const MEMBERS_KNOWN_MAX: usize = 512;
 
 /// Through how many introducing members a member is dialled at once. The first circuit wins.
 /// Several are tried because one of the introducers may just have left.
-const INTRODUCERS_ASKED: usize = 3;
+const INTRODUCERS_PER_DIAL: usize = 3;
 
 /// The backoff for dialling a member again.
 const BACKOFF: Backoff = Backoff {
@@ -70,10 +70,9 @@ pub(crate) struct Members {
     /// The connected relays, through which members can be dialled.
     relays: OrderedSet<PeerId>,
     members: HashMap<PeerId, Member>,
-    /// The number of links made so far.
-    links_made: u64,
+    link_count: u64,
     /// The number of members that were forgotten because they could not be reached.
-    given_up: u64,
+    unreachable_count: u64,
 }
 
 #[derive(Debug)]
@@ -83,13 +82,13 @@ struct Member {
     /// The members that can relay a connection to this member.
     introducers: OrderedSet<PeerId>,
     /// Until when the information from relays is valid.
-    known_until: Timestamp,
+    expires_at: Timestamp,
     state: State,
     failures: u32,
     not_before: Timestamp,
     /// The number of connections made before this one. The member with the highest number is the
     /// newest.
-    nth: u64,
+    link_number: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -107,25 +106,24 @@ impl Members {
             local,
             relays: OrderedSet::new(),
             members: HashMap::new(),
-            links_made: 0,
-            given_up: 0,
+            link_count: 0,
+            unreachable_count: 0,
         }
     }
 
     /// Returns the number of members that were forgotten because they could not be reached.
-    pub(crate) fn given_up(&self) -> u64 {
-        self.given_up
+    pub(crate) fn unreachable_count(&self) -> u64 {
+        self.unreachable_count
     }
 
-    /// Handles a new connection to a relay.
-    pub(crate) fn relay_reached(&mut self, relay: PeerId, now: Timestamp) {
+    pub(crate) fn on_relay_connected(&mut self, relay: PeerId, now: Timestamp) {
         self.relays.insert(relay);
-        self.relay_is_back(&relay, now);
+        self.on_relay_ready(&relay, now);
     }
 
     /// Dials the members of this relay again without waiting. Those that were lost with the relay
     /// are likely to return to it at the same time as this node.
-    pub(crate) fn relay_is_back(&mut self, relay: &PeerId, now: Timestamp) {
+    pub(crate) fn on_relay_ready(&mut self, relay: &PeerId, now: Timestamp) {
         for member in self.members.values_mut().filter(|member| member.state == State::Idle) {
             if member.relays.contains(relay) {
                 member.failures = 0;
@@ -134,14 +132,18 @@ impl Members {
         }
     }
 
-    /// Handles the loss of a relay.
-    pub(crate) fn relay_gone(&mut self, relay: &PeerId) {
+    pub(crate) fn on_relay_lost(&mut self, relay: &PeerId) {
         self.relays.remove(relay);
     }
 
     /// Handles a relay's list of members, each with the number of seconds for which it has
     /// registered.
-    pub(crate) fn discovered(&mut self, relay: &PeerId, members: impl Iterator<Item = (PeerId, u64)>, now: Timestamp) {
+    pub(crate) fn on_discovered(
+        &mut self,
+        relay: &PeerId,
+        members: impl Iterator<Item = (PeerId, u64)>,
+        now: Timestamp,
+    ) {
         if !self.relays.contains(relay) {
             return;
         }
@@ -154,33 +156,35 @@ impl Members {
             if reported >= share && !self.members.contains_key(&member) {
                 continue;
             }
-            let until = now + Duration::from_secs(seconds.min(REGISTERED_FOR_SECONDS.max(24 * 60 * 60)));
-            reported += usize::from(self.heard_of(member, *relay, until, now));
+            let until = now + Duration::from_secs(seconds.min(REGISTRATION_TTL_SECONDS.max(24 * 60 * 60)));
+            reported += usize::from(self.record_registration(member, *relay, until, now));
         }
     }
 
     /// Handles a new link to a member, through `relay` or else directly. The member may be unknown
     /// until then.
-    pub(crate) fn connected(&mut self, member: PeerId, relay: Option<PeerId>, now: Timestamp) {
-        let known = self.members.entry(member).or_insert_with(|| Member::new(now));
-        if known.state != State::Connected {
-            self.links_made += 1;
-            known.nth = self.links_made;
+    pub(crate) fn on_connected(&mut self, member: PeerId, relay: Option<PeerId>, now: Timestamp) {
+        let entry = self.members.entry(member).or_insert_with(|| Member::new(now));
+        if entry.state != State::Connected {
+            self.link_count += 1;
+            entry.link_number = self.link_count;
         }
-        known.state = State::Connected;
-        known.failures = 0;
+        entry.state = State::Connected;
+        entry.failures = 0;
         if let Some(relay) = relay {
             // A member that connected through a relay presumably has a reservation there.
-            known.relays.insert(relay);
-            known.known_until = known.known_until.max(now + Duration::from_secs(REGISTERED_FOR_SECONDS));
+            entry.relays.insert(relay);
+            entry.expires_at = entry
+                .expires_at
+                .max(now + Duration::from_secs(REGISTRATION_TTL_SECONDS));
         }
     }
 
     /// Handles a circuit to a member through another member. The two use it to connect directly.
-    pub(crate) fn met(&mut self, member: PeerId, now: Timestamp) {
-        let known = self.members.entry(member).or_insert_with(|| Member::new(now));
-        if known.state == State::Idle {
-            known.state = State::Connecting;
+    pub(crate) fn on_signalling_circuit(&mut self, member: PeerId, now: Timestamp) {
+        let entry = self.members.entry(member).or_insert_with(|| Member::new(now));
+        if entry.state == State::Idle {
+            entry.state = State::Connecting;
         }
     }
 
@@ -193,71 +197,71 @@ impl Members {
     }
 
     /// Handles the loss of the last connection to a member, or a failed dial.
-    pub(crate) fn disconnected(&mut self, member: &PeerId, now: Timestamp, random: &mut SmallRng) {
-        self.no_longer_introduced_by(member);
-        if let Some(known) = self.members.get_mut(member)
-            && known.state != State::Idle
+    pub(crate) fn on_disconnected(&mut self, member: &PeerId, now: Timestamp, rng: &mut SmallRng) {
+        self.remove_introducer(member);
+        if let Some(entry) = self.members.get_mut(member)
+            && entry.state != State::Idle
         {
-            known.state = State::Idle;
-            self.failed(member, now, random);
+            entry.state = State::Idle;
+            self.record_failure(member, now, rng);
         }
     }
 
     /// Handles the list of members that a linked member can relay to. It replaces the previous
     /// list.
-    pub(crate) fn introduced(&mut self, by: &PeerId, members: Vec<PeerId>, now: Timestamp) {
+    pub(crate) fn on_introduced(&mut self, by: &PeerId, members: Vec<PeerId>, now: Timestamp) {
         if !self.members.get(by).is_some_and(|by| by.state == State::Connected) {
             return;
         }
-        self.no_longer_introduced_by(by);
+        self.remove_introducer(by);
         for id in members {
-            if let Some(member) = self.known(id, now) {
+            if let Some(member) = self.get_or_insert(id, now) {
                 member.introducers.insert(*by);
             }
         }
     }
 
-    fn no_longer_introduced_by(&mut self, gone: &PeerId) {
+    fn remove_introducer(&mut self, introducer: &PeerId) {
         for member in self.members.values_mut() {
-            member.introducers.remove(gone);
+            member.introducers.remove(introducer);
         }
     }
 
     /// Returns the members to dial, and those to disconnect from.
-    pub(crate) fn tick(&mut self, now: Timestamp, random: &mut SmallRng) -> Vec<MemberAction> {
+    pub(crate) fn tick(&mut self, now: Timestamp, rng: &mut SmallRng) -> Vec<MemberAction> {
         self.members.retain(|_, member| {
-            member.state != State::Idle || now < member.known_until || !member.introducers.is_empty()
+            member.state != State::Idle || now < member.expires_at || !member.introducers.is_empty()
         });
-        let wanted = MEMBERS_WANTED.saturating_sub(Self::engaged(&self.members));
+        let missing = MEMBERS_TARGET.saturating_sub(Self::active_count(&self.members));
         let relays = &self.relays;
         let due = |member: &Member| member.is_reachable(relays) && member.not_before <= now;
         // Take one member from each source in turn. Otherwise a source that invents members could
         // keep those of the others from being dialled.
         let mut by_source = OrderedMap::<_, Vec<_>>::new();
         for (id, member) in self.members.iter().filter(|(_, member)| due(member)) {
-            by_source.entry(member.source(relays, random)).or_default().push(*id);
+            by_source.entry(member.source(relays, rng)).or_default().push(*id);
         }
         let mut by_source: Vec<_> = by_source.into_values().collect();
-        by_source.shuffle(random);
-        by_source.iter_mut().for_each(|members| members.shuffle(random));
-        let most = by_source.iter().map(Vec::len).max().unwrap_or_default();
-        let in_turn = (0..most).flat_map(|turn| by_source.iter().filter_map(move |members| members.get(turn)));
+        by_source.shuffle(rng);
+        by_source.iter_mut().for_each(|members| members.shuffle(rng));
+        let longest = by_source.iter().map(Vec::len).max().unwrap_or_default();
+        let round_robin = (0..longest).flat_map(|turn| by_source.iter().filter_map(move |members| members.get(turn)));
         let mut actions = Vec::new();
-        for id in in_turn.take(wanted) {
+        for id in round_robin.take(missing) {
             let Some(member) = self.members.get_mut(id) else {
                 continue;
             };
             member.state = State::Connecting;
-            let through = member.routes(relays, random);
+            let through = member.routes(relays, rng);
             actions.push(MemberAction::Dial { member: *id, through });
         }
-        actions.extend(self.close_surplus(now, random));
+        actions.extend(self.close_surplus(now, rng));
         actions
     }
 
     /// Chooses the surplus links to close, if there are any.
-    fn close_surplus(&mut self, now: Timestamp, random: &mut SmallRng) -> Vec<MemberAction> {
-        let newest = self.links_made;
+    fn close_surplus(&mut self, now: Timestamp, rng: &mut SmallRng) -> Vec<MemberAction> {
+        let newest = self.link_count;
         let connected = self
             .members
             .iter_mut()
@@ -265,13 +269,11 @@ impl Members {
         let (mut count, mut older) = (0, Vec::new());
         for (id, member) in connected {
             count += 1;
-            if member.nth < newest {
+            if member.link_number < newest {
                 older.push((*id, member));
             }
         }
-        let surplus = older
-            .into_iter()
-            .sample(random, usize::saturating_sub(count, MEMBERS_MAX));
+        let surplus = older.into_iter().sample(rng, usize::saturating_sub(count, MEMBERS_MAX));
         surplus
             .into_iter()
             .map(|(id, member)| {
@@ -283,26 +285,26 @@ impl Members {
     }
 
     /// Returns when [`Self::tick`] has to be called next, if no event comes before.
-    pub(crate) fn timeout(&self) -> Option<Timestamp> {
-        let wanting = Self::engaged(&self.members) < MEMBERS_WANTED;
+    pub(crate) fn poll_timeout(&self) -> Option<Timestamp> {
+        let needs_more = Self::active_count(&self.members) < MEMBERS_TARGET;
         let dials = self
             .members
             .values()
-            .filter(|member| wanting && member.is_reachable(&self.relays));
+            .filter(|member| needs_more && member.is_reachable(&self.relays));
         dials.map(|member| member.not_before).min()
     }
 
-    fn engaged(members: &HashMap<PeerId, Member>) -> usize {
+    fn active_count(members: &HashMap<PeerId, Member>) -> usize {
         members.values().filter(|member| member.state != State::Idle).count()
     }
 
     /// Records that a relay reported a member. Returns whether this relay had not reported it
     /// before.
-    fn heard_of(&mut self, id: PeerId, relay: PeerId, until: Timestamp, now: Timestamp) -> bool {
-        let Some(member) = self.known(id, now) else {
+    fn record_registration(&mut self, id: PeerId, relay: PeerId, until: Timestamp, now: Timestamp) -> bool {
+        let Some(member) = self.get_or_insert(id, now) else {
             return false;
         };
-        member.known_until = member.known_until.max(until);
+        member.expires_at = member.expires_at.max(until);
         // A member that has just registered is running, whatever failed before.
         member.failures = 0;
         member.relays.insert(relay)
@@ -310,20 +312,20 @@ impl Members {
 
     /// Returns the entry of a reported member. `None` if it is this node itself, or if too many
     /// members are known.
-    fn known(&mut self, id: PeerId, now: Timestamp) -> Option<&mut Member> {
+    fn get_or_insert(&mut self, id: PeerId, now: Timestamp) -> Option<&mut Member> {
         if id == self.local || (self.members.len() >= MEMBERS_KNOWN_MAX && !self.members.contains_key(&id)) {
             return None;
         }
         Some(self.members.entry(id).or_insert_with(|| Member::new(now)))
     }
 
-    fn failed(&mut self, id: &PeerId, now: Timestamp, random: &mut SmallRng) {
+    fn record_failure(&mut self, id: &PeerId, now: Timestamp, rng: &mut SmallRng) {
         let Some(member) = self.members.get_mut(id) else { return };
         member.failures += 1;
-        member.not_before = now + BACKOFF.delay(member.failures, random);
+        member.not_before = now + BACKOFF.delay(member.failures, rng);
         if member.failures >= FAILURES_MAX && member.introducers.is_empty() {
             self.members.remove(id);
-            self.given_up += 1;
+            self.unreachable_count += 1;
         }
     }
 }
@@ -333,11 +335,11 @@ impl Member {
         Self {
             relays: OrderedSet::new(),
             introducers: OrderedSet::new(),
-            known_until: now,
+            expires_at: now,
             state: State::Idle,
             failures: 0,
             not_before: now,
-            nth: 0,
+            link_number: 0,
         }
     }
 
@@ -347,16 +349,16 @@ impl Member {
 
     /// Returns one of the relays that reported this member, at random, or `None` if only members
     /// did.
-    fn source(&self, relays: &OrderedSet<PeerId>, random: &mut SmallRng) -> Option<PeerId> {
-        self.relays.intersection(relays).copied().choose(random)
+    fn source(&self, relays: &OrderedSet<PeerId>, rng: &mut SmallRng) -> Option<PeerId> {
+        self.relays.intersection(relays).copied().choose(rng)
     }
 
     /// Returns the relays and members through which to dial this member: its relays, and if these
     /// have failed or there are none, also some of its introducers.
-    fn routes(&self, relays: &OrderedSet<PeerId>, random: &mut SmallRng) -> Vec<PeerId> {
+    fn routes(&self, relays: &OrderedSet<PeerId>, rng: &mut SmallRng) -> Vec<PeerId> {
         let mut routes: Vec<_> = self.relays.intersection(relays).copied().collect();
         if routes.is_empty() || self.failures > 0 {
-            routes.extend(self.introducers.iter().copied().sample(random, INTRODUCERS_ASKED));
+            routes.extend(self.introducers.iter().copied().sample(rng, INTRODUCERS_PER_DIAL));
         }
         routes
     }

@@ -13,17 +13,17 @@ use gossipstore_core::{membership::Topics, ordered::OrderedMap, time::Timestamp}
 use libp2p::PeerId;
 
 use crate::discovery::{
-    registrations::REGISTERED_FOR_SECONDS,
+    registrations::REGISTRATION_TTL_SECONDS,
     rendezvous::{Cookie, Namespace},
 };
 
 /// How long before midnight members also register for the next day. This is the duration of a
 /// registration, within which every member renews its own.
-const AHEAD: Duration = Duration::from_secs(REGISTERED_FOR_SECONDS);
+const REGISTER_AHEAD: Duration = Duration::from_secs(REGISTRATION_TTL_SECONDS);
 
 /// How long after midnight members also ask for the previous day's namespace. Twice the duration of
 /// a registration, because some timers fire late.
-const LINGER: Duration = Duration::from_secs(2 * REGISTERED_FOR_SECONDS);
+const DISCOVER_BEHIND: Duration = Duration::from_secs(2 * REGISTRATION_TTL_SECONDS);
 
 /// The namespaces, the relays' cookies, and this node's registrations.
 #[derive(Debug)]
@@ -37,9 +37,9 @@ pub(crate) struct Namespaces {
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) struct Registration {
     /// Expired namespaces, to unregister from.
-    pub(crate) leave: Vec<Namespace>,
+    pub(crate) expired: Vec<Namespace>,
     /// Current namespaces, to register under or to renew.
-    pub(crate) take: Vec<Namespace>,
+    pub(crate) current: Vec<Namespace>,
 }
 
 impl Namespaces {
@@ -54,15 +54,15 @@ impl Namespaces {
     /// Returns the registrations to make and to remove at a relay whose clock shows `time`. They
     /// are recorded as done.
     pub(crate) fn register(&mut self, relay: PeerId, time: Timestamp) -> Registration {
-        let take = self.between(time, time + AHEAD);
-        let before = self.registered.insert(relay, take.clone()).unwrap_or_default();
-        let leave = before.into_iter().filter(|name| !take.contains(name)).collect();
-        Registration { leave, take }
+        let current = self.between(time, time + REGISTER_AHEAD);
+        let before = self.registered.insert(relay, current.clone()).unwrap_or_default();
+        let expired = before.into_iter().filter(|name| !current.contains(name)).collect();
+        Registration { expired, current }
     }
 
     /// Returns whether the registrations at a relay are those for `time`.
     pub(crate) fn are_current(&self, relay: &PeerId, time: Timestamp) -> bool {
-        self.registered_at(relay) == self.between(time, time + AHEAD)
+        self.registered_at(relay) == self.between(time, time + REGISTER_AHEAD)
     }
 
     /// Returns the namespaces under which this node is registered at a relay, as far as it knows.
@@ -72,8 +72,8 @@ impl Namespaces {
 
     /// Returns the namespaces to request from a relay whose clock shows `time`. With a cookie the
     /// relay reports only the members that have registered since its last answer.
-    pub(crate) fn questions(&mut self, relay: PeerId, time: Timestamp) -> Vec<(Namespace, Option<Cookie>)> {
-        let names = self.between(Timestamp(time.0.saturating_sub(as_millis(LINGER))), time);
+    pub(crate) fn queries(&mut self, relay: PeerId, time: Timestamp) -> Vec<(Namespace, Option<Cookie>)> {
+        let names = self.between(Timestamp(time.0.saturating_sub(as_millis(DISCOVER_BEHIND))), time);
         self.cookies
             .retain(|(other, name), _| *other != relay || names.contains(name));
         let with_cookie = |name: Namespace| {
@@ -83,14 +83,13 @@ impl Namespaces {
         names.into_iter().map(with_cookie).collect()
     }
 
-    /// Stores the cookie of a relay's answer.
-    pub(crate) fn remember(&mut self, relay: PeerId, name: Namespace, cookie: Cookie) {
+    pub(crate) fn set_cookie(&mut self, relay: PeerId, name: Namespace, cookie: Cookie) {
         self.cookies.insert((relay, name), cookie);
     }
 
     /// Forgets a relay's cookies, because the relay no longer knows them. Returns whether there
     /// were any.
-    pub(crate) fn forget(&mut self, relay: &PeerId) -> bool {
+    pub(crate) fn clear_cookies(&mut self, relay: &PeerId) -> bool {
         let before = self.cookies.len();
         self.cookies.retain(|(other, _), _| other != relay);
         self.cookies.len() < before
@@ -120,68 +119,68 @@ mod tests {
     const MIDNIGHT: Timestamp = Timestamp(20_000 * DAY);
     const NOON: Timestamp = Timestamp(MIDNIGHT.0 + DAY / 2);
 
-    fn names() -> (Namespaces, PeerId) {
+    fn setup() -> (Namespaces, PeerId) {
         (Namespaces::new(Secret::of_name("names").topics()), PeerId::random())
     }
 
-    fn asked(names: &mut Namespaces, relay: PeerId, now: Timestamp) -> Vec<Namespace> {
-        names.questions(relay, now).into_iter().map(|(name, _)| name).collect()
+    fn queried(names: &mut Namespaces, relay: PeerId, now: Timestamp) -> Vec<Namespace> {
+        names.queries(relay, now).into_iter().map(|(name, _)| name).collect()
     }
 
     #[test]
     fn uses_one_namespace_a_day() {
-        let (mut names, relay) = names();
-        let today = asked(&mut names, relay, NOON);
+        let (mut names, relay) = setup();
+        let today = queried(&mut names, relay, NOON);
         assert_eq!(today.len(), 1);
         for now in [MIDNIGHT.0 + 11 * MINUTE, MIDNIGHT.0 + DAY - 6 * MINUTE] {
-            assert_eq!(asked(&mut names, relay, Timestamp(now)), today);
-            assert_eq!(names.register(relay, Timestamp(now)).take, today);
+            assert_eq!(queried(&mut names, relay, Timestamp(now)), today);
+            assert_eq!(names.register(relay, Timestamp(now)).current, today);
         }
-        assert_ne!(asked(&mut names, relay, Timestamp(NOON.0 + DAY)), today);
+        assert_ne!(queried(&mut names, relay, Timestamp(NOON.0 + DAY)), today);
     }
 
     #[test]
     fn finds_members_after_midnight_that_registered_before_it() {
-        let (mut names, relay) = names();
-        let before = names.register(relay, Timestamp(MIDNIGHT.0 - 6 * MINUTE)).take;
-        let ahead = names.register(relay, Timestamp(MIDNIGHT.0 - MINUTE)).take;
+        let (mut names, relay) = setup();
+        let before = names.register(relay, Timestamp(MIDNIGHT.0 - 6 * MINUTE)).current;
+        let ahead = names.register(relay, Timestamp(MIDNIGHT.0 - MINUTE)).current;
         assert_eq!(ahead.len(), 2);
-        let after = asked(&mut names, relay, MIDNIGHT);
+        let after = queried(&mut names, relay, MIDNIGHT);
         assert_eq!(after, ahead, "today's namespace first, then yesterday's");
         assert!(after.contains(&before[0]));
     }
 
     #[test]
     fn unregisters_from_expired_namespaces() {
-        let (mut names, relay) = names();
+        let (mut names, relay) = setup();
         let first = names.register(relay, NOON);
-        assert!(first.leave.is_empty());
-        assert!(names.register(relay, NOON).leave.is_empty());
+        assert!(first.expired.is_empty());
+        assert!(names.register(relay, NOON).expired.is_empty());
         let next = names.register(relay, Timestamp(NOON.0 + DAY));
-        assert_eq!(next.leave, first.take);
-        assert_eq!(names.registered_at(&relay), next.take);
+        assert_eq!(next.expired, first.current);
+        assert_eq!(names.registered_at(&relay), next.current);
         assert!(names.registered_at(&PeerId::random()).is_empty());
     }
 
     #[test]
     fn keeps_a_cookie_for_each_relay_and_namespace() {
-        let (mut names, relay) = names();
+        let (mut names, relay) = setup();
         let other = PeerId::random();
-        let [today, yesterday] = &asked(&mut names, relay, MIDNIGHT)[..] else {
+        let [today, yesterday] = &queried(&mut names, relay, MIDNIGHT)[..] else {
             panic!("there are two namespaces around midnight");
         };
         let cookie = vec![7];
-        names.remember(relay, today.clone(), cookie.clone());
+        names.set_cookie(relay, today.clone(), cookie.clone());
         let expected = [(today.clone(), Some(cookie)), (yesterday.clone(), None)];
-        assert_eq!(names.questions(relay, MIDNIGHT), expected);
+        assert_eq!(names.queries(relay, MIDNIGHT), expected);
         assert!(
             names
-                .questions(other, MIDNIGHT)
+                .queries(other, MIDNIGHT)
                 .iter()
                 .all(|(_, cookie)| cookie.is_none())
         );
         let later = Timestamp(MIDNIGHT.0 + 2 * DAY);
-        assert!(names.questions(relay, later).iter().all(|(_, cookie)| cookie.is_none()));
+        assert!(names.queries(relay, later).iter().all(|(_, cookie)| cookie.is_none()));
         assert!(
             names.cookies.is_empty(),
             "the cookies of expired namespaces are forgotten"
@@ -190,12 +189,12 @@ mod tests {
 
     #[test]
     fn drops_the_cookies_that_a_relay_has_forgotten() {
-        let (mut names, relay) = names();
-        let today = asked(&mut names, relay, NOON).remove(0);
-        assert!(!names.forget(&relay));
-        names.remember(relay, today, vec![7]);
-        assert!(!names.forget(&PeerId::random()));
-        assert!(names.forget(&relay));
-        assert!(!names.forget(&relay));
+        let (mut names, relay) = setup();
+        let today = queried(&mut names, relay, NOON).remove(0);
+        assert!(!names.clear_cookies(&relay));
+        names.set_cookie(relay, today, vec![7]);
+        assert!(!names.clear_cookies(&PeerId::random()));
+        assert!(names.clear_cookies(&relay));
+        assert!(!names.clear_cookies(&relay));
     }
 }

@@ -11,39 +11,39 @@ use libp2p::PeerId;
 use crate::limits::LINKS_MAX;
 
 /// The first byte of the frame. The replica's frames begin with other numbers.
-const MEMBERS: u8 = 24;
+const INTRODUCTION_TAG: u8 = 24;
 
 /// The members that have reservations at this node.
 #[derive(Debug, Default)]
 pub(crate) struct Introductions {
     /// The number of reservations of each member. A member has two while it moves from one
     /// connection to another.
-    reserved: OrderedMap<PeerId, usize>,
+    counts: OrderedMap<PeerId, usize>,
 }
 
 impl Introductions {
     /// Records that a member has made a reservation, so that others can reach it through this node.
     /// Returns whether the list has changed.
     pub(crate) fn add(&mut self, member: PeerId) -> bool {
-        let reservations = self.reserved.entry(member).or_default();
+        let reservations = self.counts.entry(member).or_default();
         *reservations += 1;
         *reservations == 1
     }
 
     /// Records that a reservation has ended. Returns whether the list has changed.
     pub(crate) fn remove(&mut self, member: PeerId) -> bool {
-        let Some(reservations) = self.reserved.get_mut(&member) else {
+        let Some(reservations) = self.counts.get_mut(&member) else {
             return false;
         };
         *reservations -= 1;
-        *reservations == 0 && self.reserved.remove(&member).is_some()
+        *reservations == 0 && self.counts.remove(&member).is_some()
     }
 
     /// Returns the list as a frame.
     pub(crate) fn frame(&self) -> Vec<u8> {
-        let mut bytes = vec![MEMBERS];
+        let mut bytes = vec![INTRODUCTION_TAG];
         // There are never more reservations than links, so nothing is cut off here.
-        for member in self.reserved.keys().take(LINKS_MAX) {
+        for member in self.counts.keys().take(LINKS_MAX) {
             let member = member.to_bytes();
             bytes.push(u8::try_from(member.len()).expect("a peer id has at most 42 bytes"));
             bytes.extend(member);
@@ -54,12 +54,12 @@ impl Introductions {
 
 /// Returns whether a frame contains such a list.
 pub(crate) fn is_introduction(frame: &[u8]) -> bool {
-    frame.first() == Some(&MEMBERS)
+    frame.first() == Some(&INTRODUCTION_TAG)
 }
 
 /// Reads the list in a frame. Returns `None` if it is invalid.
-pub(crate) fn introduced(frame: &[u8]) -> Option<Vec<PeerId>> {
-    let mut bytes = frame.strip_prefix(&[MEMBERS])?;
+pub(crate) fn decode_introduction(frame: &[u8]) -> Option<Vec<PeerId>> {
+    let mut bytes = frame.strip_prefix(&[INTRODUCTION_TAG])?;
     let mut members = Vec::new();
     while let Some((length, rest)) = bytes.split_first() {
         let (member, rest) = rest.split_at_checked(usize::from(*length))?;
@@ -76,17 +76,17 @@ mod tests {
     #[test]
     fn lists_members_as_long_as_they_have_a_reservation() {
         let (mut introductions, one, other) = (Introductions::default(), PeerId::random(), PeerId::random());
-        assert_eq!(introduced(&introductions.frame()), Some(vec![]));
+        assert_eq!(decode_introduction(&introductions.frame()), Some(vec![]));
         assert!(introductions.add(one) && introductions.add(other));
         // The member moves from one connection to another and has two reservations for a moment.
         assert!(!introductions.add(one) && !introductions.remove(one));
         let mut both = [one, other];
         both.sort();
-        assert_eq!(introduced(&introductions.frame()), Some(both.to_vec()));
+        assert_eq!(decode_introduction(&introductions.frame()), Some(both.to_vec()));
         assert!(introductions.remove(one));
-        assert_eq!(introduced(&introductions.frame()), Some(vec![other]));
+        assert_eq!(decode_introduction(&introductions.frame()), Some(vec![other]));
         assert!(introductions.remove(other) && !introductions.remove(other));
-        assert_eq!(introduced(&introductions.frame()), Some(vec![]));
+        assert_eq!(decode_introduction(&introductions.frame()), Some(vec![]));
     }
 
     #[test]
@@ -96,12 +96,12 @@ mod tests {
             introductions.add(PeerId::random());
         }
         let mut frame = introductions.frame();
-        let listed = introductions.reserved.keys().take(LINKS_MAX).copied();
-        assert_eq!(introduced(&frame), Some(listed.collect()));
+        let listed = introductions.counts.keys().take(LINKS_MAX).copied();
+        assert_eq!(decode_introduction(&frame), Some(listed.collect()));
         let one = PeerId::random().to_bytes();
         frame.push(one.len() as u8);
         frame.extend(one);
-        assert_eq!(introduced(&frame), None);
+        assert_eq!(decode_introduction(&frame), None);
     }
 
     #[test]
@@ -110,10 +110,16 @@ mod tests {
         introductions.add(PeerId::random());
         let good = introductions.frame();
         for cut in 2..good.len() {
-            assert_eq!(introduced(&good[..cut]), None, "cut at {cut}");
+            assert_eq!(decode_introduction(&good[..cut]), None, "cut at {cut}");
         }
-        for bad in [&[][..], &[0], &[MEMBERS, 0], &[MEMBERS, 3, 1, 2, 3], &[MEMBERS; 300]] {
-            assert_eq!(introduced(bad), None, "{bad:?}");
+        for bad in [
+            &[][..],
+            &[0],
+            &[INTRODUCTION_TAG, 0],
+            &[INTRODUCTION_TAG, 3, 1, 2, 3],
+            &[INTRODUCTION_TAG; 300],
+        ] {
+            assert_eq!(decode_introduction(bad), None, "{bad:?}");
         }
     }
 }

@@ -11,16 +11,16 @@ use crate::{discovery::rendezvous::Refusal, runtime::backoff::jitter};
 /// For how long the node registers, in seconds. Short, because after a crash a relay lists the node
 /// for that long, and so do members that have learnt of it. Not shorter, because timers in a hidden
 /// tab fire up to a minute late.
-pub(crate) const REGISTERED_FOR_SECONDS: u64 = 5 * 60;
+pub(crate) const REGISTRATION_TTL_SECONDS: u64 = 5 * 60;
 
 /// How many members to request from a relay at a time.
-pub(crate) const MEMBERS_ASKED: u64 = 256;
+pub(crate) const DISCOVER_LIMIT: u64 = 256;
 
 /// The interval at which the node asks a relay for members. New members dial by themselves.
-const DISCOVER_EVERY: Duration = Duration::from_secs(90);
+const DISCOVER_INTERVAL: Duration = Duration::from_secs(90);
 
 /// The delay before a request that a relay has refused is repeated.
-const RETRY_AFTER: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// The random variation of all these intervals, as a fraction.
 const JITTER: f64 = 0.2;
@@ -51,29 +51,28 @@ struct Registration {
     is_registered: bool,
     /// The number of registrations under new namespaces that have no answer yet. A request for
     /// members follows each answer, so one of two that come at the same moment finds the other.
-    announcing: u8,
+    pending_announcements: u8,
 }
 
 impl Registrations {
-    /// Handles a new connection to a relay.
-    pub(crate) fn relay_reached(&mut self, relay: PeerId, now: Timestamp) {
+    pub(crate) fn on_relay_connected(&mut self, relay: PeerId, now: Timestamp) {
         self.relays.insert(
             relay,
             Registration {
                 register_at: Some(now),
                 discover_at: Some(now),
-                seconds: Some(REGISTERED_FOR_SECONDS),
+                seconds: Some(REGISTRATION_TTL_SECONDS),
                 is_registered: false,
-                announcing: 1,
+                pending_announcements: 1,
             },
         );
     }
 
     /// Registers and asks for members again, because the relay's clock shows another day.
-    pub(crate) fn repeat(&mut self, relay: &PeerId, now: Timestamp) {
+    pub(crate) fn register_again(&mut self, relay: &PeerId, now: Timestamp) {
         if let Some(registration) = self.relays.get_mut(relay) {
             registration.register_at = Some(now);
-            registration.announcing += 1;
+            registration.pending_announcements += 1;
         }
     }
 
@@ -87,8 +86,7 @@ impl Registrations {
         }
     }
 
-    /// Handles the loss of a relay.
-    pub(crate) fn relay_gone(&mut self, relay: &PeerId) {
+    pub(crate) fn on_relay_lost(&mut self, relay: &PeerId) {
         self.relays.remove(relay);
     }
 
@@ -102,27 +100,27 @@ impl Registrations {
     }
 
     /// Handles a successful registration, which is valid for `seconds`.
-    pub(crate) fn registered(&mut self, relay: &PeerId, seconds: u64, now: Timestamp, random: &mut SmallRng) {
+    pub(crate) fn on_registered(&mut self, relay: &PeerId, seconds: u64, now: Timestamp, rng: &mut SmallRng) {
         if let Some(registration) = self.relays.get_mut(relay) {
             // Renew after half of the time. That leaves time for a second attempt, and for timers
             // that fire late.
-            let again = Duration::from_secs(seconds.clamp(10, 24 * 60 * 60)) / 2;
-            registration.register_at = Some(now + jitter(again, JITTER, random));
+            let renew_after = Duration::from_secs(seconds.clamp(10, 24 * 60 * 60)) / 2;
+            registration.register_at = Some(now + jitter(renew_after, JITTER, rng));
             registration.is_registered = true;
-            if registration.announcing > 0 {
-                registration.announcing -= 1;
+            if registration.pending_announcements > 0 {
+                registration.pending_announcements -= 1;
                 registration.discover_at = Some(now);
             }
         }
     }
 
     /// Handles a refused registration. Returns whether the status should report it.
-    pub(crate) fn register_failed(
+    pub(crate) fn on_register_failed(
         &mut self,
         relay: &PeerId,
         refusal: Refusal,
         now: Timestamp,
-        random: &mut SmallRng,
+        rng: &mut SmallRng,
     ) -> bool {
         let Some(registration) = self.relays.get_mut(relay) else {
             return false;
@@ -132,29 +130,35 @@ impl Registrations {
             registration.register_at = Some(now);
             return false;
         }
-        registration.register_at = Some(now + jitter(RETRY_AFTER, JITTER, random));
+        registration.register_at = Some(now + jitter(RETRY_DELAY, JITTER, rng));
         true
     }
 
     /// Handles a relay's list of members: the next request follows after a while.
-    pub(crate) fn discovered(&mut self, relay: &PeerId, now: Timestamp, random: &mut SmallRng) {
+    pub(crate) fn on_discovered(&mut self, relay: &PeerId, now: Timestamp, rng: &mut SmallRng) {
         if let Some(registration) = self.relays.get_mut(relay) {
             // Two requests may be in progress. The answer to one must not delay what is planned for
             // the other.
-            let again = now + jitter(DISCOVER_EVERY, JITTER, random);
-            let planned = registration.discover_at.map_or(again, |planned| planned.min(again));
+            let next = now + jitter(DISCOVER_INTERVAL, JITTER, rng);
+            let planned = registration.discover_at.map_or(next, |planned| planned.min(next));
             registration.discover_at = Some(planned);
         }
     }
 
-    /// Handles a failed request for members. `stale` means that it contained a cookie that the
-    /// relay has forgotten; the request is then repeated at once without it.
-    pub(crate) fn discover_failed(&mut self, relay: &PeerId, stale: bool, now: Timestamp, random: &mut SmallRng) {
+    /// Handles a failed request for members. `is_cookie_stale` means that it contained a cookie
+    /// that the relay has forgotten; the request is then repeated at once without it.
+    pub(crate) fn on_discover_failed(
+        &mut self,
+        relay: &PeerId,
+        is_cookie_stale: bool,
+        now: Timestamp,
+        rng: &mut SmallRng,
+    ) {
         if let Some(registration) = self.relays.get_mut(relay) {
-            registration.discover_at = Some(if stale {
+            registration.discover_at = Some(if is_cookie_stale {
                 now
             } else {
-                now + jitter(RETRY_AFTER, JITTER, random)
+                now + jitter(RETRY_DELAY, JITTER, rng)
             });
         }
     }
@@ -179,7 +183,7 @@ impl Registrations {
     }
 
     /// Returns when [`Self::tick`] has to be called next, if no event comes before.
-    pub(crate) fn timeout(&self) -> Option<Timestamp> {
+    pub(crate) fn poll_timeout(&self) -> Option<Timestamp> {
         let registrations = self.relays.values();
         registrations
             .flat_map(|registration| {
@@ -199,26 +203,26 @@ mod tests {
 
     use super::*;
 
-    struct Bench {
+    struct Fixture {
         registrations: Registrations,
         relay: PeerId,
         now: Timestamp,
-        random: SmallRng,
+        rng: SmallRng,
     }
 
-    impl Bench {
+    impl Fixture {
         /// A node that has just connected to one relay.
         fn new() -> Self {
             let relay = PeerId::random();
             let now = Timestamp(1_000_000);
-            let mut bench = Self {
+            let mut fixture = Self {
                 registrations: Registrations::default(),
                 relay,
                 now,
-                random: SmallRng::seed_from_u64(11),
+                rng: SmallRng::seed_from_u64(11),
             };
-            bench.registrations.relay_reached(relay, now);
-            bench
+            fixture.registrations.on_relay_connected(relay, now);
+            fixture
         }
 
         fn tick(&mut self) -> Vec<RegistrationAction> {
@@ -228,29 +232,33 @@ mod tests {
         /// Advances the time to the next deadline. Returns how long that was, and the actions due
         /// then.
         fn wait(&mut self) -> (Duration, Vec<RegistrationAction>) {
-            let until = self.registrations.timeout().expect("something is due").max(self.now);
+            let until = self
+                .registrations
+                .poll_timeout()
+                .expect("something is due")
+                .max(self.now);
             let waited = Duration::from_millis(until.0 - self.now.0);
             self.now = until;
             (waited, self.tick())
         }
 
-        fn registered(&mut self) {
+        fn on_registered(&mut self) {
             self.registrations
-                .registered(&self.relay, REGISTERED_FOR_SECONDS, self.now, &mut self.random);
+                .on_registered(&self.relay, REGISTRATION_TTL_SECONDS, self.now, &mut self.rng);
         }
 
-        fn discovered(&mut self) {
-            self.registrations.discovered(&self.relay, self.now, &mut self.random);
+        fn on_discovered(&mut self) {
+            self.registrations.on_discovered(&self.relay, self.now, &mut self.rng);
         }
 
-        fn register_failed(&mut self) -> bool {
+        fn on_register_failed(&mut self) -> bool {
             self.registrations
-                .register_failed(&self.relay, Refusal::INVALID_TTL, self.now, &mut self.random)
+                .on_register_failed(&self.relay, Refusal::INVALID_TTL, self.now, &mut self.rng)
         }
 
-        fn discover_failed(&mut self, stale: bool) {
+        fn on_discover_failed(&mut self, is_cookie_stale: bool) {
             self.registrations
-                .discover_failed(&self.relay, stale, self.now, &mut self.random);
+                .on_discover_failed(&self.relay, is_cookie_stale, self.now, &mut self.rng);
         }
 
         fn discover(&self) -> RegistrationAction {
@@ -267,69 +275,69 @@ mod tests {
 
     #[test]
     fn asks_for_members_on_connecting_after_registering_and_periodically() {
-        let mut bench = Bench::new();
+        let mut fixture = Fixture::new();
         assert_eq!(
-            bench.tick(),
-            [bench.register(Some(REGISTERED_FOR_SECONDS)), bench.discover()]
+            fixture.tick(),
+            [fixture.register(Some(REGISTRATION_TTL_SECONDS)), fixture.discover()]
         );
-        assert_eq!(bench.tick(), [], "only once");
-        bench.registered();
-        assert_eq!(bench.tick(), [bench.discover()]);
-        bench.discovered();
-        let (waited, due) = bench.wait();
+        assert_eq!(fixture.tick(), [], "only once");
+        fixture.on_registered();
+        assert_eq!(fixture.tick(), [fixture.discover()]);
+        fixture.on_discovered();
+        let (waited, due) = fixture.wait();
         assert!(
-            waited.abs_diff(DISCOVER_EVERY) <= DISCOVER_EVERY.mul_f64(JITTER),
+            waited.abs_diff(DISCOVER_INTERVAL) <= DISCOVER_INTERVAL.mul_f64(JITTER),
             "{waited:?}"
         );
-        assert_eq!(due, [bench.discover()]);
+        assert_eq!(due, [fixture.discover()]);
         // The last request has no answer yet, so the next action is to renew the registration, well
         // before it expires.
-        let (waited, due) = bench.wait();
-        assert!(waited < Duration::from_secs(REGISTERED_FOR_SECONDS * 2 / 3));
-        assert_eq!(due, [bench.register(Some(REGISTERED_FOR_SECONDS))]);
+        let (waited, due) = fixture.wait();
+        assert!(waited < Duration::from_secs(REGISTRATION_TTL_SECONDS * 2 / 3));
+        assert_eq!(due, [fixture.register(Some(REGISTRATION_TTL_SECONDS))]);
     }
 
     #[test]
     fn an_answer_does_not_delay_the_request_that_follows_a_registration() {
-        let mut bench = Bench::new();
-        bench.tick();
-        bench.registered();
-        bench.discovered();
-        assert_eq!(bench.tick(), [bench.discover()]);
+        let mut fixture = Fixture::new();
+        fixture.tick();
+        fixture.on_registered();
+        fixture.on_discovered();
+        assert_eq!(fixture.tick(), [fixture.discover()]);
     }
 
     #[test]
     fn asks_for_members_only_while_more_are_needed() {
-        let mut bench = Bench::new();
-        bench.registrations.set_enough_members(true, bench.now);
-        assert_eq!((bench.tick().len(), bench.registrations.timeout()), (1, None));
-        bench.registrations.set_enough_members(false, bench.now);
-        assert_eq!(bench.tick(), [bench.discover()]);
-        bench.discovered();
-        bench.registrations.set_enough_members(true, bench.now);
-        bench.registrations.set_enough_members(false, bench.now);
-        assert_eq!(bench.tick(), [bench.discover()]);
+        let mut fixture = Fixture::new();
+        fixture.registrations.set_enough_members(true, fixture.now);
+        assert_eq!((fixture.tick().len(), fixture.registrations.poll_timeout()), (1, None));
+        fixture.registrations.set_enough_members(false, fixture.now);
+        assert_eq!(fixture.tick(), [fixture.discover()]);
+        fixture.on_discovered();
+        fixture.registrations.set_enough_members(true, fixture.now);
+        fixture.registrations.set_enough_members(false, fixture.now);
+        assert_eq!(fixture.tick(), [fixture.discover()]);
     }
 
     #[test]
     fn lets_a_relay_choose_a_longer_registration() {
-        let mut bench = Bench::new();
-        bench.tick();
-        assert!(!bench.register_failed());
-        assert_eq!(bench.tick(), [bench.register(None)]);
-        assert!(bench.register_failed());
-        assert!(bench.wait().0 >= RETRY_AFTER.mul_f64(1.0 - JITTER));
+        let mut fixture = Fixture::new();
+        fixture.tick();
+        assert!(!fixture.on_register_failed());
+        assert_eq!(fixture.tick(), [fixture.register(None)]);
+        assert!(fixture.on_register_failed());
+        assert!(fixture.wait().0 >= RETRY_DELAY.mul_f64(1.0 - JITTER));
     }
 
     #[test]
     fn repeats_a_request_at_once_if_the_relay_has_forgotten_the_cookie() {
-        let mut bench = Bench::new();
-        bench.tick();
-        bench.registered();
-        bench.tick();
-        bench.discover_failed(true);
-        assert_eq!(bench.tick(), [bench.discover()]);
-        bench.discover_failed(false);
-        assert_eq!(bench.tick(), [], "other failures are retried after a delay");
+        let mut fixture = Fixture::new();
+        fixture.tick();
+        fixture.on_registered();
+        fixture.tick();
+        fixture.on_discover_failed(true);
+        assert_eq!(fixture.tick(), [fixture.discover()]);
+        fixture.on_discover_failed(false);
+        assert_eq!(fixture.tick(), [], "other failures are retried after a delay");
     }
 }

@@ -31,23 +31,23 @@ const BACKOFF: Backoff = Backoff {
 
 /// The number of consecutive failures, reached after about two minutes, after which a relay counts
 /// as down for longer and is retried less often.
-const AWAY_AFTER: u32 = 45;
-const BACKOFF_AWAY: Backoff = Backoff {
+const OUTAGE_FAILURES: u32 = 45;
+const OUTAGE_BACKOFF: Backoff = Backoff {
     base: Duration::from_secs(10),
     cap: Duration::from_secs(10),
 };
 
 /// The timeout for dialling and for a reservation.
-const TIMEOUT: Duration = Duration::from_secs(15);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How long a reservation must last before the count of failures is reset. A relay that keeps
 /// accepting and dropping the node is retried more and more slowly, like one that cannot be
 /// reached.
-const SOUND_AFTER: Duration = Duration::from_secs(5);
+const STABLE_AFTER: Duration = Duration::from_secs(5);
 
 /// How long to wait before dialling an address again at which another relay of the list has
 /// answered. That relay serves the store already.
-const SAME_RELAY_AFTER: Duration = Duration::from_secs(5 * 60);
+const DUPLICATE_RETRY_DELAY: Duration = Duration::from_secs(5 * 60);
 
 /// How many relays serve as STUN servers. Each further one slows down the search for a path.
 const STUN_SERVERS_MAX: usize = 2;
@@ -55,21 +55,21 @@ const STUN_SERVERS_MAX: usize = 2;
 /// A request to the node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum RelayAction {
-    /// Dial the relay. Report the dial with [`Relays::dialling`], and any failure with
-    /// [`Relays::dial_failed`].
+    /// Dial the relay. Report the dial with [`Relays::on_dial_started`], and any failure with
+    /// [`Relays::on_dial_failed`].
     Dial(RelayAddress),
     /// Listen on the relay's circuit, which requests a reservation. Report the listener with
-    /// [`Relays::reserving`], or a failure with [`Relays::failed`].
+    /// [`Relays::on_reserving`], or a failure with [`Relays::on_failed`].
     Reserve { relay: PeerId, circuit: Multiaddr },
     /// Close the connection to the relay, which ends the listener. Do not remove the listener:
     /// libp2p panics if its reservation still arrives.
     Disconnect(PeerId),
     /// The relay is connected: members can be dialled through it, and it can be asked for members.
-    Reached(PeerId),
+    Connected(PeerId),
     /// The relay has granted a reservation: members can dial this node through it.
     Ready(PeerId),
     /// The relay can no longer be used.
-    Gone(PeerId),
+    Lost(PeerId),
 }
 
 /// The state of all relays.
@@ -77,8 +77,8 @@ pub(crate) enum RelayAction {
 pub(crate) struct Relays {
     /// In the order of `known`, which has their identities.
     relays: Vec<Relay>,
-    /// How many relays the options name. The others follow them; see [`Self::refer`].
-    given: usize,
+    /// How many relays the options name. The others follow them; see [`Self::set_referred`].
+    configured_count: usize,
     known: KnownRelays,
     actions: VecDeque<RelayAction>,
 }
@@ -126,7 +126,7 @@ impl Relays {
     /// Makes the state for these relays. All of them are dialled at once.
     pub(crate) fn new(addresses: Vec<RelayAddress>, known: KnownRelays, now: Timestamp) -> Self {
         Self {
-            given: addresses.len(),
+            configured_count: addresses.len(),
             relays: addresses.into_iter().map(|address| Relay::new(address, now)).collect(),
             known,
             actions: VecDeque::new(),
@@ -134,12 +134,12 @@ impl Relays {
     }
 
     /// Sets the relays that a cluster has named for this store, beside those of the options.
-    pub(crate) fn refer(&mut self, referred: Vec<RelayAddress>, now: Timestamp, random: &mut SmallRng) {
-        for at in (self.given..self.relays.len()).rev() {
-            if !referred.contains(&self.relays[at].address) {
-                self.fail(at, "it no longer serves this store".into(), now, random);
-                self.relays.remove(at);
-                self.known.remove(at);
+    pub(crate) fn set_referred(&mut self, referred: Vec<RelayAddress>, now: Timestamp, rng: &mut SmallRng) {
+        for index in (self.configured_count..self.relays.len()).rev() {
+            if !referred.contains(&self.relays[index].address) {
+                self.fail(index, "it no longer serves this store".into(), now, rng);
+                self.relays.remove(index);
+                self.known.remove(index);
             }
         }
         for address in referred {
@@ -152,8 +152,8 @@ impl Relays {
 
     /// Returns the STUN servers of the connected relays.
     pub(crate) fn stun_servers(&self) -> Vec<IceServer> {
-        let server = |(at, relay): (usize, &Relay)| {
-            let port = u16::try_from(self.known.services(at)?.stun_port).ok()?;
+        let server = |(index, relay): (usize, &Relay)| {
+            let port = u16::try_from(self.known.services(index)?.stun_port).ok()?;
             let urls = vec![relay.address.stun_url(port.try_into().ok()?)?];
             matches!(relay.state, State::Reserved { .. }).then(|| IceServer {
                 urls,
@@ -176,8 +176,8 @@ impl Relays {
     /// Returns the address for dialling a member that has a reservation at this relay. `None` if
     /// the peer is no relay.
     pub(crate) fn circuit_to(&self, relay: PeerId, member: PeerId) -> Option<Multiaddr> {
-        let at = self.known.position(&relay)?;
-        Some(self.relays[at].address.circuit(relay).with(Protocol::P2p(member)))
+        let index = self.known.position(&relay)?;
+        Some(self.relays[index].address.circuit(relay).with(Protocol::P2p(member)))
     }
 
     /// Returns the next request to the node.
@@ -186,7 +186,7 @@ impl Relays {
     }
 
     /// Returns when [`Relays::tick`] has to be called next, if no event comes before.
-    pub(crate) fn timeout(&self) -> Option<Timestamp> {
+    pub(crate) fn poll_timeout(&self) -> Option<Timestamp> {
         self.relays
             .iter()
             .filter_map(|relay| match relay.state {
@@ -199,31 +199,31 @@ impl Relays {
     }
 
     /// Starts the attempts that are due, and aborts those that have timed out.
-    pub(crate) fn tick(&mut self, now: Timestamp, random: &mut SmallRng) {
-        for at in 0..self.relays.len() {
-            let relay = &mut self.relays[at];
+    pub(crate) fn tick(&mut self, now: Timestamp, rng: &mut SmallRng) {
+        for index in 0..self.relays.len() {
+            let relay = &mut self.relays[index];
             match relay.state {
                 State::Waiting { until } if until <= now => {
                     relay.state = State::Dialling {
                         dial: None,
-                        until: now + TIMEOUT,
+                        until: now + CONNECT_TIMEOUT,
                     };
                     self.actions.push_back(RelayAction::Dial(relay.address.clone()));
                 }
                 State::Dialling { until, .. } if until <= now => {
                     self.fail(
-                        at,
-                        format!("it did not answer within {} s", TIMEOUT.as_secs()),
+                        index,
+                        format!("it did not answer within {} s", CONNECT_TIMEOUT.as_secs()),
                         now,
-                        random,
+                        rng,
                     );
                 }
                 State::Reserving { until, .. } if until <= now => {
                     self.fail(
-                        at,
+                        index,
                         "it did not answer the request for a reservation".into(),
                         now,
-                        random,
+                        rng,
                     );
                 }
                 _ => {}
@@ -240,65 +240,64 @@ impl Relays {
         }
     }
 
-    /// Records the connection id of a dial.
-    pub(crate) fn dialling(&mut self, address: &RelayAddress, connection: ConnectionId) {
+    pub(crate) fn on_dial_started(&mut self, address: &RelayAddress, connection: ConnectionId) {
         let relay = self.relays.iter_mut().find(|relay| relay.address == *address);
         if let Some(State::Dialling { dial, .. }) = relay.map(|relay| &mut relay.state) {
             *dial = Some(connection);
         }
     }
 
-    /// Records the listener of a requested reservation.
-    pub(crate) fn reserving(&mut self, peer: &PeerId, id: ListenerId) {
-        if let Some(State::Reserving { listener, .. }) = self.known.position(peer).map(|at| &mut self.relays[at].state)
+    pub(crate) fn on_reserving(&mut self, peer: &PeerId, id: ListenerId) {
+        if let Some(State::Reserving { listener, .. }) =
+            self.known.position(peer).map(|index| &mut self.relays[index].state)
         {
             *listener = Some(id);
         }
     }
 
     /// Handles a new connection to a peer, if it is a relay.
-    pub(crate) fn connected(&mut self, peer: &PeerId, connection: ConnectionId, now: Timestamp) {
-        let Some(at) = self.known.position(peer) else { return };
-        if let Some(other) = self.dialled_by(connection).filter(|other| *other != at) {
-            let error = format!("it leads to the same relay as `{}`", self.relays[at].address.given);
+    pub(crate) fn on_connected(&mut self, peer: &PeerId, connection: ConnectionId, now: Timestamp) {
+        let Some(index) = self.known.position(peer) else { return };
+        if let Some(other) = self.dialled_by(connection).filter(|other| *other != index) {
+            let error = format!("it leads to the same relay as `{}`", self.relays[index].address.text);
             self.relays[other].error = Some(error);
             self.relays[other].state = State::Waiting {
-                until: now + SAME_RELAY_AFTER,
+                until: now + DUPLICATE_RETRY_DELAY,
             };
         }
-        let relay = &mut self.relays[at];
+        let relay = &mut self.relays[index];
         // The relay may also have been dialled for a circuit during the backoff. That connection
         // works as well.
         if matches!(relay.state, State::Dialling { .. } | State::Waiting { .. }) {
             relay.state = State::Reserving {
                 listener: None,
-                until: now + TIMEOUT,
+                until: now + CONNECT_TIMEOUT,
             };
             let circuit = relay.address.circuit(*peer);
             self.actions.extend([
                 RelayAction::Reserve { relay: *peer, circuit },
-                RelayAction::Reached(*peer),
+                RelayAction::Connected(*peer),
             ]);
         }
     }
 
     /// Gives up the reservation at a relay whose connection is being replaced. Report the new one
-    /// with [`Self::connected`] when the old one is closed, because libp2p uses the oldest.
-    pub(crate) fn replacing(&mut self, peer: &PeerId, now: Timestamp) {
-        let Some(at) = self.known.position(peer) else { return };
+    /// with [`Self::on_connected`] when the old one is closed, because libp2p uses the oldest.
+    pub(crate) fn on_replacing(&mut self, peer: &PeerId, now: Timestamp) {
+        let Some(index) = self.known.position(peer) else { return };
         // The listener ends with its connection.
-        self.relays[at].state = State::Dialling {
+        self.relays[index].state = State::Dialling {
             dial: None,
-            until: now + TIMEOUT,
+            until: now + CONNECT_TIMEOUT,
         };
-        self.actions.push_back(RelayAction::Gone(*peer));
+        self.actions.push_back(RelayAction::Lost(*peer));
     }
 
     /// Returns whether a relay has granted a reservation that still holds.
     pub(crate) fn is_reserved(&self, peer: &PeerId) -> bool {
         self.known
             .position(peer)
-            .is_some_and(|at| matches!(self.relays[at].state, State::Reserved { .. }))
+            .is_some_and(|index| matches!(self.relays[index].state, State::Reserved { .. }))
     }
 
     /// Returns the address of a relay. `None` if the peer is no relay.
@@ -308,7 +307,7 @@ impl Relays {
 
     /// Returns the addresses of a member through all connected relays.
     pub(crate) fn circuits_to(&self, member: PeerId) -> Vec<Multiaddr> {
-        let relays = (0..self.relays.len()).filter_map(|at| self.known.peer(at));
+        let relays = (0..self.relays.len()).filter_map(|index| self.known.peer(index));
         relays
             .filter(|relay| self.is_reserved(relay))
             .filter_map(|relay| self.circuit_to(relay, member))
@@ -316,9 +315,9 @@ impl Relays {
     }
 
     /// Handles a granted reservation. Renewals are reported in the same way and change nothing.
-    pub(crate) fn reserved(&mut self, peer: &PeerId, now: Timestamp) {
-        let Some(at) = self.known.position(peer) else { return };
-        let relay = &mut self.relays[at];
+    pub(crate) fn on_reserved(&mut self, peer: &PeerId, now: Timestamp) {
+        let Some(index) = self.known.position(peer) else { return };
+        let relay = &mut self.relays[index];
         if let State::Reserving {
             listener: Some(listener),
             ..
@@ -330,56 +329,56 @@ impl Relays {
         }
     }
 
-    /// Handles a failed dial.
-    pub(crate) fn dial_failed(
+    pub(crate) fn on_dial_failed(
         &mut self,
         connection: ConnectionId,
         error: String,
         now: Timestamp,
-        random: &mut SmallRng,
+        rng: &mut SmallRng,
     ) {
-        if let Some(at) = self.dialled_by(connection) {
-            self.fail(at, error, now, random);
+        if let Some(index) = self.dialled_by(connection) {
+            self.fail(index, error, now, rng);
         }
     }
 
     /// Handles the end of a listener: the reservation was refused, has expired or could not be
     /// renewed.
-    pub(crate) fn listener_closed(&mut self, id: ListenerId, error: String, now: Timestamp, random: &mut SmallRng) {
-        let is_it = |relay: &Relay| match relay.state {
+    pub(crate) fn on_listener_closed(&mut self, id: ListenerId, error: String, now: Timestamp, rng: &mut SmallRng) {
+        let is_match = |relay: &Relay| match relay.state {
             State::Reserving { listener, .. } => listener == Some(id),
             State::Reserved { listener, .. } => listener == id,
             _ => false,
         };
-        if let Some(at) = self.relays.iter().position(is_it) {
-            self.fail(at, error, now, random);
+        if let Some(index) = self.relays.iter().position(is_match) {
+            self.fail(index, error, now, rng);
         }
     }
 
     /// Handles the loss of the last connection to a peer, or an attempt that could not even be
     /// started.
-    pub(crate) fn failed(&mut self, peer: &PeerId, error: String, now: Timestamp, random: &mut SmallRng) {
-        if let Some(at) = self.known.position(peer)
-            && !matches!(self.relays[at].state, State::Waiting { .. })
+    pub(crate) fn on_failed(&mut self, peer: &PeerId, error: String, now: Timestamp, rng: &mut SmallRng) {
+        if let Some(index) = self.known.position(peer)
+            && !matches!(self.relays[index].state, State::Waiting { .. })
         {
-            self.fail(at, error, now, random);
+            self.fail(index, error, now, rng);
         }
     }
 
     /// Sets or clears a note about a service that a relay refuses although it has granted a
     /// reservation.
-    pub(crate) fn note(&mut self, peer: &PeerId, error: Option<String>) {
-        if let Some(at) = self.known.position(peer)
-            && matches!(self.relays[at].state, State::Reserved { .. })
+    pub(crate) fn set_error(&mut self, peer: &PeerId, error: Option<String>) {
+        if let Some(index) = self.known.position(peer)
+            && matches!(self.relays[index].state, State::Reserved { .. })
         {
-            self.relays[at].error = error;
+            self.relays[index].error = error;
         }
     }
 
-    /// Returns the status of the relays at a time of this device's clock, which is read at `at`.
-    pub(crate) fn status(&self, wall: Timestamp, at: Instant) -> Vec<RelayStatus> {
-        let status = |(nth, relay): (usize, &Relay)| RelayStatus {
-            address: relay.address.given.clone(),
+    /// Returns the status of the relays at a time of this device's clock, which is read at
+    /// `instant`.
+    pub(crate) fn status(&self, wall: Timestamp, instant: Instant) -> Vec<RelayStatus> {
+        let status = |(index, relay): (usize, &Relay)| RelayStatus {
+            address: relay.address.text.clone(),
             state: match relay.state {
                 State::Waiting { .. } => RelayState::Waiting,
                 State::Dialling { .. } | State::Reserving { .. } => RelayState::Connecting,
@@ -387,41 +386,41 @@ impl Relays {
             },
             error: relay.error.clone(),
             unresponsive: false,
-            clock_ahead_ms: (self.known.peer(nth)).and_then(|peer| self.known.far_ahead(&peer, wall, at)),
-            peer: self.known.peer(nth),
-            services: self.known.services(nth),
+            clock_ahead_ms: (self.known.peer(index)).and_then(|peer| self.known.clock_skew_ms(&peer, wall, instant)),
+            peer: self.known.peer(index),
+            services: self.known.services(index),
         };
         self.relays.iter().enumerate().map(status).collect()
     }
 
     /// Returns which relay was dialled by this connection.
     fn dialled_by(&self, connection: ConnectionId) -> Option<usize> {
-        let is_it = |relay: &Relay| matches!(relay.state, State::Dialling { dial, .. } if dial == Some(connection));
-        self.relays.iter().position(is_it)
+        let is_match = |relay: &Relay| matches!(relay.state, State::Dialling { dial, .. } if dial == Some(connection));
+        self.relays.iter().position(is_match)
     }
 
-    fn fail(&mut self, at: usize, error: String, now: Timestamp, random: &mut SmallRng) {
-        let relay = &mut self.relays[at];
-        tracing::debug!(relay = %relay.address.given, %error, "a relay failed");
-        if matches!(relay.state, State::Reserved { since, .. } if since + SOUND_AFTER <= now) {
+    fn fail(&mut self, index: usize, error: String, now: Timestamp, rng: &mut SmallRng) {
+        let relay = &mut self.relays[index];
+        tracing::debug!(relay = %relay.address.text, %error, "a relay failed");
+        if matches!(relay.state, State::Reserved { since, .. } if since + STABLE_AFTER <= now) {
             relay.failures = 0;
         }
         // A relay that was connected has an identity.
         if matches!(relay.state, State::Reserving { .. } | State::Reserved { .. })
-            && let Some(peer) = self.known.peer(at)
+            && let Some(peer) = self.known.peer(index)
         {
             self.actions
-                .extend([RelayAction::Gone(peer), RelayAction::Disconnect(peer)]);
+                .extend([RelayAction::Lost(peer), RelayAction::Disconnect(peer)]);
         }
         relay.failures = relay.failures.saturating_add(1);
         relay.error = Some(error);
-        let backoff = if relay.failures < AWAY_AFTER {
+        let backoff = if relay.failures < OUTAGE_FAILURES {
             BACKOFF
         } else {
-            BACKOFF_AWAY
+            OUTAGE_BACKOFF
         };
         relay.state = State::Waiting {
-            until: now + backoff.delay(relay.failures, random),
+            until: now + backoff.delay(relay.failures, rng),
         };
     }
 }

@@ -15,7 +15,7 @@ use rand::{
 };
 
 use super::members::{MEMBERS_MAX, MemberAction, Members};
-use crate::gossip::{Gossip, message_in};
+use crate::gossip::{Gossip, payload_of};
 
 const WRITES: usize = 20;
 
@@ -33,7 +33,7 @@ struct Group {
     /// The same members, in a list to choose from.
     registered: Vec<PeerId>,
     now: Timestamp,
-    random: SmallRng,
+    rng: SmallRng,
 }
 
 impl Group {
@@ -44,41 +44,43 @@ impl Group {
             online: BTreeMap::new(),
             registered: Vec::new(),
             now: Timestamp(0),
-            random: SmallRng::seed_from_u64(1),
+            rng: SmallRng::seed_from_u64(1),
         }
     }
 
     fn join(&mut self) {
-        let id = PeerId::from_multihash(Multihash::wrap(0, &self.random.random::<[u8; 32]>()).unwrap()).unwrap();
-        let at = self.nodes.len();
+        let id = PeerId::from_multihash(Multihash::wrap(0, &self.rng.random::<[u8; 32]>()).unwrap()).unwrap();
+        let index = self.nodes.len();
         let mut members = Members::new(id);
-        members.relay_reached(self.relay, self.now);
+        members.on_relay_connected(self.relay, self.now);
         self.nodes.push(Node {
             id,
             members,
             gossip: Gossip::new(&id),
             links: BTreeSet::new(),
         });
-        self.online.insert(id, at);
+        self.online.insert(id, index);
         self.registered.push(id);
-        self.discover(at);
+        self.discover(index);
     }
 
-    fn discover(&mut self, at: usize) {
-        let sample = self.registered.sample(&mut self.random, 16).map(|id| (*id, 300));
-        self.nodes[at].members.discovered(&self.relay, sample, self.now);
-        let mut changed = vec![at];
-        while let Some(at) = changed.pop() {
-            for action in self.nodes[at].members.tick(self.now, &mut self.random) {
+    fn discover(&mut self, index: usize) {
+        let sample = self.registered.sample(&mut self.rng, 16).map(|id| (*id, 300));
+        self.nodes[index].members.on_discovered(&self.relay, sample, self.now);
+        let mut changed = vec![index];
+        while let Some(index) = changed.pop() {
+            for action in self.nodes[index].members.tick(self.now, &mut self.rng) {
                 let (MemberAction::Dial { member, .. } | MemberAction::Disconnect { member }) = action;
                 match self.online.get(&member).copied() {
                     Some(other) => {
-                        self.set_linked(at, other, matches!(action, MemberAction::Dial { .. }));
+                        self.set_linked(index, other, matches!(action, MemberAction::Dial { .. }));
                         changed.push(other);
                     }
                     None => {
-                        self.nodes[at].members.disconnected(&member, self.now, &mut self.random);
-                        changed.push(at);
+                        self.nodes[index]
+                            .members
+                            .on_disconnected(&member, self.now, &mut self.rng);
+                        changed.push(index);
                     }
                 }
             }
@@ -86,47 +88,47 @@ impl Group {
     }
 
     fn set_linked(&mut self, one: usize, other: usize, is_linked: bool) {
-        for (at, to) in [(one, other), (other, one)] {
+        for (index, to) in [(one, other), (other, one)] {
             let id = self.nodes[to].id;
-            let node = &mut self.nodes[at];
+            let node = &mut self.nodes[index];
             if is_linked && node.links.insert(to) {
-                node.members.connected(id, Some(self.relay), self.now);
-                node.gossip.linked(&id);
+                node.members.on_connected(id, Some(self.relay), self.now);
+                node.gossip.on_linked(&id);
             } else if !is_linked && node.links.remove(&to) {
-                node.members.disconnected(&id, self.now, &mut self.random);
-                node.gossip.unlinked(Peer(to as u64), &id);
+                node.members.on_disconnected(&id, self.now, &mut self.rng);
+                node.gossip.on_unlinked(Peer(to as u64), &id);
             }
         }
     }
 
     fn halve(&mut self) {
-        self.registered.shuffle(&mut self.random);
+        self.registered.shuffle(&mut self.rng);
         for id in self.registered.split_off(self.registered.len() / 2) {
-            let at = self.online.remove(&id).unwrap();
-            self.nodes[at]
+            let index = self.online.remove(&id).unwrap();
+            self.nodes[index]
                 .links
                 .clone()
                 .into_iter()
-                .for_each(|other| self.set_linked(at, other, false));
+                .for_each(|other| self.set_linked(index, other, false));
         }
         self.now = self.now + Duration::from_secs(1);
-        self.online.clone().into_values().for_each(|at| self.discover(at));
+        self.online.clone().into_values().for_each(|index| self.discover(index));
     }
 
     /// Gossips one message. Returns the hops to each member that it has reached, and its copies.
     fn write(&mut self) -> (Vec<usize>, usize) {
-        let author = self.online[self.registered.choose(&mut self.random).unwrap()];
-        let bytes = self.nodes[author].gossip.publish(&self.random.random::<[u8; 16]>());
+        let author = self.online[self.registered.choose(&mut self.rng).unwrap()];
+        let bytes = self.nodes[author].gossip.publish(&self.rng.random::<[u8; 16]>());
         let mut queue = VecDeque::from_iter(self.nodes[author].links.iter().map(|to| (author, *to, 1)));
         let (mut reached, mut copies) = (vec![0], 0);
-        while let Some((from, at, hops)) = queue.pop_front() {
+        while let Some((from, index, hops)) = queue.pop_front() {
             copies += 1;
-            let node = &mut self.nodes[at];
-            if node.gossip.is_new(Peer(from as u64), message_in(&bytes)) {
+            let node = &mut self.nodes[index];
+            if node.gossip.mark_seen(Peer(from as u64), payload_of(&bytes)) {
                 reached.push(hops);
                 let others = node.links.iter().filter(|to| **to != from).map(|to| Peer(*to as u64));
-                let chosen = node.gossip.forward_to(&bytes, others, &mut self.random);
-                queue.extend(chosen.into_iter().map(|to| (at, to.0 as usize, hops + 1)));
+                let chosen = node.gossip.forward_targets(&bytes, others, &mut self.rng);
+                queue.extend(chosen.into_iter().map(|to| (index, to.0 as usize, hops + 1)));
             }
         }
         (reached, copies)

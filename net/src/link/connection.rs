@@ -12,17 +12,15 @@ pub(super) struct Connection {
     pub(super) id: ConnectionId,
     /// The relay, if the connection is a circuit.
     pub(super) relay: Option<PeerId>,
-    /// Whether this node has dialled.
-    pub(super) is_dialled: bool,
-    /// Whether the other end has authenticated as a member.
-    pub(super) is_proven: bool,
+    pub(super) is_outbound: bool,
+    pub(super) is_authenticated: bool,
     /// Whether the answer to a ping is overdue.
     pub(super) is_unresponsive: bool,
     /// The shortest round trip of a ping.
     pub(super) rtt: Option<Duration>,
     pub(super) window: Window,
     /// The number of frames that its handler has not sent yet.
-    pub(super) waiting: usize,
+    pub(super) queued_frames: usize,
     /// The number of the next frame in each direction.
     pub(super) next_out: u64,
     pub(super) next_in: u64,
@@ -33,16 +31,16 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) fn new(id: ConnectionId, relay: Option<PeerId>, is_dialled: bool, now: Instant) -> Self {
+    pub(super) fn new(id: ConnectionId, relay: Option<PeerId>, is_outbound: bool, now: Instant) -> Self {
         Self {
             id,
             relay,
-            is_dialled,
-            is_proven: false,
+            is_outbound,
+            is_authenticated: false,
             is_unresponsive: false,
             rtt: None,
             window: Window::new(path_through(relay)),
-            waiting: 0,
+            queued_frames: 0,
             next_out: 0,
             next_in: 0,
             unacknowledged: 0,

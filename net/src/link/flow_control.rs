@@ -21,7 +21,7 @@ use futures::{AsyncRead, AsyncWrite};
 
 /// The number of bytes per unit of acknowledgement. It is small compared with the window, so that
 /// the writer learns of free space long before it has to wait.
-const ACKNOWLEDGED_BYTES: usize = 32 * 1024;
+const ACK_UNIT_BYTES: usize = 32 * 1024;
 
 /// The other end acknowledged zero bytes, or more than were sent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -38,37 +38,37 @@ impl std::error::Error for AckOverflow {}
 /// The writing end of a stream. It accepts data only while the unacknowledged bytes fit into the
 /// window.
 #[derive(Debug)]
-pub(crate) struct Sending<S> {
+pub(crate) struct SendHalf<S> {
     stream: S,
     /// The number of unacknowledged bytes.
-    underway: usize,
+    in_flight: usize,
     /// The limit of unacknowledged bytes.
     window: usize,
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Sending<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> SendHalf<S> {
     pub(crate) fn new(stream: S, window: usize) -> Self {
         Self {
             stream,
-            underway: 0,
+            in_flight: 0,
             window,
         }
     }
 
     /// Reads the acknowledgements that have arrived. Returns pending when there are no more, and
     /// the task is woken by the next one.
-    pub(crate) fn poll_acknowledged(&mut self, cx: &mut Context<'_>) -> Poll<io::Error> {
+    pub(crate) fn poll_acks(&mut self, cx: &mut Context<'_>) -> Poll<io::Error> {
         let mut acknowledgements = [0; 16];
         loop {
             match ready!(Pin::new(&mut self.stream).poll_read(cx, &mut acknowledgements)) {
                 Ok(0) => return Poll::Ready(io::ErrorKind::UnexpectedEof.into()),
                 Ok(count) => {
-                    for &times in &acknowledgements[..count] {
-                        let bytes = usize::from(times) * ACKNOWLEDGED_BYTES;
-                        if bytes == 0 || bytes > self.underway {
+                    for &units in &acknowledgements[..count] {
+                        let bytes = usize::from(units) * ACK_UNIT_BYTES;
+                        if bytes == 0 || bytes > self.in_flight {
                             return Poll::Ready(io::Error::new(io::ErrorKind::InvalidData, AckOverflow));
                         }
-                        self.underway -= bytes;
+                        self.in_flight -= bytes;
                     }
                 }
                 Err(error) => return Poll::Ready(error),
@@ -77,20 +77,20 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Sending<S> {
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Sending<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for SendHalf<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        if let Poll::Ready(error) = self.poll_acknowledged(cx) {
+        if let Poll::Ready(error) = self.poll_acks(cx) {
             return Poll::Ready(Err(error));
         }
-        let room = self.window - self.underway;
-        if room == 0 {
+        let available = self.window - self.in_flight;
+        if available == 0 {
             // Flush first: the other end can acknowledge only data that it has received.
             ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
             return Poll::Pending;
         }
-        let some = &bytes[..bytes.len().min(room)];
-        let count = ready!(Pin::new(&mut self.stream).poll_write(cx, some))?;
-        self.underway += count;
+        let chunk = &bytes[..bytes.len().min(available)];
+        let count = ready!(Pin::new(&mut self.stream).poll_write(cx, chunk))?;
+        self.in_flight += count;
         Poll::Ready(Ok(count))
     }
 
@@ -105,40 +105,40 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Sending<S> {
 
 /// The reading end of a stream. It acknowledges the data that it reads.
 #[derive(Debug)]
-pub(crate) struct Receiving<S> {
+pub(crate) struct RecvHalf<S> {
     stream: S,
     /// The number of bytes read and not acknowledged yet.
     unacknowledged: usize,
     is_flushed: bool,
     /// The other end no longer accepts acknowledgements. Data that it has already sent can still be
     /// read.
-    is_deaf: bool,
+    is_ack_closed: bool,
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Receiving<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> RecvHalf<S> {
     pub(crate) fn new(stream: S) -> Self {
         Self {
             stream,
             unacknowledged: 0,
             is_flushed: true,
-            is_deaf: false,
+            is_ack_closed: false,
         }
     }
 
     /// Sends the due acknowledgements. Those that cannot be sent yet follow at the next call, for
     /// which the task is woken.
     fn acknowledge(&mut self, cx: &mut Context<'_>) {
-        if !self.is_deaf {
-            self.is_deaf = matches!(self.poll_acknowledge(cx), Poll::Ready(Err(_)));
+        if !self.is_ack_closed {
+            self.is_ack_closed = matches!(self.poll_send_acks(cx), Poll::Ready(Err(_)));
         }
     }
 
-    fn poll_acknowledge(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        while let Some(times) = self.due() {
-            if ready!(Pin::new(&mut self.stream).poll_write(cx, &[times]))? == 0 {
+    fn poll_send_acks(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while let Some(units) = self.next_ack() {
+            if ready!(Pin::new(&mut self.stream).poll_write(cx, &[units]))? == 0 {
                 return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
             }
-            self.unacknowledged -= usize::from(times) * ACKNOWLEDGED_BYTES;
+            self.unacknowledged -= usize::from(units) * ACK_UNIT_BYTES;
             self.is_flushed = false;
         }
         if !self.is_flushed {
@@ -148,14 +148,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Receiving<S> {
         Poll::Ready(Ok(()))
     }
 
-    /// Returns the next acknowledgement to send.
-    fn due(&self) -> Option<u8> {
-        let times = self.unacknowledged / ACKNOWLEDGED_BYTES;
-        (times > 0).then(|| u8::try_from(times).unwrap_or(u8::MAX))
+    fn next_ack(&self) -> Option<u8> {
+        let units = self.unacknowledged / ACK_UNIT_BYTES;
+        (units > 0).then(|| u8::try_from(units).unwrap_or(u8::MAX))
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Receiving<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for RecvHalf<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
         let read = Pin::new(&mut self.stream).poll_read(cx, buffer);
         if let Poll::Ready(Ok(count)) = read {
@@ -179,8 +178,8 @@ mod tests {
     struct End {
         incoming: Rc<RefCell<Vec<u8>>>,
         outgoing: Rc<RefCell<Vec<u8>>>,
-        is_stuck: bool,
-        is_ended: bool,
+        is_blocked: bool,
+        is_closed: bool,
     }
 
     impl End {
@@ -199,7 +198,7 @@ mod tests {
         fn poll_read(self: Pin<&mut Self>, _: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
             let mut incoming = self.incoming.borrow_mut();
             let count = incoming.len().min(buffer.len());
-            if count == 0 && !self.is_ended {
+            if count == 0 && !self.is_closed {
                 return Poll::Pending;
             }
             buffer[..count].copy_from_slice(&incoming[..count]);
@@ -210,10 +209,10 @@ mod tests {
 
     impl AsyncWrite for End {
         fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-            if self.is_stuck {
+            if self.is_blocked {
                 return Poll::Pending;
             }
-            if self.is_ended {
+            if self.is_closed {
                 return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
             }
             self.outgoing.borrow_mut().extend_from_slice(bytes);
@@ -229,12 +228,12 @@ mod tests {
         }
     }
 
-    fn write(sending: &mut Sending<End>, bytes: usize) -> Poll<io::Result<usize>> {
-        Pin::new(sending).poll_write(&mut Context::from_waker(Waker::noop()), &vec![7; bytes])
+    fn write(sender: &mut SendHalf<End>, bytes: usize) -> Poll<io::Result<usize>> {
+        Pin::new(sender).poll_write(&mut Context::from_waker(Waker::noop()), &vec![7; bytes])
     }
 
-    fn read(receiving: &mut Receiving<End>, bytes: usize) -> Poll<io::Result<usize>> {
-        Pin::new(receiving).poll_read(&mut Context::from_waker(Waker::noop()), &mut vec![0; bytes])
+    fn read(receiver: &mut RecvHalf<End>, bytes: usize) -> Poll<io::Result<usize>> {
+        Pin::new(receiver).poll_read(&mut Context::from_waker(Waker::noop()), &mut vec![0; bytes])
     }
 
     fn count(done: Poll<io::Result<usize>>) -> Option<usize> {
@@ -247,66 +246,57 @@ mod tests {
     #[test]
     fn limits_unacknowledged_bytes_to_the_window() {
         let (one, other) = End::pair();
-        let (mut sending, mut receiving) = (Sending::new(one, WINDOW_BYTES), Receiving::new(other));
-        assert_eq!(count(write(&mut sending, WINDOW_BYTES - 1)), Some(WINDOW_BYTES - 1));
-        assert_eq!(count(write(&mut sending, 2)), Some(1));
-        assert_eq!(count(write(&mut sending, 1)), None);
+        let (mut sender, mut receiver) = (SendHalf::new(one, WINDOW_BYTES), RecvHalf::new(other));
+        assert_eq!(count(write(&mut sender, WINDOW_BYTES - 1)), Some(WINDOW_BYTES - 1));
+        assert_eq!(count(write(&mut sender, 2)), Some(1));
+        assert_eq!(count(write(&mut sender, 1)), None);
 
-        assert_eq!(
-            count(read(&mut receiving, ACKNOWLEDGED_BYTES - 1)),
-            Some(ACKNOWLEDGED_BYTES - 1)
-        );
-        assert_eq!(count(write(&mut sending, 1)), None);
-        assert_eq!(count(read(&mut receiving, 1)), Some(1));
-        assert_eq!(count(write(&mut sending, WINDOW_BYTES)), Some(ACKNOWLEDGED_BYTES));
-        assert_eq!(count(write(&mut sending, 1)), None);
+        assert_eq!(count(read(&mut receiver, ACK_UNIT_BYTES - 1)), Some(ACK_UNIT_BYTES - 1));
+        assert_eq!(count(write(&mut sender, 1)), None);
+        assert_eq!(count(read(&mut receiver, 1)), Some(1));
+        assert_eq!(count(write(&mut sender, WINDOW_BYTES)), Some(ACK_UNIT_BYTES));
+        assert_eq!(count(write(&mut sender, 1)), None);
 
         // A large read is acknowledged with a single byte.
-        assert_eq!(count(read(&mut receiving, 2 * WINDOW_BYTES)), Some(WINDOW_BYTES));
-        assert_eq!(*sending.stream.incoming.borrow(), [8]);
-        assert_eq!(count(write(&mut sending, 2 * WINDOW_BYTES)), Some(WINDOW_BYTES));
+        assert_eq!(count(read(&mut receiver, 2 * WINDOW_BYTES)), Some(WINDOW_BYTES));
+        assert_eq!(*sender.stream.incoming.borrow(), [8]);
+        assert_eq!(count(write(&mut sender, 2 * WINDOW_BYTES)), Some(WINDOW_BYTES));
     }
 
     #[test]
     fn delays_acknowledgements_without_blocking_reads() {
         let (one, other) = End::pair();
-        let mut receiving = Receiving::new(other);
-        receiving.stream.is_stuck = true;
-        let piece = vec![7; 200 * ACKNOWLEDGED_BYTES];
+        let mut receiver = RecvHalf::new(other);
+        receiver.stream.is_blocked = true;
+        let chunk = vec![7; 200 * ACK_UNIT_BYTES];
         for _ in 0..2 {
-            one.outgoing.borrow_mut().extend_from_slice(&piece);
-            assert_eq!(count(read(&mut receiving, piece.len())), Some(piece.len()));
+            one.outgoing.borrow_mut().extend_from_slice(&chunk);
+            assert_eq!(count(read(&mut receiver, chunk.len())), Some(chunk.len()));
         }
-        receiving.stream.is_stuck = false;
-        assert_eq!(count(read(&mut receiving, 1)), None);
+        receiver.stream.is_blocked = false;
+        assert_eq!(count(read(&mut receiver, 1)), None);
         assert_eq!(*one.incoming.borrow(), [255, 145]);
     }
 
     #[test]
     fn reads_the_remaining_data_after_acknowledgements_fail() {
         let (one, other) = End::pair();
-        let mut receiving = Receiving::new(other);
-        receiving.stream.is_ended = true;
-        one.outgoing.borrow_mut().resize(3 * ACKNOWLEDGED_BYTES, 7);
-        assert_eq!(
-            count(read(&mut receiving, 2 * ACKNOWLEDGED_BYTES)),
-            Some(2 * ACKNOWLEDGED_BYTES)
-        );
-        assert_eq!(
-            count(read(&mut receiving, 2 * ACKNOWLEDGED_BYTES)),
-            Some(ACKNOWLEDGED_BYTES)
-        );
-        assert_eq!(count(read(&mut receiving, 1)), Some(0));
+        let mut receiver = RecvHalf::new(other);
+        receiver.stream.is_closed = true;
+        one.outgoing.borrow_mut().resize(3 * ACK_UNIT_BYTES, 7);
+        assert_eq!(count(read(&mut receiver, 2 * ACK_UNIT_BYTES)), Some(2 * ACK_UNIT_BYTES));
+        assert_eq!(count(read(&mut receiver, 2 * ACK_UNIT_BYTES)), Some(ACK_UNIT_BYTES));
+        assert_eq!(count(read(&mut receiver, 1)), Some(0));
     }
 
     #[test]
     fn fails_on_an_acknowledgement_of_data_that_was_never_sent() {
-        for (sent, acknowledged) in [(10, 0), (10, 1), (ACKNOWLEDGED_BYTES, 2), (WINDOW_BYTES, 255)] {
+        for (sent, acknowledged) in [(10, 0), (10, 1), (ACK_UNIT_BYTES, 2), (WINDOW_BYTES, 255)] {
             let (one, other) = End::pair();
-            let mut sending = Sending::new(one, WINDOW_BYTES);
-            assert_eq!(count(write(&mut sending, sent)), Some(sent));
+            let mut sender = SendHalf::new(one, WINDOW_BYTES);
+            assert_eq!(count(write(&mut sender, sent)), Some(sent));
             other.outgoing.borrow_mut().push(acknowledged);
-            let Poll::Ready(Err(error)) = write(&mut sending, 1) else {
+            let Poll::Ready(Err(error)) = write(&mut sender, 1) else {
                 panic!("an acknowledgement of {acknowledged} blocks was accepted after {sent} bytes");
             };
             assert!(error.get_ref().is_some_and(|error| error.is::<AckOverflow>()));
@@ -315,9 +305,9 @@ mod tests {
 
     #[test]
     fn writes_nothing_after_the_acknowledgements_have_ended() {
-        let mut sending = Sending::new(End::default(), WINDOW_BYTES);
-        sending.stream.is_ended = true;
-        let Poll::Ready(Err(error)) = write(&mut sending, 1) else {
+        let mut sender = SendHalf::new(End::default(), WINDOW_BYTES);
+        sender.stream.is_closed = true;
+        let Poll::Ready(Err(error)) = write(&mut sender, 1) else {
             panic!("data was written");
         };
         assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);

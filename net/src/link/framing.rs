@@ -47,7 +47,7 @@ pub(crate) struct Writer<S> {
     /// How many bytes of the first frame have been written.
     written: usize,
     /// The number of frames written to the stream and not reported yet.
-    left: usize,
+    unreported: usize,
 }
 
 impl<S: AsyncWrite + Unpin> Writer<S> {
@@ -56,7 +56,7 @@ impl<S: AsyncWrite + Unpin> Writer<S> {
             stream,
             queue: VecDeque::new(),
             written: 0,
-            left: 0,
+            unreported: 0,
         }
     }
 
@@ -104,14 +104,14 @@ impl<S: AsyncWrite + Unpin> Writer<S> {
             if self.written == first.len() {
                 self.queue.pop_front();
                 self.written = 0;
-                self.left += 1;
+                self.unreported += 1;
             }
         }
-        if self.left == 0 {
+        if self.unreported == 0 {
             return Poll::Pending;
         }
         ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
-        Poll::Ready(Ok(std::mem::take(&mut self.left)))
+        Poll::Ready(Ok(std::mem::take(&mut self.unreported)))
     }
 }
 
@@ -157,23 +157,23 @@ impl<S: AsyncRead + Unpin> Reader<S> {
             match ready!(Pin::new(&mut self.stream).poll_read(cx, buffer)) {
                 Ok(0) => return Poll::Ready(Err(ReadError::Closed)),
                 Ok(count) if self.frame.is_some() => self.filled += count,
-                Ok(_) => self.length_byte(byte[0])?,
+                Ok(_) => self.push_length_byte(byte[0])?,
                 Err(error) => return Poll::Ready(Err(ReadError::Io(error))),
             }
         }
     }
 
-    fn length_byte(&mut self, byte: u8) -> Result<(), ReadError> {
+    fn push_length_byte(&mut self, byte: u8) -> Result<(), ReadError> {
         self.length |= u32::from(byte & 0x7f) << (7 * self.length_bytes);
         self.length_bytes += 1;
-        let more = byte & 0x80 != 0;
-        if self.length as usize > self.frame_bytes_max || more && self.length_bytes == LENGTH_BYTES_MAX {
+        let has_more = byte & 0x80 != 0;
+        if self.length as usize > self.frame_bytes_max || has_more && self.length_bytes == LENGTH_BYTES_MAX {
             return Err(ReadError::TooLong {
                 bytes: self.length,
                 max: self.frame_bytes_max,
             });
         }
-        if !more {
+        if !has_more {
             self.frame = Some(vec![0; self.length as usize]);
             (self.length, self.length_bytes) = (0, 0);
         }
@@ -205,8 +205,8 @@ mod tests {
 
     impl AsyncRead for Trickle {
         fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
-            let some = buffer.len().min(1);
-            Pin::new(&mut self.0).poll_read(cx, &mut buffer[..some])
+            let count = buffer.len().min(1);
+            Pin::new(&mut self.0).poll_read(cx, &mut buffer[..count])
         }
     }
 

@@ -33,10 +33,10 @@ use libp2p::{
 use web_time::Instant;
 
 use crate::link::{
-    flow_control::{AckOverflow, Receiving, Sending},
+    flow_control::{AckOverflow, RecvHalf, SendHalf},
     framing::{ReadError, Reader, Writer},
     handshake::{Handshake, LinkId, Step},
-    ping::{Answer, PingAction, Pings},
+    ping::{PingAction, PingResult, Pings},
 };
 use crate::transport::dial_error::is_unsupported;
 
@@ -62,7 +62,7 @@ pub(crate) enum Protocol {
 
 /// A command to the handler.
 #[derive(Debug)]
-pub(crate) enum ToLink {
+pub(crate) enum ToHandler {
     /// Send a frame.
     Send(Vec<u8>),
     /// Send a gossip message, unless too many are waiting.
@@ -76,17 +76,17 @@ pub(crate) enum ToLink {
 
 /// An event from the handler.
 #[derive(Debug)]
-pub(crate) enum FromLink {
+pub(crate) enum FromHandler {
     /// The handshake is complete: frames can be sent. The other end's link has this id.
     Opened(LinkId),
     /// A complete frame has arrived.
     Received(Vec<u8>),
     /// A gossip message has arrived.
-    Heard(Vec<u8>),
+    Gossip(Vec<u8>),
     /// This number of frames has been sent, and none is waiting.
     Written(usize),
     /// The result of a ping.
-    Pinged(Answer),
+    Pinged(PingResult),
     /// The connection has failed.
     Failed(LinkError),
 }
@@ -95,9 +95,9 @@ pub(crate) enum FromLink {
 #[derive(Debug)]
 pub(crate) enum LinkError {
     /// The other end does not support the protocols, so it is not a member of any store.
-    NotSpoken,
+    UnsupportedProtocol,
     /// The other end does not know the store secret, so it is not a member of this store.
-    NoMember,
+    NotAMember,
     /// The handshake took too long.
     TimedOut,
     /// The other end skipped frames, or acknowledged ones that do not exist.
@@ -107,14 +107,14 @@ pub(crate) enum LinkError {
     /// The other end opened a second stream of the same protocol.
     SecondStream,
     /// The other end acknowledged data that was never sent.
-    Overdrawn(AckOverflow),
+    AckOverflow(AckOverflow),
     /// The outgoing stream broke or could not be opened.
     Io(io::Error),
 }
 
 impl LinkError {
     /// Returns whether the other end closed the connection, or the network in between did.
-    pub(crate) fn is_end(&self) -> bool {
+    pub(crate) fn is_remote_close(&self) -> bool {
         matches!(self, Self::Reading(ReadError::Closed | ReadError::Io(_)) | Self::Io(_))
     }
 }
@@ -122,13 +122,13 @@ impl LinkError {
 impl fmt::Display for LinkError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NotSpoken => write!(f, "it does not support the protocols of GossipStore"),
-            Self::NoMember => write!(f, "it did not authenticate as a member of the store"),
+            Self::UnsupportedProtocol => write!(f, "it does not support the protocols of GossipStore"),
+            Self::NotAMember => write!(f, "it did not authenticate as a member of the store"),
             Self::TimedOut => write!(f, "it did not authenticate in time"),
             Self::OutOfSequence => write!(f, "it named a frame that was never sent"),
             Self::Reading(error) => write!(f, "its stream ended: {error}"),
             Self::SecondStream => write!(f, "it opened a second stream of one protocol"),
-            Self::Overdrawn(error) => write!(f, "the outgoing stream failed: {error}"),
+            Self::AckOverflow(error) => write!(f, "the outgoing stream failed: {error}"),
             Self::Io(error) => write!(f, "the outgoing stream broke: {error}"),
         }
     }
@@ -137,9 +137,9 @@ impl fmt::Display for LinkError {
 impl From<io::Error> for LinkError {
     fn from(error: io::Error) -> Self {
         if is_unsupported(&error) {
-            return Self::NotSpoken;
+            return Self::UnsupportedProtocol;
         }
-        error.downcast().map_or_else(Self::Io, Self::Overdrawn)
+        error.downcast().map_or_else(Self::Io, Self::AckOverflow)
     }
 }
 
@@ -150,12 +150,12 @@ pub(crate) struct Handler {
     /// The limit of unacknowledged bytes on each stream.
     window: usize,
     /// The number of handshake frames that have not been sent yet. They come before all others.
-    own: usize,
+    handshake_frames: usize,
     frames: Streams,
     gossip: Streams,
     /// The reason why a stream has ended. Reported after the data on the other stream is read,
     /// because that may contain the last writes of a closed tab.
-    ending: Option<LinkError>,
+    end_reason: Option<LinkError>,
     /// Whether gossip is read before frames the next time.
     is_gossip_next: bool,
     /// Since when gossip messages have been waiting.
@@ -163,27 +163,26 @@ pub(crate) struct Handler {
     pings: Pings,
     /// An error to report. It is reported once, after which the handler does nothing.
     failure: Option<LinkError>,
-    failed: bool,
+    has_failed: bool,
 }
 
 /// The streams of one protocol, one for each direction.
 #[derive(Debug)]
 struct Streams {
     outgoing: Outgoing,
-    incoming: Option<Reader<Receiving<Stream>>>,
-    /// Whether the incoming stream is read at present.
-    is_read: bool,
+    incoming: Option<Reader<RecvHalf<Stream>>>,
+    is_reading: bool,
 }
 
 #[derive(Debug)]
 enum Outgoing {
     /// No stream is opened, because the other end is a relay or the link has failed.
-    Never,
-    Wanted,
+    Disabled,
+    Needed,
     Requested,
     /// The stream is open. The replica bounds the number of waiting frames: it produces a limited
     /// burst and then waits until all of them are sent.
-    Standing(Writer<Sending<Stream>>),
+    Open(Writer<SendHalf<Stream>>),
 }
 
 impl Streams {
@@ -191,21 +190,21 @@ impl Streams {
         Self {
             outgoing,
             incoming: None,
-            is_read: false,
+            is_reading: false,
         }
     }
 
     /// Sends the waiting data. Resolves as [`Writer::poll`].
     fn poll_written(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
         match &mut self.outgoing {
-            Outgoing::Standing(writer) => writer.poll(cx),
+            Outgoing::Open(writer) => writer.poll(cx),
             _ => Poll::Pending,
         }
     }
 
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<Vec<u8>, LinkError>> {
         match &mut self.incoming {
-            Some(reader) if self.is_read => reader.poll(cx).map_err(LinkError::Reading),
+            Some(reader) if self.is_reading => reader.poll(cx).map_err(LinkError::Reading),
             _ => Poll::Pending,
         }
     }
@@ -217,8 +216,8 @@ impl Handler {
         Self {
             handshake: Some((handshake, Delay::new(HANDSHAKE_TIMEOUT))),
             window,
-            frames: Streams::new(Outgoing::Wanted),
-            gossip: Streams::new(Outgoing::Wanted),
+            frames: Streams::new(Outgoing::Needed),
+            gossip: Streams::new(Outgoing::Needed),
             ..Self::idle()
         }
     }
@@ -228,45 +227,45 @@ impl Handler {
         Self {
             handshake: None,
             window: 0,
-            own: 0,
-            frames: Streams::new(Outgoing::Never),
-            gossip: Streams::new(Outgoing::Never),
-            ending: None,
+            handshake_frames: 0,
+            frames: Streams::new(Outgoing::Disabled),
+            gossip: Streams::new(Outgoing::Disabled),
+            end_reason: None,
             is_gossip_next: false,
             backlog_since: None,
             pings: Pings::default(),
             failure: None,
-            failed: false,
+            has_failed: false,
         }
     }
 
     fn fail(&mut self, error: LinkError) {
-        if !self.failed {
-            self.failed = true;
+        if !self.has_failed {
+            self.has_failed = true;
             self.handshake = None;
             self.failure = Some(error);
-            self.frames = Streams::new(Outgoing::Never);
-            self.gossip = Streams::new(Outgoing::Never);
+            self.frames = Streams::new(Outgoing::Disabled);
+            self.gossip = Streams::new(Outgoing::Disabled);
         }
     }
 
-    fn poll_link(&mut self, cx: &mut Context<'_>) -> Poll<Result<FromLink, LinkError>> {
+    fn poll_link(&mut self, cx: &mut Context<'_>) -> Poll<Result<FromHandler, LinkError>> {
         if let Some((_, timeout)) = &mut self.handshake {
             if timeout.poll_unpin(cx).is_ready() {
                 return Poll::Ready(Err(LinkError::TimedOut));
             }
             return self.poll_handshake(cx);
         }
-        if self.ending.is_none() {
+        if self.end_reason.is_none() {
             match self.poll_written(cx) {
-                Poll::Ready(Ok(frames)) => return Poll::Ready(Ok(FromLink::Written(frames))),
-                Poll::Ready(Err(error)) => self.ending = Some(error),
+                Poll::Ready(Ok(frames)) => return Poll::Ready(Ok(FromHandler::Written(frames))),
+                Poll::Ready(Err(error)) => self.end_reason = Some(error),
                 Poll::Pending => {}
             }
         }
         match self.poll_read(cx) {
             Poll::Pending => self
-                .ending
+                .end_reason
                 .take()
                 .map_or(Poll::Pending, |error| Poll::Ready(Err(error))),
             read => read,
@@ -274,19 +273,19 @@ impl Handler {
     }
 
     /// Reads a frame or a gossip message, by turns if there are both.
-    fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<FromLink, LinkError>> {
+    fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<FromHandler, LinkError>> {
         self.is_gossip_next = !self.is_gossip_next;
         for is_gossip in [self.is_gossip_next, !self.is_gossip_next] {
-            let (streams, event): (_, fn(Vec<u8>) -> FromLink) = if is_gossip {
-                (&mut self.gossip, FromLink::Heard)
+            let (streams, event): (_, fn(Vec<u8>) -> FromHandler) = if is_gossip {
+                (&mut self.gossip, FromHandler::Gossip)
             } else {
-                (&mut self.frames, FromLink::Received)
+                (&mut self.frames, FromHandler::Received)
             };
             match streams.poll_read(cx) {
                 Poll::Ready(Ok(data)) => return Poll::Ready(Ok(event(data))),
-                Poll::Ready(Err(error)) if error.is_end() => {
+                Poll::Ready(Err(error)) if error.is_remote_close() => {
                     streams.incoming = None;
-                    self.ending.get_or_insert(error);
+                    self.end_reason.get_or_insert(error);
                 }
                 Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
                 Poll::Pending => {}
@@ -306,7 +305,7 @@ impl Handler {
 
     fn shed_gossip(&mut self) {
         match &mut self.gossip.outgoing {
-            Outgoing::Standing(writer) if writer.len() > 0 => {
+            Outgoing::Open(writer) if writer.len() > 0 => {
                 if self.backlog_since.get_or_insert_with(Instant::now).elapsed() > BACKLOG_MAX {
                     writer.skip_to_last();
                 }
@@ -319,15 +318,15 @@ impl Handler {
     fn poll_frames_written(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, LinkError>> {
         loop {
             let written = ready!(self.frames.poll_written(cx))?;
-            let own = written.min(self.own);
-            self.own -= own;
-            if written > own {
-                return Poll::Ready(Ok(written - own));
+            let handshake_frames = written.min(self.handshake_frames);
+            self.handshake_frames -= handshake_frames;
+            if written > handshake_frames {
+                return Poll::Ready(Ok(written - handshake_frames));
             }
         }
     }
 
-    fn poll_handshake(&mut self, cx: &mut Context<'_>) -> Poll<Result<FromLink, LinkError>> {
+    fn poll_handshake(&mut self, cx: &mut Context<'_>) -> Poll<Result<FromHandler, LinkError>> {
         loop {
             if let Poll::Ready(written) = self.poll_written(cx) {
                 written?;
@@ -335,15 +334,15 @@ impl Handler {
             // Streams are used before the other end has accepted their protocol. Reading sends the
             // proposal, and finds a refusal.
             for streams in [&mut self.frames, &mut self.gossip] {
-                if let Outgoing::Standing(writer) = &mut streams.outgoing
-                    && let Poll::Ready(error) = writer.stream().poll_acknowledged(cx)
+                if let Outgoing::Open(writer) = &mut streams.outgoing
+                    && let Poll::Ready(error) = writer.stream().poll_acks(cx)
                 {
                     return Poll::Ready(Err(error.into()));
                 }
             }
             // The other end's challenge is answered when both outgoing streams are open. Until then
             // it stays in its stream.
-            let (Some((handshake, _)), Outgoing::Standing(writer), Outgoing::Standing(_), Some(reader)) = (
+            let (Some((handshake, _)), Outgoing::Open(writer), Outgoing::Open(_), Some(reader)) = (
                 &mut self.handshake,
                 &mut self.frames.outgoing,
                 &self.gossip.outgoing,
@@ -352,15 +351,15 @@ impl Handler {
                 return Poll::Pending;
             };
             let frame = ready!(reader.poll(cx)).map_err(LinkError::Reading)?;
-            match handshake.receive(&frame).map_err(|_| LinkError::NoMember)? {
+            match handshake.receive(&frame).map_err(|_| LinkError::NotAMember)? {
                 // Both ends wait for the other's challenge before they send their proof.
                 Step::Prove(proof) => {
                     writer.push(&proof);
-                    self.own += 1;
+                    self.handshake_frames += 1;
                 }
-                Step::Proven(link) => {
+                Step::Authenticated(link) => {
                     self.handshake = None;
-                    return Poll::Ready(Ok(FromLink::Opened(link)));
+                    return Poll::Ready(Ok(FromHandler::Opened(link)));
                 }
             }
         }
@@ -400,14 +399,14 @@ impl<S> InboundUpgrade<S> for AnyProtocol {
     }
 }
 
-fn open(protocol: Protocol) -> ConnectionHandlerEvent<ReadyUpgrade<Protocol>, Protocol, FromLink> {
+fn open(protocol: Protocol) -> ConnectionHandlerEvent<ReadyUpgrade<Protocol>, Protocol, FromHandler> {
     let protocol = SubstreamProtocol::new(ReadyUpgrade::new(protocol), protocol);
     ConnectionHandlerEvent::OutboundSubstreamRequest { protocol }
 }
 
 impl ConnectionHandler for Handler {
-    type FromBehaviour = ToLink;
-    type ToBehaviour = FromLink;
+    type FromBehaviour = ToHandler;
+    type ToBehaviour = FromHandler;
     type InboundProtocol = AnyProtocol;
     type OutboundProtocol = ReadyUpgrade<Protocol>;
     type InboundOpenInfo = ();
@@ -418,7 +417,7 @@ impl ConnectionHandler for Handler {
     }
 
     fn connection_keep_alive(&self) -> bool {
-        !matches!(self.frames.outgoing, Outgoing::Never)
+        !matches!(self.frames.outgoing, Outgoing::Disabled)
     }
 
     fn poll(
@@ -426,44 +425,44 @@ impl ConnectionHandler for Handler {
         cx: &mut Context<'_>,
     ) -> Poll<ConnectionHandlerEvent<Self::OutboundProtocol, Protocol, Self::ToBehaviour>> {
         if let Some(error) = self.failure.take() {
-            return Poll::Ready(ConnectionHandlerEvent::NotifyBehaviour(FromLink::Failed(error)));
+            return Poll::Ready(ConnectionHandlerEvent::NotifyBehaviour(FromHandler::Failed(error)));
         }
         for (protocol, streams) in [
             (Protocol::Frames, &mut self.frames),
             (Protocol::Gossip, &mut self.gossip),
         ] {
-            if matches!(streams.outgoing, Outgoing::Wanted) {
+            if matches!(streams.outgoing, Outgoing::Needed) {
                 streams.outgoing = Outgoing::Requested;
                 return Poll::Ready(open(protocol));
             }
         }
         match self.pings.poll(cx) {
             Poll::Ready(PingAction::OpenStream) => return Poll::Ready(open(Protocol::Ping)),
-            Poll::Ready(PingAction::Report(answer)) => {
-                return Poll::Ready(ConnectionHandlerEvent::NotifyBehaviour(FromLink::Pinged(answer)));
+            Poll::Ready(PingAction::Report(result)) => {
+                return Poll::Ready(ConnectionHandlerEvent::NotifyBehaviour(FromHandler::Pinged(result)));
             }
             Poll::Pending => {}
         }
         let event = ready!(self.poll_link(cx)).unwrap_or_else(|error| {
             self.fail(error);
-            FromLink::Failed(self.failure.take().expect("`fail` has just set it"))
+            FromHandler::Failed(self.failure.take().expect("`fail` has just set it"))
         });
         Poll::Ready(ConnectionHandlerEvent::NotifyBehaviour(event))
     }
 
     // The connection polls the handler after each of these methods, so nothing has to be woken.
 
-    fn on_behaviour_event(&mut self, event: ToLink) {
+    fn on_behaviour_event(&mut self, event: ToHandler) {
         match event {
-            ToLink::Send(frame) => {
+            ToHandler::Send(frame) => {
                 // After a failure the frame is dropped. The behaviour is about to learn of the
                 // failure.
-                if let Outgoing::Standing(writer) = &mut self.frames.outgoing {
+                if let Outgoing::Open(writer) = &mut self.frames.outgoing {
                     writer.push(&frame);
                 }
             }
-            ToLink::Gossip(message) => {
-                if let Outgoing::Standing(writer) = &mut self.gossip.outgoing {
+            ToHandler::Gossip(message) => {
+                if let Outgoing::Open(writer) = &mut self.gossip.outgoing {
                     if writer.len() < QUEUED_MESSAGES_MAX {
                         writer.push(&message);
                     } else {
@@ -471,8 +470,8 @@ impl ConnectionHandler for Handler {
                     }
                 }
             }
-            ToLink::Read { frames } => (self.frames.is_read, self.gossip.is_read) = (frames, true),
-            ToLink::Ping => self.pings.send(),
+            ToHandler::Read { frames } => (self.frames.is_reading, self.gossip.is_reading) = (frames, true),
+            ToHandler::Ping => self.pings.send(),
         }
     }
 
@@ -485,16 +484,16 @@ impl ConnectionHandler for Handler {
                 let streams = match info {
                     Protocol::Frames => &mut self.frames,
                     Protocol::Gossip => &mut self.gossip,
-                    Protocol::Ping => return self.pings.opened(stream),
+                    Protocol::Ping => return self.pings.on_opened(stream),
                 };
                 // After a failure the stream is no longer requested.
                 if let Outgoing::Requested = streams.outgoing {
-                    let mut writer = Writer::new(Sending::new(stream, self.window));
+                    let mut writer = Writer::new(SendHalf::new(stream, self.window));
                     if let (Protocol::Frames, Some((handshake, _))) = (info, &self.handshake) {
                         writer.push(handshake.challenge());
-                        self.own = 1;
+                        self.handshake_frames = 1;
                     }
-                    streams.outgoing = Outgoing::Standing(writer);
+                    streams.outgoing = Outgoing::Open(writer);
                 }
             }
             ConnectionEvent::FullyNegotiatedInbound(FullyNegotiatedInbound { protocol, .. }) => {
@@ -502,12 +501,12 @@ impl ConnectionHandler for Handler {
                 let streams = match protocol {
                     Protocol::Frames => &mut self.frames,
                     Protocol::Gossip => &mut self.gossip,
-                    Protocol::Ping => return self.pings.answer(stream),
+                    Protocol::Ping => return self.pings.accept(stream),
                 };
                 if streams.incoming.is_some() {
                     self.fail(LinkError::SecondStream);
-                } else if !self.failed {
-                    streams.incoming = Some(Reader::new(Receiving::new(stream), FRAME_BYTES_MAX));
+                } else if !self.has_failed {
+                    streams.incoming = Some(Reader::new(RecvHalf::new(stream), FRAME_BYTES_MAX));
                 }
             }
             ConnectionEvent::DialUpgradeError(DialUpgradeError {
@@ -515,9 +514,9 @@ impl ConnectionHandler for Handler {
                 error,
             }) => self
                 .pings
-                .failed(!matches!(error, StreamUpgradeError::NegotiationFailed)),
+                .on_open_failed(!matches!(error, StreamUpgradeError::NegotiationFailed)),
             ConnectionEvent::DialUpgradeError(DialUpgradeError { error, .. }) => self.fail(match error {
-                StreamUpgradeError::NegotiationFailed => LinkError::NotSpoken,
+                StreamUpgradeError::NegotiationFailed => LinkError::UnsupportedProtocol,
                 StreamUpgradeError::Timeout => LinkError::Io(io::ErrorKind::TimedOut.into()),
                 StreamUpgradeError::Io(error) => LinkError::Io(error),
                 StreamUpgradeError::Apply(never) => match never {},

@@ -16,8 +16,8 @@ pub(crate) type Challenge = [u8; CHALLENGE_BYTES];
 pub(crate) type LinkId = [u8; 8];
 
 /// Returns a new challenge. It begins with the id of the link, which the proofs thereby cover.
-pub(crate) fn challenge(link: LinkId, random: &mut StdRng) -> Challenge {
-    let mut challenge: Challenge = random.random();
+pub(crate) fn challenge(link: LinkId, rng: &mut StdRng) -> Challenge {
+    let mut challenge: Challenge = rng.random();
     challenge[..link.len()].copy_from_slice(&link);
     challenge
 }
@@ -26,10 +26,10 @@ pub(crate) fn challenge(link: LinkId, random: &mut StdRng) -> Challenge {
 #[derive(Debug)]
 pub(crate) struct Handshake {
     prover: Prover,
-    us: Vec<u8>,
-    them: Vec<u8>,
-    ours: Challenge,
-    theirs: Option<Challenge>,
+    local: Vec<u8>,
+    remote: Vec<u8>,
+    local_challenge: Challenge,
+    remote_challenge: Option<Challenge>,
 }
 
 /// The next step after receiving a frame.
@@ -38,54 +38,54 @@ pub(crate) enum Step {
     /// Send this proof.
     Prove([u8; PROOF_BYTES]),
     /// The other end has authenticated as a member. Its link has this id.
-    Proven(LinkId),
+    Authenticated(LinkId),
 }
 
 /// The other end does not know the store secret.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct NoMember;
+pub(crate) struct NotAMember;
 
 impl Handshake {
-    pub(crate) fn new(prover: Prover, us: &PeerId, them: &PeerId, ours: Challenge) -> Self {
+    pub(crate) fn new(prover: Prover, local: &PeerId, remote: &PeerId, local_challenge: Challenge) -> Self {
         Self {
             prover,
-            us: us.to_bytes(),
-            them: them.to_bytes(),
-            ours,
-            theirs: None,
+            local: local.to_bytes(),
+            remote: remote.to_bytes(),
+            local_challenge,
+            remote_challenge: None,
         }
     }
 
     /// Returns the challenge, which has to be sent first.
     pub(crate) fn challenge(&self) -> &Challenge {
-        &self.ours
+        &self.local_challenge
     }
 
     /// Processes the next frame of the other end: first its challenge, then its proof.
-    pub(crate) fn receive(&mut self, frame: &[u8]) -> Result<Step, NoMember> {
-        let us = Side {
-            peer: &self.us,
-            challenge: &self.ours,
+    pub(crate) fn receive(&mut self, frame: &[u8]) -> Result<Step, NotAMember> {
+        let local = Side {
+            peer: &self.local,
+            challenge: &self.local_challenge,
         };
-        match &self.theirs {
+        match &self.remote_challenge {
             None => {
-                let theirs = Challenge::try_from(frame).map_err(|_| NoMember)?;
-                let them = Side {
-                    peer: &self.them,
-                    challenge: &theirs,
+                let remote_challenge = Challenge::try_from(frame).map_err(|_| NotAMember)?;
+                let remote = Side {
+                    peer: &self.remote,
+                    challenge: &remote_challenge,
                 };
-                let proof = self.prover.prove(us, them);
-                self.theirs = Some(theirs);
+                let proof = self.prover.prove(local, remote);
+                self.remote_challenge = Some(remote_challenge);
                 Ok(Step::Prove(proof))
             }
-            Some(theirs) => {
-                let them = Side {
-                    peer: &self.them,
-                    challenge: theirs,
+            Some(remote_challenge) => {
+                let remote = Side {
+                    peer: &self.remote,
+                    challenge: remote_challenge,
                 };
-                let is_member = self.prover.verify(them, us, frame);
-                let link = theirs.first_chunk().filter(|_| is_member);
-                link.copied().map(Step::Proven).ok_or(NoMember)
+                let is_member = self.prover.verify(remote, local, frame);
+                let link = remote_challenge.first_chunk().filter(|_| is_member);
+                link.copied().map(Step::Authenticated).ok_or(NotAMember)
             }
         }
     }
@@ -117,8 +117,8 @@ mod tests {
     #[test]
     fn authenticates_members_of_the_same_store_only() {
         for (secrets, expected) in [
-            ([1, 1], [2, 1].map(|id| Ok(Step::Proven([id; 8])))),
-            ([1, 2], [Err(NoMember); 2]),
+            ([1, 1], [2, 1].map(|id| Ok(Step::Authenticated([id; 8])))),
+            ([1, 2], [Err(NotAMember); 2]),
         ] {
             let [mut ann, mut ben] = pair(secrets);
             let challenges = [*ann.challenge(), *ben.challenge()];
@@ -133,16 +133,16 @@ mod tests {
         let [mut ann, _] = pair([1, 1]);
         let challenge = *ann.challenge();
         let proof = prove(&mut ann, &challenge);
-        assert_eq!(ann.receive(&proof), Err(NoMember));
+        assert_eq!(ann.receive(&proof), Err(NotAMember));
     }
 
     #[test]
     fn rejects_a_challenge_or_proof_of_the_wrong_length() {
         for length in [0, 31, 33] {
             let [mut ann, _] = pair([1, 1]);
-            assert_eq!(ann.receive(&vec![3; length]), Err(NoMember));
+            assert_eq!(ann.receive(&vec![3; length]), Err(NotAMember));
             prove(&mut ann, &[2; 32]);
-            assert_eq!(ann.receive(&vec![3; length]), Err(NoMember));
+            assert_eq!(ann.receive(&vec![3; length]), Err(NotAMember));
         }
     }
 }

@@ -19,10 +19,10 @@ use libp2p::{PeerId, swarm::ConnectionId};
 
 /// How long expected data may be missing before a ping. A member answers a write with its digest
 /// after 150 ms.
-const QUIET: Duration = Duration::from_millis(500);
+const QUIET_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// After data has arrived steadily for this long, more is expected.
-const STEADY: Duration = Duration::from_secs(1);
+const STEADY_AFTER: Duration = Duration::from_secs(1);
 
 /// The time for an answer beyond two round trips.
 const LATE_AFTER: Duration = Duration::from_millis(300);
@@ -34,15 +34,15 @@ const UNRESPONSIVE_AFTER: Duration = Duration::from_millis(700);
 const DEAD_AFTER: Duration = Duration::from_secs(9);
 
 /// The assumed round trip before the first answer.
-const FIRST_RTT: Duration = Duration::from_millis(500);
+const INITIAL_RTT: Duration = Duration::from_millis(500);
 
 /// How late the timer has to fire for this node to allow more time for an answer.
-const TIMER_LATE: Duration = Duration::from_millis(200);
+const TIMER_LAG_MAX: Duration = Duration::from_millis(200);
 
 /// Each replacement of a relay's connection doubles the time for answers, up to this factor, until
 /// there was none for this long. On a very slow line, the node's own upload delays its pings.
-const PATIENCE_MAX: u32 = 32;
-const PATIENT_FOR: Duration = Duration::from_secs(60);
+const TIMEOUT_FACTOR_MAX: u32 = 32;
+const TIMEOUT_FACTOR_TTL: Duration = Duration::from_secs(60);
 
 /// The kind of a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -68,7 +68,7 @@ impl Kind {
 /// A request to the node about one connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum LivenessAction {
-    /// Ping it. Report an answer with [`Liveness::answered`].
+    /// Ping it. Report an answer with [`Liveness::on_pong`].
     Ping,
     /// It has become unresponsive, or answers again.
     Unresponsive(bool),
@@ -80,22 +80,21 @@ pub(crate) enum LivenessAction {
 #[derive(Debug, Default)]
 pub(crate) struct Liveness {
     /// Oldest first.
-    connections: Vec<Watched>,
+    connections: Vec<Tracked>,
     /// The factor for the time in which relays answer, and until when it applies.
-    patience: Option<(u32, Timestamp)>,
+    timeout_factor: Option<(u32, Timestamp)>,
     actions: Vec<(PeerId, ConnectionId, LivenessAction)>,
 }
 
 #[derive(Debug)]
-struct Watched {
+struct Tracked {
     id: ConnectionId,
     peer: PeerId,
     kind: Kind,
     state: State,
     /// When the next state begins.
     until: Timestamp,
-    /// The time for an answer to the current ping.
-    allowed: Duration,
+    ping_timeout: Duration,
     /// Whether the current ping got more time because the timer fired late. Only once, or dead
     /// connections would last for ever in a tab whose timers are always late.
     is_extended: bool,
@@ -114,35 +113,35 @@ enum State {
     Unresponsive,
 }
 
-impl Watched {
+impl Tracked {
     fn due(&self) -> Timestamp {
         let expected_by = self.expected_by.filter(|_| self.state == State::Idle);
         expected_by.map_or(self.until, |at| at.min(self.until))
     }
 
     /// Handles a sign of life. The answer to a ping may wait behind other data.
-    fn revive(&mut self, now: Timestamp) -> Option<(PeerId, ConnectionId, LivenessAction)> {
+    fn mark_alive(&mut self, now: Timestamp) -> Option<(PeerId, ConnectionId, LivenessAction)> {
         self.expected_by = None;
         if self.state == State::Idle {
             return None;
         }
-        (self.until, self.is_extended) = (now + self.allowed, false);
+        (self.until, self.is_extended) = (now + self.ping_timeout, false);
         let was_unresponsive = mem::replace(&mut self.state, State::Pinged) == State::Unresponsive;
         was_unresponsive.then_some((self.peer, self.id, LivenessAction::Unresponsive(false)))
     }
 
     /// Enters the next state, which is due.
-    fn expire(&mut self, patience: u32, now: Timestamp) -> Option<LivenessAction> {
+    fn expire(&mut self, timeout_factor: u32, now: Timestamp) -> Option<LivenessAction> {
         let is_relay = self.kind == Kind::Relay;
         let (state, time, action) = match self.state {
             State::Idle => {
-                self.allowed = LATE_AFTER * if is_relay { patience } else { 1 }
-                    + 2 * self.rtt.unwrap_or(FIRST_RTT).min(DEAD_AFTER / 4);
+                self.ping_timeout = LATE_AFTER * if is_relay { timeout_factor } else { 1 }
+                    + 2 * self.rtt.unwrap_or(INITIAL_RTT).min(DEAD_AFTER / 4);
                 self.is_extended = false;
-                (State::Pinged, self.allowed, Some(LivenessAction::Ping))
+                (State::Pinged, self.ping_timeout, Some(LivenessAction::Ping))
             }
-            state if self.until + TIMER_LATE <= now && !mem::replace(&mut self.is_extended, true) => {
-                (state, self.allowed + UNRESPONSIVE_AFTER, None)
+            state if self.until + TIMER_LAG_MAX <= now && !mem::replace(&mut self.is_extended, true) => {
+                (state, self.ping_timeout + UNRESPONSIVE_AFTER, None)
             }
             // The ping is repeated only if its stream has broken.
             State::Pinged if !is_relay => (State::Late, UNRESPONSIVE_AFTER, Some(LivenessAction::Ping)),
@@ -160,20 +159,20 @@ impl Watched {
 
 impl Liveness {
     /// Pings the connections to a peer that has dialled again, because it may have lost them.
-    pub(crate) fn doubt(&mut self, peer: &PeerId, now: Timestamp) {
-        self.ping(&|watched| watched.peer == *peer, now);
+    pub(crate) fn probe(&mut self, peer: &PeerId, now: Timestamp) {
+        self.ping(&|tracked| tracked.peer == *peer, now);
     }
 
     /// Adds a new connection, and pings it to learn its round trip.
-    pub(crate) fn connected(&mut self, peer: PeerId, id: ConnectionId, kind: Kind, now: Timestamp) {
-        self.doubt(&peer, now);
-        self.connections.push(Watched {
+    pub(crate) fn on_connected(&mut self, peer: PeerId, id: ConnectionId, kind: Kind, now: Timestamp) {
+        self.probe(&peer, now);
+        self.connections.push(Tracked {
             id,
             peer,
             kind,
             state: State::Idle,
             until: now,
-            allowed: Duration::ZERO,
+            ping_timeout: Duration::ZERO,
             is_extended: false,
             expected_by: None,
             arrivals: (now, now),
@@ -183,77 +182,78 @@ impl Liveness {
 
     /// Removes a connection that is closed, or whose other end does not support pings.
     pub(crate) fn remove(&mut self, id: ConnectionId, now: Timestamp) {
-        if let Some(at) = self.connections.iter().position(|watched| watched.id == id) {
-            self.actions.extend(self.connections.remove(at).revive(now));
+        if let Some(index) = self.connections.iter().position(|tracked| tracked.id == id) {
+            self.actions.extend(self.connections.remove(index).mark_alive(now));
         }
     }
 
-    /// Handles an answer to a ping.
-    pub(crate) fn answered(&mut self, id: ConnectionId, rtt: Duration, now: Timestamp) {
-        if let Some(watched) = self.revive(id, now) {
-            (watched.state, watched.until) = (State::Idle, now + watched.kind.interval());
-            watched.rtt = Some(rtt);
+    pub(crate) fn on_pong(&mut self, id: ConnectionId, rtt: Duration, now: Timestamp) {
+        if let Some(tracked) = self.mark_alive(id, now) {
+            (tracked.state, tracked.until) = (State::Idle, now + tracked.kind.interval());
+            tracked.rtt = Some(rtt);
         }
     }
 
     /// Handles the arrival of a frame or a gossip message.
-    pub(crate) fn received(&mut self, id: ConnectionId, now: Timestamp) {
-        if let Some(watched) = self.revive(id, now) {
-            let (first, last) = watched.arrivals;
-            let first = if last + QUIET < now { now } else { first };
-            watched.arrivals = (first, now);
-            watched.expected_by = (first + STEADY <= now).then(|| now + QUIET);
+    pub(crate) fn on_received(&mut self, id: ConnectionId, now: Timestamp) {
+        if let Some(tracked) = self.mark_alive(id, now) {
+            let (first, last) = tracked.arrivals;
+            let first = if last + QUIET_TIMEOUT < now { now } else { first };
+            tracked.arrivals = (first, now);
+            tracked.expected_by = (first + STEADY_AFTER <= now).then(|| now + QUIET_TIMEOUT);
         }
     }
 
     /// Handles a sent gossip message, after which data is expected.
-    pub(crate) fn sent(&mut self, id: ConnectionId, now: Timestamp) {
-        if let Some(watched) = self.connections.iter_mut().find(|watched| watched.id == id) {
-            watched.expected_by.get_or_insert(now + QUIET);
+    pub(crate) fn on_sent(&mut self, id: ConnectionId, now: Timestamp) {
+        if let Some(tracked) = self.connections.iter_mut().find(|tracked| tracked.id == id) {
+            tracked.expected_by.get_or_insert(now + QUIET_TIMEOUT);
         }
     }
 
     /// Pings all connections at once, because the network has changed.
-    pub(crate) fn network_changed(&mut self, now: Timestamp) {
+    pub(crate) fn on_network_changed(&mut self, now: Timestamp) {
         self.ping(&|_| true, now);
     }
 
-    /// Records that a relay's connection was replaced.
-    pub(crate) fn replaced(&mut self, now: Timestamp) {
-        self.patience = Some(((2 * self.patience(now)).min(PATIENCE_MAX), now + PATIENT_FOR));
+    pub(crate) fn on_relay_replaced(&mut self, now: Timestamp) {
+        self.timeout_factor = Some((
+            (2 * self.timeout_factor(now)).min(TIMEOUT_FACTOR_MAX),
+            now + TIMEOUT_FACTOR_TTL,
+        ));
     }
 
     /// Returns an unresponsive connection to a peer, if there is one.
     pub(crate) fn unresponsive(&self, peer: &PeerId) -> Option<ConnectionId> {
-        let is_it = |watched: &&Watched| watched.state == State::Unresponsive && watched.peer == *peer;
-        self.connections.iter().find(is_it).map(|watched| watched.id)
+        let is_match = |tracked: &&Tracked| tracked.state == State::Unresponsive && tracked.peer == *peer;
+        self.connections.iter().find(is_match).map(|tracked| tracked.id)
     }
 
     /// Returns the circuits through a relay.
     pub(crate) fn circuits(&self, relay: PeerId) -> impl Iterator<Item = ConnectionId> {
         self.connections
             .iter()
-            .filter(move |watched| watched.kind == Kind::Circuit(relay))
-            .map(|watched| watched.id)
+            .filter(move |tracked| tracked.kind == Kind::Circuit(relay))
+            .map(|tracked| tracked.id)
     }
 
     /// Returns the last round trip of a connection.
     pub(crate) fn rtt(&self, id: ConnectionId) -> Option<Duration> {
-        self.connections.iter().find(|watched| watched.id == id)?.rtt
+        self.connections.iter().find(|tracked| tracked.id == id)?.rtt
     }
 
     /// Returns the actions that are due.
     pub(crate) fn tick(&mut self, now: Timestamp) -> Vec<(PeerId, ConnectionId, LivenessAction)> {
-        let patience = self.patience(now);
-        while let Some(watched) = self.connections.iter_mut().find(|watched| watched.due() <= now) {
-            let has_slept = watched.due() + DEAD_AFTER <= now;
-            let action = watched.expire(patience, now);
+        let timeout_factor = self.timeout_factor(now);
+        while let Some(tracked) = self.connections.iter_mut().find(|tracked| tracked.due() <= now) {
+            let has_slept = tracked.due() + DEAD_AFTER <= now;
+            let action = tracked.expire(timeout_factor, now);
             self.actions
-                .extend(action.map(|action| (watched.peer, watched.id, action)));
-            let peer = watched.peer;
-            match (watched.state, watched.kind) {
-                _ if has_slept => self.network_changed(now),
-                (State::Unresponsive, Kind::Relay) => self.network_changed(now),
+                .extend(action.map(|action| (tracked.peer, tracked.id, action)));
+            let peer = tracked.peer;
+            match (tracked.state, tracked.kind) {
+                _ if has_slept => self.on_network_changed(now),
+                (State::Unresponsive, Kind::Relay) => self.on_network_changed(now),
                 (State::Late, _) => self.ping(&|other| other.kind == Kind::Relay || other.peer == peer, now),
                 _ => {}
             }
@@ -262,35 +262,35 @@ impl Liveness {
     }
 
     /// Returns when [`Self::tick`] has to be called next, if no event comes before.
-    pub(crate) fn timeout(&self) -> Option<Timestamp> {
-        self.connections.iter().map(Watched::due).min()
+    pub(crate) fn poll_timeout(&self) -> Option<Timestamp> {
+        self.connections.iter().map(Tracked::due).min()
     }
 
     /// Handles a sign of life on a connection. That of a circuit also counts for its relay.
-    fn revive(&mut self, id: ConnectionId, now: Timestamp) -> Option<&mut Watched> {
-        let at = self.connections.iter().position(|watched| watched.id == id)?;
-        if let Kind::Circuit(relay) = self.connections[at].kind
+    fn mark_alive(&mut self, id: ConnectionId, now: Timestamp) -> Option<&mut Tracked> {
+        let index = self.connections.iter().position(|tracked| tracked.id == id)?;
+        if let Kind::Circuit(relay) = self.connections[index].kind
             && let Some(relay) = self
                 .connections
                 .iter_mut()
                 .find(|other| other.kind == Kind::Relay && other.peer == relay)
         {
-            self.actions.extend(relay.revive(now));
+            self.actions.extend(relay.mark_alive(now));
         }
-        self.actions.extend(self.connections[at].revive(now));
-        Some(&mut self.connections[at])
+        self.actions.extend(self.connections[index].mark_alive(now));
+        Some(&mut self.connections[index])
     }
 
-    fn ping(&mut self, is_pinged: &dyn Fn(&Watched) -> bool, now: Timestamp) {
-        for watched in &mut self.connections {
-            if watched.state == State::Idle && is_pinged(watched) {
-                watched.until = now;
+    fn ping(&mut self, filter: &dyn Fn(&Tracked) -> bool, now: Timestamp) {
+        for tracked in &mut self.connections {
+            if tracked.state == State::Idle && filter(tracked) {
+                tracked.until = now;
             }
         }
     }
 
-    fn patience(&self, now: Timestamp) -> u32 {
-        self.patience
+    fn timeout_factor(&self, now: Timestamp) -> u32 {
+        self.timeout_factor
             .filter(|(_, until)| now < *until)
             .map_or(1, |(factor, _)| factor)
     }

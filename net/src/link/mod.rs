@@ -49,10 +49,10 @@ use crate::{
     limits::LINKS_MAX,
     link::{
         connection::Connection,
-        handler::{FromLink, Handler, LinkError, ToLink},
+        handler::{FromHandler, Handler, LinkError, ToHandler},
         handshake::{Handshake, LinkId},
         multipath::{Link, Output, Route},
-        ping::Answer,
+        ping::PingResult,
     },
     status::Path,
     transport,
@@ -60,14 +60,14 @@ use crate::{
 };
 
 /// The greatest number of incoming connections that have not completed the handshake. They are
-/// counted separately from links, so that silent peers cannot take the places of members.
-const UNPROVEN_MAX: usize = 16;
+/// counted separately from links, so that silent peers cannot take the slots of members.
+const UNAUTHENTICATED_MAX: usize = 16;
 
 /// An event of a link. The behaviour reports it with the peer at the other end.
 #[derive(Debug)]
 pub(crate) enum LinkEvent {
     /// The link is ready, or its route has changed. The other end has authenticated as a member.
-    Routed(Route),
+    RouteChanged(Route),
     /// A frame of this length has arrived. It is `None` if it was a copy or for the link itself.
     Received {
         connection: ConnectionId,
@@ -75,9 +75,12 @@ pub(crate) enum LinkEvent {
         bytes: usize,
     },
     /// A gossip message has arrived.
-    Heard { connection: ConnectionId, message: Vec<u8> },
+    Gossip { connection: ConnectionId, message: Vec<u8> },
     /// The result of a ping, on any connection.
-    Pinged { connection: ConnectionId, answer: Answer },
+    Pinged {
+        connection: ConnectionId,
+        result: PingResult,
+    },
     /// All frames given to [`Links::send`] for this link have been sent.
     Drained,
     /// A connection is being closed because it is no longer usable.
@@ -87,18 +90,18 @@ pub(crate) enum LinkEvent {
         /// The relay, if the last connection was a circuit.
         relay: Option<PeerId>,
         /// Whether the other end closed the connection, or the network in between did.
-        is_ended: bool,
+        is_remote_close: bool,
     },
 }
 
-type Action = ToSwarm<(PeerId, LinkEvent), ToLink>;
+type Action = ToSwarm<(PeerId, LinkEvent), ToHandler>;
 
 /// The network behaviour for links.
 #[derive(Debug)]
 pub(crate) struct Links {
     local: PeerId,
     prover: Prover,
-    random: StdRng,
+    rng: StdRng,
     /// Relays are not members. No data is exchanged with them.
     relays: KnownRelays,
     links: HashMap<PeerId, Link>,
@@ -134,12 +137,12 @@ impl std::error::Error for Denied {}
 
 impl Links {
     /// Makes the behaviour without any links. Peers in `relays` never become links.
-    pub(crate) fn new(local: PeerId, relays: KnownRelays, prover: Prover, mut random: StdRng) -> Self {
+    pub(crate) fn new(local: PeerId, relays: KnownRelays, prover: Prover, mut rng: StdRng) -> Self {
         Self {
             local,
             prover,
-            next_id: random.random(),
-            random,
+            next_id: rng.random(),
+            rng,
             relays,
             links: HashMap::new(),
             signalling_circuits: HashMap::new(),
@@ -150,7 +153,7 @@ impl Links {
     /// Sends a frame over a link. Does nothing if the link is gone; [`LinkEvent::Lost`] reports
     /// that.
     pub(crate) fn send(&mut self, member: PeerId, frame: Vec<u8>) {
-        self.change(member, |link, _| link.send(frame));
+        self.update(member, |link, _| link.send(frame));
     }
 
     /// Sends a gossip message over a link. It is dropped if too many are waiting. Returns the
@@ -158,39 +161,39 @@ impl Links {
     pub(crate) fn gossip(&mut self, member: PeerId, message: Vec<u8>) -> Option<ConnectionId> {
         let connection = self.links.get(&member)?.best()?;
         self.actions
-            .push_back(command(member, connection, ToLink::Gossip(message)));
+            .push_back(command(member, connection, ToHandler::Gossip(message)));
         Some(connection)
     }
 
     /// Pauses or resumes reading frames. Incoming data stays in the streams meanwhile.
     pub(crate) fn set_paused(&mut self, member: PeerId, is_paused: bool) {
-        self.change(member, |link, now| link.set_paused(is_paused, now));
+        self.update(member, |link, now| link.set_paused(is_paused, now));
     }
 
     /// Tells whether a connection answers pings. A link avoids those that do not.
     pub(crate) fn set_unresponsive(&mut self, member: PeerId, connection: ConnectionId, is_unresponsive: bool) {
-        self.change(member, |link, _| link.set_unresponsive(connection, is_unresponsive));
+        self.update(member, |link, _| link.set_unresponsive(connection, is_unresponsive));
     }
 
     /// Pings the other end of a connection, which may also be a relay. Does nothing if a ping is
     /// already in progress.
     pub(crate) fn ping(&mut self, peer: PeerId, connection: ConnectionId) {
-        self.actions.push_back(command(peer, connection, ToLink::Ping));
+        self.actions.push_back(command(peer, connection, ToHandler::Ping));
     }
 
-    fn change(&mut self, member: PeerId, change: impl FnOnce(&mut Link, Instant)) {
+    fn update(&mut self, member: PeerId, update: impl FnOnce(&mut Link, Instant)) {
         if let Some(link) = self.links.get_mut(&member) {
             let now = Instant::now();
-            change(link, now);
+            update(link, now);
             link.advance(now);
-            forward(member, link, &mut self.actions);
+            drain_outputs(member, link, &mut self.actions);
             if link.connections().is_empty() {
                 self.links.remove(&member);
             }
         }
     }
 
-    fn accept(&mut self, peer: &PeerId, path: Option<Path>, is_dialled: bool) -> Result<Handler, ConnectionDenied> {
+    fn accept(&mut self, peer: &PeerId, path: Option<Path>, is_outbound: bool) -> Result<Handler, ConnectionDenied> {
         if self.relays.contains(peer) {
             // A hostile relay could list another relay as a member, and then carry its traffic.
             return match path {
@@ -209,15 +212,15 @@ impl Links {
             };
         };
         // If the same end has dialled again, it knows that the older connection is gone.
-        let is_from_lower = |is_dialled| is_dialled == (self.local < *peer);
+        let is_from_lower = |is_outbound| is_outbound == (self.local < *peer);
         let is_better = |old: &Connection| {
-            old.path() == path && !old.is_unresponsive && is_from_lower(old.is_dialled) && !is_from_lower(is_dialled)
+            old.path() == path && !old.is_unresponsive && is_from_lower(old.is_outbound) && !is_from_lower(is_outbound)
         };
         match link {
             Some(link) if link.connections().iter().any(is_better) => Err(ConnectionDenied::new(Denied::Redundant)),
-            None if self.is_full(is_dialled) => Err(ConnectionDenied::new(Denied::Full)),
+            None if self.is_full(is_outbound) => Err(ConnectionDenied::new(Denied::Full)),
             _ => {
-                let challenge = handshake::challenge(link.map_or(self.next_id, |link| link.id), &mut self.random);
+                let challenge = handshake::challenge(link.map_or(self.next_id, |link| link.id), &mut self.rng);
                 let handshake = Handshake::new(self.prover.clone(), &self.local, peer, challenge);
                 Ok(Handler::new(handshake, window::bytes_max(path) as usize))
             }
@@ -225,18 +228,22 @@ impl Links {
     }
 
     /// Adds the connection that [`Self::accept`] has just accepted.
-    fn add(&mut self, member: PeerId, id: ConnectionId, relay: Option<PeerId>, is_dialled: bool) {
-        let link_id = std::mem::replace(&mut self.next_id, self.random.random());
+    fn add(&mut self, member: PeerId, id: ConnectionId, relay: Option<PeerId>, is_outbound: bool) {
+        let link_id = std::mem::replace(&mut self.next_id, self.rng.random());
         self.links.entry(member).or_insert_with(|| Link::new(link_id));
-        self.change(member, |link, now| {
-            link.add(Connection::new(id, relay, is_dialled, now))
+        self.update(member, |link, now| {
+            link.add(Connection::new(id, relay, is_outbound, now))
         });
     }
 
     /// Returns whether there is no room for another link, dialled from here or by the other end.
-    fn is_full(&self, is_dialled: bool) -> bool {
-        let unproven = self.links.values().filter(|link| link.is_stranger()).count();
-        self.links.len() - unproven >= LINKS_MAX || !is_dialled && unproven >= UNPROVEN_MAX
+    fn is_full(&self, is_outbound: bool) -> bool {
+        let unauthenticated = self
+            .links
+            .values()
+            .filter(|link| link.is_unauthenticated_inbound())
+            .count();
+        self.links.len() - unauthenticated >= LINKS_MAX || !is_outbound && unauthenticated >= UNAUTHENTICATED_MAX
     }
 }
 
@@ -281,10 +288,10 @@ impl NetworkBehaviour for Links {
                     return;
                 }
                 // The member is connected now, so the circuits for signalling are no longer needed.
-                let met = self.signalling_circuits.extract_if(|_, member| *member == peer_id);
+                let signalling = self.signalling_circuits.extract_if(|_, member| *member == peer_id);
                 self.actions
-                    .extend(met.map(|(connection, peer_id)| close(connection, peer_id)));
-                let relay = self.relays.carrier(endpoint);
+                    .extend(signalling.map(|(connection, peer_id)| close(connection, peer_id)));
+                let relay = self.relays.circuit_relay(endpoint);
                 self.add(peer_id, connection_id, relay, endpoint.is_dialer());
             }
             FromSwarm::ConnectionClosed(ConnectionClosed {
@@ -294,18 +301,18 @@ impl NetworkBehaviour for Links {
                 ..
             }) => {
                 self.signalling_circuits.remove(&connection_id);
-                self.change(peer_id, |link, _| link.remove(connection_id, cause.is_some()));
+                self.update(peer_id, |link, _| link.remove(connection_id, cause.is_some()));
             }
             _ => {}
         }
     }
 
     fn on_connection_handler_event(&mut self, peer: PeerId, connection: ConnectionId, event: THandlerOutEvent<Self>) {
-        if let FromLink::Pinged(answer) = event {
+        if let FromHandler::Pinged(result) = event {
             self.actions
-                .push_back(ToSwarm::GenerateEvent((peer, LinkEvent::Pinged { connection, answer })));
+                .push_back(ToSwarm::GenerateEvent((peer, LinkEvent::Pinged { connection, result })));
         }
-        self.change(peer, |link, now| link.handle(connection, event, now));
+        self.update(peer, |link, now| link.handle(connection, event, now));
     }
 
     fn poll(&mut self, _: &mut Context<'_>) -> Poll<ToSwarm<Self::ToSwarm, THandlerInEvent<Self>>> {
@@ -314,17 +321,17 @@ impl NetworkBehaviour for Links {
     }
 }
 
-fn forward(member: PeerId, link: &mut Link, actions: &mut VecDeque<Action>) {
+fn drain_outputs(member: PeerId, link: &mut Link, actions: &mut VecDeque<Action>) {
     while let Some(output) = link.outputs.pop_front() {
         actions.push_back(match output {
             Output::Report(event) => ToSwarm::GenerateEvent((member, event)),
-            Output::Tell(connection, event) => command(member, connection, event),
+            Output::Command(connection, event) => command(member, connection, event),
             Output::Close(connection) => close(connection, member),
         });
     }
 }
 
-fn command(peer_id: PeerId, connection: ConnectionId, event: ToLink) -> Action {
+fn command(peer_id: PeerId, connection: ConnectionId, event: ToHandler) -> Action {
     ToSwarm::NotifyHandler {
         peer_id,
         handler: NotifyHandler::One(connection),

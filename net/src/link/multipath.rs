@@ -14,24 +14,24 @@ use crate::{
         LinkEvent,
         connection::Connection,
         control::Control,
-        handler::{FromLink, LinkError, ToLink},
+        handler::{FromHandler, LinkError, ToHandler},
         handshake::LinkId,
         outbox::{Outbox, weight},
-        ping::Answer,
+        ping::PingResult,
         throughput::Throughput,
     },
     status::Path,
 };
 
 /// After how many bytes on a connection frames are acknowledged.
-const ACKNOWLEDGED_BYTES: u64 = 32 * 1024;
+const ACK_INTERVAL_BYTES: u64 = 32 * 1024;
 
 /// While this many frames wait in a handler, it gets no more: the other end does not read.
-const WAITING_MAX: usize = 1_024;
+const QUEUED_FRAMES_MAX: usize = 1_024;
 
 /// How long a circuit stays unused beside a direct connection before it is closed. By then the
 /// other end uses the direct one too.
-const CIRCUIT_LINGERS: Duration = Duration::from_secs(2);
+const CIRCUIT_LINGER: Duration = Duration::from_secs(2);
 
 /// How a member is reached.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -50,7 +50,7 @@ pub(crate) struct Route {
 #[derive(Debug)]
 pub(super) enum Output {
     Report(LinkEvent),
-    Tell(ConnectionId, ToLink),
+    Command(ConnectionId, ToHandler),
     Close(ConnectionId),
 }
 
@@ -58,8 +58,8 @@ pub(super) enum Output {
 pub(super) struct Link {
     pub(super) id: LinkId,
     /// The id at the other end, once a handshake is complete.
-    theirs: Option<LinkId>,
-    /// Oldest first. Each path has at most one that is proven, and one that is not.
+    remote_id: Option<LinkId>,
+    /// Oldest first. Each path has at most one that is authenticated, and one that is not.
     connections: Vec<Connection>,
     outbox: Outbox,
     /// The number of frames that have arrived, without copies.
@@ -77,7 +77,7 @@ impl Link {
     pub(super) fn new(id: LinkId) -> Self {
         Self {
             id,
-            theirs: None,
+            remote_id: None,
             connections: Vec::new(),
             outbox: Outbox::default(),
             received: 0,
@@ -94,22 +94,22 @@ impl Link {
     }
 
     /// Returns whether the other end has dialled and has not yet authenticated as a member.
-    pub(super) fn is_stranger(&self) -> bool {
-        self.theirs.is_none() && self.connections.iter().all(|connection| !connection.is_dialled)
+    pub(super) fn is_unauthenticated_inbound(&self) -> bool {
+        self.remote_id.is_none() && self.connections.iter().all(|connection| !connection.is_outbound)
     }
 
     /// Adds a connection whose handshake begins.
     pub(super) fn add(&mut self, new: Connection) {
-        self.close(&|old| !old.is_proven && old.path() == new.path());
+        self.close(&|old| !old.is_authenticated && old.path() == new.path());
         self.connections.push(new);
     }
 
-    /// Removes a connection. `is_ended` says whether the other end or the network closed it.
-    pub(super) fn remove(&mut self, id: ConnectionId, is_ended: bool) {
-        let Some(at) = self.position(id) else { return };
-        let relay = self.connections.remove(at).relay;
-        if self.connections.is_empty() && self.theirs.is_some() {
-            self.report(LinkEvent::Lost { relay, is_ended });
+    /// Removes a connection. `is_remote_close` says whether the other end or the network closed it.
+    pub(super) fn remove(&mut self, id: ConnectionId, is_remote_close: bool) {
+        let Some(index) = self.position(id) else { return };
+        let relay = self.connections.remove(index).relay;
+        if self.connections.is_empty() && self.remote_id.is_some() {
+            self.report(LinkEvent::Lost { relay, is_remote_close });
         }
     }
 
@@ -120,34 +120,38 @@ impl Link {
 
     pub(super) fn set_paused(&mut self, is_paused: bool, now: Instant) {
         self.is_paused = is_paused;
-        for connection in self.connections.iter_mut().filter(|connection| connection.is_proven) {
+        for connection in self
+            .connections
+            .iter_mut()
+            .filter(|connection| connection.is_authenticated)
+        {
             connection.used_at = now;
             self.outputs
-                .push_back(Output::Tell(connection.id, ToLink::Read { frames: !is_paused }));
+                .push_back(Output::Command(connection.id, ToHandler::Read { frames: !is_paused }));
         }
     }
 
     pub(super) fn set_unresponsive(&mut self, id: ConnectionId, is_unresponsive: bool) {
-        if let Some(at) = self.position(id) {
-            self.connections[at].is_unresponsive = is_unresponsive;
+        if let Some(index) = self.position(id) {
+            self.connections[index].is_unresponsive = is_unresponsive;
         }
     }
 
     /// Returns the connection for gossip.
     pub(super) fn best(&self) -> Option<ConnectionId> {
-        self.choose(Path::Direct).map(|at| self.connections[at].id)
+        self.choose(Path::Direct).map(|index| self.connections[index].id)
     }
 
     /// Handles an event of a connection's handler.
-    pub(super) fn handle(&mut self, connection: ConnectionId, event: FromLink, now: Instant) {
+    pub(super) fn handle(&mut self, connection: ConnectionId, event: FromHandler, now: Instant) {
         // The connection may have been replaced, and be closing.
-        let Some(at) = self.position(connection) else { return };
-        let found = &mut self.connections[at];
+        let Some(index) = self.position(connection) else { return };
+        let state = &mut self.connections[index];
         match event {
-            FromLink::Opened(theirs) => self.proven(at, theirs, now),
-            FromLink::Received(frame) => {
+            FromHandler::Opened(remote_id) => self.on_authenticated(index, remote_id, now),
+            FromHandler::Received(frame) => {
                 let bytes = frame.len();
-                match self.receive(at, frame, now) {
+                match self.receive(index, frame, now) {
                     Ok(frame) => self.report(LinkEvent::Received {
                         connection,
                         frame,
@@ -156,14 +160,14 @@ impl Link {
                     Err(error) => self.fail(connection, error),
                 }
             }
-            FromLink::Heard(message) => {
-                found.used_at = now;
-                self.report(LinkEvent::Heard { connection, message });
+            FromHandler::Gossip(message) => {
+                state.used_at = now;
+                self.report(LinkEvent::Gossip { connection, message });
             }
-            FromLink::Written(frames) => found.waiting -= frames,
-            FromLink::Pinged(Answer::Pong { rtt }) => found.rtt = Some(found.rtt.unwrap_or(rtt).min(rtt)),
-            FromLink::Pinged(Answer::Unsupported) => {}
-            FromLink::Failed(error) => self.fail(connection, error),
+            FromHandler::Written(frames) => state.queued_frames -= frames,
+            FromHandler::Pinged(PingResult::Pong { rtt }) => state.rtt = Some(state.rtt.unwrap_or(rtt).min(rtt)),
+            FromHandler::Pinged(PingResult::Unsupported) => {}
+            FromHandler::Failed(error) => self.fail(connection, error),
         }
     }
 
@@ -171,7 +175,7 @@ impl Link {
     /// needs no timer, because a direct connection is pinged every few seconds.
     pub(super) fn advance(&mut self, now: Instant) {
         let Some(best) = self.choose(Path::Direct) else {
-            return self.show(self.route.map(|route| Route {
+            return self.report_route(self.route.map(|route| Route {
                 is_unresponsive: true,
                 ..route
             }));
@@ -188,50 +192,50 @@ impl Link {
         let has_circuit = self
             .connections
             .iter()
-            .any(|other| other.relay.is_some() && other.is_proven && !other.is_unresponsive);
-        self.show(Some(Route {
+            .any(|other| other.relay.is_some() && other.is_authenticated && !other.is_unresponsive);
+        self.report_route(Some(Route {
             connection: id,
             relay,
             is_unresponsive,
             wants_circuit: needs_circuit && !has_circuit,
         }));
         self.acknowledge();
-        let carrier = self.choose(Path::Relayed).filter(|_| prefers_circuit);
-        self.transmit(carrier.unwrap_or(best), now);
+        let bulk = self.choose(Path::Relayed).filter(|_| prefers_circuit);
+        self.transmit(bulk.unwrap_or(best), now);
         if !needs_circuit && !self.is_paused {
-            self.close(&|old| old.relay.is_some() && old.is_proven && now - old.used_at >= CIRCUIT_LINGERS);
+            self.close(&|old| old.relay.is_some() && old.is_authenticated && now - old.used_at >= CIRCUIT_LINGER);
         }
     }
 
-    fn proven(&mut self, at: usize, theirs: LinkId, now: Instant) {
-        let (id, path) = (self.connections[at].id, self.connections[at].path());
-        if self.theirs.is_some_and(|known| known != theirs) {
+    fn on_authenticated(&mut self, index: usize, remote_id: LinkId, now: Instant) {
+        let (id, path) = (self.connections[index].id, self.connections[index].path());
+        if self.remote_id.is_some_and(|known| known != remote_id) {
             // The other end has given up this link, and counts from 0 again.
-            self.close(&|old| old.is_proven);
+            self.close(&|old| old.is_authenticated);
             self.report(LinkEvent::Lost {
                 relay: None,
-                is_ended: false,
+                is_remote_close: false,
             });
             let old = std::mem::replace(self, Self::new(self.id));
             (self.connections, self.outputs) = (old.connections, old.outputs);
         }
-        self.theirs = Some(theirs);
-        self.close(&|old| old.is_proven && old.path() == path);
+        self.remote_id = Some(remote_id);
+        self.close(&|old| old.is_authenticated && old.path() == path);
         for connection in &mut self.connections {
-            connection.is_proven |= connection.id == id;
+            connection.is_authenticated |= connection.id == id;
             connection.used_at = now;
         }
-        self.outputs.push_back(Output::Tell(
+        self.outputs.push_back(Output::Command(
             id,
-            ToLink::Read {
+            ToHandler::Read {
                 frames: !self.is_paused,
             },
         ));
     }
 
     /// Returns the frame, unless it is a copy or for the link itself.
-    fn receive(&mut self, at: usize, frame: Vec<u8>, now: Instant) -> Result<Option<Vec<u8>>, LinkError> {
-        let connection = &mut self.connections[at];
+    fn receive(&mut self, index: usize, frame: Vec<u8>, now: Instant) -> Result<Option<Vec<u8>>, LinkError> {
+        let connection = &mut self.connections[index];
         connection.used_at = now;
         match Control::decode(&frame) {
             Some(Control::Resume(number)) if number <= self.received => connection.next_in = number,
@@ -240,8 +244,8 @@ impl Link {
                 let in_flight = self.outbox.bytes_before(connection.next_out);
                 if let Some(sent_at) = self.outbox.acknowledge(count) {
                     let queued = (now - sent_at).saturating_sub(connection.rtt.unwrap_or_default());
-                    connection.window.acknowledged(bytes, in_flight, queued);
-                    self.throughput.acknowledged(connection.path(), bytes);
+                    connection.window.on_ack(bytes, in_flight, queued);
+                    self.throughput.on_ack(connection.path(), bytes);
                 }
             }
             Some(_) => return Err(LinkError::OutOfSequence),
@@ -260,67 +264,69 @@ impl Link {
     /// Acknowledges frames on the connection that brought them, so that the sender measures that.
     fn acknowledge(&mut self) {
         for connection in &mut self.connections {
-            if connection.unacknowledged >= ACKNOWLEDGED_BYTES && connection.waiting < WAITING_MAX {
+            if connection.unacknowledged >= ACK_INTERVAL_BYTES && connection.queued_frames < QUEUED_FRAMES_MAX {
                 connection.unacknowledged = 0;
                 self.outputs
-                    .push_back(hand_over(connection, Control::Received(self.received).encode()));
+                    .push_back(enqueue(connection, Control::Received(self.received).encode()));
             }
         }
     }
 
     /// Fills the window of a connection with the frames that it has not carried yet.
-    fn transmit(&mut self, at: usize, now: Instant) {
+    fn transmit(&mut self, index: usize, now: Instant) {
         let Self { outbox, outputs, .. } = self;
-        let connection = &mut self.connections[at];
-        while connection.waiting < WAITING_MAX
+        let connection = &mut self.connections[index];
+        while connection.queued_frames < QUEUED_FRAMES_MAX
             && outbox.bytes_before(connection.next_out) < connection.window.bytes
             && let Some(frame) = outbox.send(connection.next_out, now)
         {
             if connection.next_out < outbox.first() {
                 connection.next_out = outbox.first();
-                outputs.push_back(hand_over(connection, Control::Resume(outbox.first()).encode()));
+                outputs.push_back(enqueue(connection, Control::Resume(outbox.first()).encode()));
             }
-            outputs.push_back(hand_over(connection, frame));
+            outputs.push_back(enqueue(connection, frame));
             connection.next_out += 1;
             connection.used_at = now;
         }
         self.throughput
             .update(connection.path(), outbox.bytes_before(outbox.end()), now);
-        if !self.is_drained && connection.waiting == 0 && connection.next_out.max(outbox.first()) == outbox.end() {
+        if !self.is_drained && connection.queued_frames == 0 && connection.next_out.max(outbox.first()) == outbox.end()
+        {
             self.is_drained = true;
             self.report(LinkEvent::Drained);
         }
     }
 
-    /// Returns the position of a proven connection: one that answers, on this path if possible.
+    /// Returns the position of an authenticated connection: one that answers, on this path if
+    /// possible.
     fn choose(&self, path: Path) -> Option<usize> {
-        let proven = (0..self.connections.len()).filter(|at| self.connections[*at].is_proven);
-        proven.min_by_key(|at| {
+        let authenticated = (0..self.connections.len()).filter(|index| self.connections[*index].is_authenticated);
+        authenticated.min_by_key(|index| {
             (
-                self.connections[*at].is_unresponsive,
-                self.connections[*at].path() != path,
+                self.connections[*index].is_unresponsive,
+                self.connections[*index].path() != path,
             )
         })
     }
 
-    fn show(&mut self, route: Option<Route>) {
+    fn report_route(&mut self, route: Option<Route>) {
         if let Some(route) = route.filter(|_| !self.connections.is_empty())
             && self.route.replace(route) != Some(route)
         {
-            self.report(LinkEvent::Routed(route));
+            self.report(LinkEvent::RouteChanged(route));
         }
     }
 
     fn fail(&mut self, id: ConnectionId, error: LinkError) {
-        let is_ended = error.is_end();
+        let is_remote_close = error.is_remote_close();
         self.report(LinkEvent::Failed(error));
-        self.remove(id, is_ended);
+        self.remove(id, is_remote_close);
         self.outputs.push_back(Output::Close(id));
     }
 
-    fn close(&mut self, is_closed: &dyn Fn(&Connection) -> bool) {
-        while let Some(at) = self.connections.iter().position(is_closed) {
-            self.outputs.push_back(Output::Close(self.connections.remove(at).id));
+    fn close(&mut self, should_close: &dyn Fn(&Connection) -> bool) {
+        while let Some(index) = self.connections.iter().position(should_close) {
+            self.outputs.push_back(Output::Close(self.connections.remove(index).id));
         }
     }
 
@@ -333,9 +339,9 @@ impl Link {
     }
 }
 
-fn hand_over(connection: &mut Connection, frame: Vec<u8>) -> Output {
-    connection.waiting += 1;
-    Output::Tell(connection.id, ToLink::Send(frame))
+fn enqueue(connection: &mut Connection, frame: Vec<u8>) -> Output {
+    connection.queued_frames += 1;
+    Output::Command(connection.id, ToHandler::Send(frame))
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ pub(super) fn weight(frame: &[u8]) -> u64 {
 
 #[derive(Debug, Default)]
 pub(super) struct Outbox {
-    frames: VecDeque<Kept>,
+    frames: VecDeque<Entry>,
     /// The number of the first frame.
     first: u64,
     /// The weight of all frames since the link was opened.
@@ -22,7 +22,7 @@ pub(super) struct Outbox {
 }
 
 #[derive(Debug)]
-struct Kept {
+struct Entry {
     frame: Vec<u8>,
     /// The weight of all earlier frames.
     offset: u64,
@@ -33,7 +33,7 @@ impl Outbox {
     pub(super) fn push(&mut self, frame: Vec<u8>) {
         let offset = self.total;
         self.total += weight(&frame);
-        self.frames.push_back(Kept {
+        self.frames.push_back(Entry {
             frame,
             offset,
             sent_at: None,
@@ -52,15 +52,15 @@ impl Outbox {
 
     /// Returns the weight of the frames before the one with this number.
     pub(super) fn bytes_before(&self, number: u64) -> u64 {
-        let offset = |at| self.frames.get(at).map_or(self.total, |kept: &Kept| kept.offset);
+        let offset = |index| self.frames.get(index).map_or(self.total, |entry: &Entry| entry.offset);
         offset(self.index(number)) - offset(0)
     }
 
     /// Returns a copy of a frame to send now.
     pub(super) fn send(&mut self, number: u64, now: Instant) -> Option<Vec<u8>> {
-        let kept = self.frames.get_mut(self.index(number))?;
-        kept.sent_at = Some(now);
-        Some(kept.frame.clone())
+        let entry = self.frames.get_mut(self.index(number))?;
+        entry.sent_at = Some(now);
+        Some(entry.frame.clone())
     }
 
     /// Drops the frames before the one with this number. Returns when the last of them was sent.

@@ -11,14 +11,13 @@ const MEMBERS_MAX: usize = 1_024;
 /// Gives a returning member the same number again. The replica stores under this number what the
 /// two agreed on, which makes the next session short.
 #[derive(Debug, Default)]
-pub(crate) struct PeerNumbering {
+pub(crate) struct PeerNumbers {
     next: u64,
     members: HashMap<PeerId, Peer>,
 }
 
-impl PeerNumbering {
-    /// Returns the member's number.
-    pub(crate) fn of(&mut self, member: &PeerId) -> Peer {
+impl PeerNumbers {
+    pub(crate) fn get_or_assign(&mut self, member: &PeerId) -> Peer {
         if let Some(peer) = self.members.get(member) {
             return *peer;
         }
@@ -38,16 +37,18 @@ mod tests {
 
     #[test]
     fn a_returning_member_keeps_its_number() {
-        let mut numbers = PeerNumbering::default();
+        let mut numbers = PeerNumbers::default();
         let first = PeerId::random();
-        let number = numbers.of(&first);
-        assert_eq!(numbers.of(&first), number);
-        let mut others: Vec<_> = (0..2 * MEMBERS_MAX).map(|_| numbers.of(&PeerId::random())).collect();
+        let number = numbers.get_or_assign(&first);
+        assert_eq!(numbers.get_or_assign(&first), number);
+        let mut others: Vec<_> = (0..2 * MEMBERS_MAX)
+            .map(|_| numbers.get_or_assign(&PeerId::random()))
+            .collect();
         assert!(!others.contains(&number));
         others.dedup();
         assert_eq!(others.len(), 2 * MEMBERS_MAX);
 
-        let again = numbers.of(&first);
+        let again = numbers.get_or_assign(&first);
         assert_ne!(again, number, "the member was forgotten");
     }
 }

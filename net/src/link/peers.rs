@@ -13,40 +13,39 @@ use crate::link::{
 /// The number of refused frames or messages after which a link is closed. A single one may be
 /// an accident, such as a frame of a session that was aborted. The replica can refuse any number,
 /// but that costs processor time.
-const FAULTS_MAX: u32 = 8;
+const VIOLATIONS_MAX: u32 = 8;
 
 /// All linked members.
 #[derive(Debug, Default)]
 pub(crate) struct Peers {
-    linked: OrderedMap<Peer, Linked>,
+    linked: OrderedMap<Peer, LinkedPeer>,
     numbers: HashMap<PeerId, Peer>,
 }
 
 #[derive(Debug)]
-struct Linked {
+struct LinkedPeer {
     member: PeerId,
     route: Route,
     /// The number of refused frames and messages.
-    faults: u32,
+    violations: u32,
     frames: TokenBucket,
     /// The limits for gossip messages, and for presence messages, which count towards both.
     messages: TokenBucket,
     presences: TokenBucket,
-    /// Until when reading from this member is paused.
-    paused: Option<Timestamp>,
+    paused_until: Option<Timestamp>,
 }
 
 impl Peers {
     /// Adds a member as this peer of the replica.
     pub(crate) fn add(&mut self, peer: Peer, member: PeerId, route: Route, now: Timestamp) {
-        let linked = Linked {
+        let linked = LinkedPeer {
             member,
             route,
-            faults: 0,
+            violations: 0,
             frames: TokenBucket::new(Rates::FRAMES, now),
             messages: TokenBucket::new(Rates::MESSAGES, now),
             presences: TokenBucket::new(Rates::PRESENCES, now),
-            paused: None,
+            paused_until: None,
         };
         self.linked.insert(peer, linked);
         self.numbers.insert(member, peer);
@@ -64,69 +63,69 @@ impl Peers {
     }
 
     /// Charges a received frame to the rate limit. Returns whether reading has to be paused now;
-    /// [`Self::resumable`] returns when it can resume.
-    pub(crate) fn received(&mut self, peer: Peer, cost: Cost, now: Timestamp) -> bool {
-        self.charge(peer, |bucket| bucket.received(cost, now))
+    /// [`Self::take_resumable`] returns when it can resume.
+    pub(crate) fn charge_frame(&mut self, peer: Peer, cost: Cost, now: Timestamp) -> bool {
+        self.charge(peer, |bucket| bucket.charge_frame(cost, now))
     }
 
-    /// Charges further work on the data of a peer. Returns the same as [`Self::received`].
-    pub(crate) fn keeps_busy(&mut self, peer: Peer, work: Duration, now: Timestamp) -> bool {
-        self.charge(peer, |bucket| bucket.spend(Cost { bytes: 0, work }, now))
+    /// Charges further work on the data of a peer. Returns the same as [`Self::charge_frame`].
+    pub(crate) fn charge_work(&mut self, peer: Peer, work: Duration, now: Timestamp) -> bool {
+        self.charge(peer, |bucket| bucket.charge(Cost { bytes: 0, work }, now))
     }
 
     fn charge(&mut self, peer: Peer, charge: impl FnOnce(&mut TokenBucket) -> Option<Timestamp>) -> bool {
-        let Some(found) = self.linked.get_mut(&peer) else {
+        let Some(linked) = self.linked.get_mut(&peer) else {
             return false;
         };
-        let until = charge(&mut found.frames);
-        let begins = until.is_some() && found.paused.is_none();
-        found.paused = until.or(found.paused);
-        begins
+        let until = charge(&mut linked.frames);
+        let is_new_pause = until.is_some() && linked.paused_until.is_none();
+        linked.paused_until = until.or(linked.paused_until);
+        is_new_pause
     }
 
     /// Returns the members whose pause is over.
-    pub(crate) fn resumable(&mut self, now: Timestamp) -> Vec<PeerId> {
-        let resumable = self.linked.values_mut().filter_map(|found| {
-            found.paused.take_if(|until| *until <= now)?;
-            Some(found.member)
+    pub(crate) fn take_resumable(&mut self, now: Timestamp) -> Vec<PeerId> {
+        let resumable = self.linked.values_mut().filter_map(|linked| {
+            linked.paused_until.take_if(|until| *until <= now)?;
+            Some(linked.member)
         });
         resumable.collect()
     }
 
     /// Charges a gossip message to the sender's rate limit. Returns whether it is accepted.
-    pub(crate) fn is_heard(&mut self, from: Peer, bytes: usize, now: Timestamp) -> bool {
-        let found = self.linked.get_mut(&from);
-        found.is_some_and(|found| found.messages.takes(bytes, now))
+    pub(crate) fn try_charge_gossip(&mut self, from: Peer, bytes: usize, now: Timestamp) -> bool {
+        let linked = self.linked.get_mut(&from);
+        linked.is_some_and(|linked| linked.messages.try_charge(bytes, now))
     }
 
     /// Charges the cost of an accepted message, beyond the bytes that it was sent in.
-    pub(crate) fn heard(&mut self, from: Peer, cost: Cost, now: Timestamp) {
+    pub(crate) fn charge_gossip_cost(&mut self, from: Peer, cost: Cost, now: Timestamp) {
         // All members that cause much work share the processor time allowed for one. So a member
         // cannot get more of it by using many peer ids.
         let mut busy = 0;
-        for found in self.linked.values_mut() {
-            busy += u32::from(found.messages.is_busy(now));
+        for linked in self.linked.values_mut() {
+            busy += u32::from(linked.messages.is_busy(now));
         }
-        if let Some(found) = self.linked.get_mut(&from) {
+        if let Some(linked) = self.linked.get_mut(&from) {
             let work = cost.work.saturating_mul(busy.max(1));
-            found.messages.spend(Cost { work, ..cost }, now);
+            linked.messages.charge(Cost { work, ..cost }, now);
         }
     }
 
     /// Charges a presence frame, or a gossip message with presences, to the rate limit for these.
     /// Returns whether it is accepted.
-    pub(crate) fn takes_presence(&mut self, peer: Peer, bytes: usize, now: Timestamp) -> bool {
-        let found = self.linked.get_mut(&peer);
-        found.is_some_and(|found| found.presences.takes(bytes, now))
+    pub(crate) fn try_charge_presence(&mut self, peer: Peer, bytes: usize, now: Timestamp) -> bool {
+        let linked = self.linked.get_mut(&peer);
+        linked.is_some_and(|linked| linked.presences.try_charge(bytes, now))
     }
 
     /// Records that data from a member was refused. Returns whether the link has to be
     /// closed.
     pub(crate) fn record_violation(&mut self, peer: Peer) -> bool {
-        let found = self.linked.get_mut(&peer);
-        found.is_some_and(|found| {
-            found.faults += 1;
-            found.faults == FAULTS_MAX
+        let linked = self.linked.get_mut(&peer);
+        linked.is_some_and(|linked| {
+            linked.violations += 1;
+            linked.violations == VIOLATIONS_MAX
         })
     }
 
@@ -147,8 +146,8 @@ impl Peers {
     }
 
     /// Returns when the next pause ends.
-    pub(crate) fn timeout(&self) -> Option<Timestamp> {
-        self.linked.values().filter_map(|linked| linked.paused).min()
+    pub(crate) fn poll_timeout(&self) -> Option<Timestamp> {
+        self.linked.values().filter_map(|linked| linked.paused_until).min()
     }
 }
 
@@ -158,7 +157,7 @@ mod tests {
 
     const NOW: Timestamp = Timestamp(1_000_000);
 
-    fn joined(members: u64) -> Peers {
+    fn with_members(members: u64) -> Peers {
         let route = Route {
             connection: libp2p::swarm::ConnectionId::new_unchecked(0),
             relay: None,
@@ -172,43 +171,43 @@ mod tests {
 
     #[test]
     fn pauses_and_resumes_reading_from_a_member_that_sends_too_fast() {
-        let mut peers = joined(1);
+        let mut peers = with_members(1);
         let paused = (0..10_000)
-            .filter(|_| peers.received(Peer(0), Cost::default(), NOW))
+            .filter(|_| peers.charge_frame(Peer(0), Cost::default(), NOW))
             .count();
-        assert_eq!((paused, peers.resumable(NOW)), (1, vec![]));
-        let until = peers.timeout().expect("reading is paused");
+        assert_eq!((paused, peers.take_resumable(NOW)), (1, vec![]));
+        let until = peers.poll_timeout().expect("reading is paused");
         assert!(until > NOW);
-        assert_eq!(peers.resumable(until), [peers.member(Peer(0)).unwrap()]);
-        assert_eq!((peers.resumable(until), peers.timeout()), (vec![], None));
-        assert!(!peers.received(Peer(9), Cost::default(), NOW));
+        assert_eq!(peers.take_resumable(until), [peers.member(Peer(0)).unwrap()]);
+        assert_eq!((peers.take_resumable(until), peers.poll_timeout()), (vec![], None));
+        assert!(!peers.charge_frame(Peer(9), Cost::default(), NOW));
     }
 
     #[test]
     fn limits_gossip_and_more_strictly_presences() {
-        let mut peers = joined(1);
-        let presences = (0..10_000).filter(|_| peers.takes_presence(Peer(0), 100, NOW));
+        let mut peers = with_members(1);
+        let presences = (0..10_000).filter(|_| peers.try_charge_presence(Peer(0), 100, NOW));
         assert_eq!(presences.count(), 2_000);
-        let messages = (0..100_000).filter(|_| peers.is_heard(Peer(0), 100, NOW));
+        let messages = (0..100_000).filter(|_| peers.try_charge_gossip(Peer(0), 100, NOW));
         assert_eq!(messages.count(), 40_000);
-        assert!(!peers.is_heard(Peer(9), 100, NOW), "there is no such peer");
+        assert!(!peers.try_charge_gossip(Peer(9), 100, NOW), "there is no such peer");
     }
 
     #[test]
     fn busy_members_share_one_allowance_of_processor_time() {
-        let mut peers = joined(5);
+        let mut peers = with_members(5);
         let work = Duration::from_millis(5);
         let mut worked = Duration::ZERO;
         for ms in 0..10_000 {
             let now = NOW + Duration::from_millis(ms);
             for busy in 1..5 {
-                if peers.is_heard(Peer(busy), 100, now) {
+                if peers.try_charge_gossip(Peer(busy), 100, now) {
                     worked += work;
-                    peers.heard(Peer(busy), Cost { bytes: 0, work }, now);
+                    peers.charge_gossip_cost(Peer(busy), Cost { bytes: 0, work }, now);
                 }
             }
             if ms % 100 == 0 {
-                assert!(peers.is_heard(Peer(0), 100, now));
+                assert!(peers.try_charge_gossip(Peer(0), 100, now));
             }
         }
         // Each member may start with a burst of up to one second.
@@ -218,8 +217,8 @@ mod tests {
 
     #[test]
     fn reports_a_misbehaving_member_once() {
-        let mut peers = joined(2);
-        let reported = (0..2 * FAULTS_MAX).filter(|_| peers.record_violation(Peer(0)));
+        let mut peers = with_members(2);
+        let reported = (0..2 * VIOLATIONS_MAX).filter(|_| peers.record_violation(Peer(0)));
         assert_eq!(reported.count(), 1);
         assert!(!peers.record_violation(Peer(1)) && !peers.record_violation(Peer(9)));
     }

@@ -20,7 +20,7 @@ const ATTEMPTS_MAX: usize = 2;
 
 /// The result of a ping.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Answer {
+pub(crate) enum PingResult {
     Pong { rtt: Duration },
     Unsupported,
 }
@@ -28,9 +28,9 @@ pub(crate) enum Answer {
 /// What the handler of the connection has to do.
 #[derive(Debug)]
 pub(crate) enum PingAction {
-    /// Open a stream, and report it by [`Pings::opened`] or [`Pings::failed`].
+    /// Open a stream, and report it by [`Pings::on_opened`] or [`Pings::on_open_failed`].
     OpenStream,
-    Report(Answer),
+    Report(PingResult),
 }
 
 /// The pings of both ends on one connection.
@@ -40,21 +40,20 @@ pub(crate) struct Pings {
     /// The number of streams that the current ping has used.
     attempts: usize,
     /// Answers the pings of the other end.
-    answering: Option<BoxFuture<'static, io::Result<Stream>>>,
+    responder: Option<BoxFuture<'static, io::Result<Stream>>>,
 }
 
 #[derive(Default)]
 enum Outgoing {
     #[default]
     None,
-    Wanted,
+    Needed,
     Requested,
     Idle(Stream),
     Pinging(BoxFuture<'static, io::Result<(Stream, Duration)>>),
     /// The other end does not support pings, which has to be reported.
     Unsupported,
-    /// The other end does not support pings, which has been reported.
-    Mute,
+    UnsupportedReported,
 }
 
 impl Pings {
@@ -63,26 +62,24 @@ impl Pings {
         self.outgoing = match mem::take(&mut self.outgoing) {
             Outgoing::None => {
                 self.attempts = 0;
-                Outgoing::Wanted
+                Outgoing::Needed
             }
             Outgoing::Idle(stream) => {
                 // The existing stream counts as an attempt.
                 self.attempts = 1;
                 Outgoing::Pinging(ping(stream).boxed())
             }
-            under_way => under_way,
+            in_progress => in_progress,
         };
     }
 
-    /// The requested stream is open.
-    pub(crate) fn opened(&mut self, stream: Stream) {
+    pub(crate) fn on_opened(&mut self, stream: Stream) {
         self.outgoing = Outgoing::Pinging(ping(stream).boxed());
     }
 
-    /// The requested stream could not be opened.
-    pub(crate) fn failed(&mut self, is_supported: bool) {
+    pub(crate) fn on_open_failed(&mut self, is_supported: bool) {
         if is_supported {
-            self.broken();
+            self.retry_or_give_up();
         } else {
             self.outgoing = Outgoing::Unsupported;
         }
@@ -90,18 +87,18 @@ impl Pings {
 
     /// Answers the pings on a stream that the other end has opened. It replaces the previous one,
     /// which the other end has abandoned.
-    pub(crate) fn answer(&mut self, stream: Stream) {
-        self.answering = Some(pong(stream).boxed());
+    pub(crate) fn accept(&mut self, stream: Stream) {
+        self.responder = Some(pong(stream).boxed());
     }
 
     /// Continues both directions.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<PingAction> {
-        while let Some(Poll::Ready(answered)) = self.answering.as_mut().map(|answering| answering.poll_unpin(cx)) {
-            self.answering = answered.ok().map(|stream| pong(stream).boxed());
+        while let Some(Poll::Ready(result)) = self.responder.as_mut().map(|responder| responder.poll_unpin(cx)) {
+            self.responder = result.ok().map(|stream| pong(stream).boxed());
         }
         loop {
             match &mut self.outgoing {
-                Outgoing::Wanted => {
+                Outgoing::Needed => {
                     self.outgoing = Outgoing::Requested;
                     self.attempts += 1;
                     return Poll::Ready(PingAction::OpenStream);
@@ -109,26 +106,28 @@ impl Pings {
                 Outgoing::Pinging(ping) => match ready!(ping.poll_unpin(cx)) {
                     Ok((stream, rtt)) => {
                         self.outgoing = Outgoing::Idle(stream);
-                        return Poll::Ready(PingAction::Report(Answer::Pong { rtt }));
+                        return Poll::Ready(PingAction::Report(PingResult::Pong { rtt }));
                     }
                     Err(error) => {
                         tracing::debug!(%error, "a ping stream broke");
-                        self.failed(!is_unsupported(&error));
+                        self.on_open_failed(!is_unsupported(&error));
                     }
                 },
                 Outgoing::Unsupported => {
-                    self.outgoing = Outgoing::Mute;
-                    return Poll::Ready(PingAction::Report(Answer::Unsupported));
+                    self.outgoing = Outgoing::UnsupportedReported;
+                    return Poll::Ready(PingAction::Report(PingResult::Unsupported));
                 }
-                Outgoing::None | Outgoing::Requested | Outgoing::Idle(_) | Outgoing::Mute => return Poll::Pending,
+                Outgoing::None | Outgoing::Requested | Outgoing::Idle(_) | Outgoing::UnsupportedReported => {
+                    return Poll::Pending;
+                }
             }
         }
     }
 
     /// Handles a broken stream: the ping is repeated on a new stream, or given up.
-    fn broken(&mut self) {
+    fn retry_or_give_up(&mut self) {
         self.outgoing = if self.attempts < ATTEMPTS_MAX {
-            Outgoing::Wanted
+            Outgoing::Needed
         } else {
             Outgoing::None
         };

@@ -69,7 +69,7 @@ const BURST_MS: i64 = 2_000;
 
 /// The greatest debt of work, in milliseconds. A member whose data is not read for longer would
 /// consider this node dead.
-const WORK_OWED_MS_MAX: i64 = 5_000;
+const WORK_DEBT_MS_MAX: i64 = 5_000;
 
 /// The token buckets of one member for one kind of data.
 #[derive(Clone, Copy, Debug)]
@@ -79,7 +79,7 @@ pub(crate) struct TokenBucket {
     bytes: i64,
     /// In microseconds.
     work: i64,
-    at: Timestamp,
+    refilled_at: Timestamp,
 }
 
 impl TokenBucket {
@@ -89,31 +89,31 @@ impl TokenBucket {
             count: rates.count_per_ms * BURST_MS,
             bytes: rates.bytes_per_ms * BURST_MS,
             work: rates.work_burst_ms * 1_000,
-            at: now,
+            refilled_at: now,
         }
     }
 
     /// Charges a received frame. If the limit is exceeded, returns until when no more frames should
     /// be read.
-    pub(crate) fn received(&mut self, cost: Cost, now: Timestamp) -> Option<Timestamp> {
+    pub(crate) fn charge_frame(&mut self, cost: Cost, now: Timestamp) -> Option<Timestamp> {
         self.refill(now);
         self.count -= 1;
-        self.spend(cost, now)
+        self.charge(cost, now)
     }
 
-    /// Charges further cost of an earlier frame. Returns the same as [`Self::received`].
-    pub(crate) fn spend(&mut self, cost: Cost, now: Timestamp) -> Option<Timestamp> {
+    /// Charges further cost of an earlier frame. Returns the same as [`Self::charge_frame`].
+    pub(crate) fn charge(&mut self, cost: Cost, now: Timestamp) -> Option<Timestamp> {
         self.refill(now);
         self.bytes = self.bytes.saturating_sub(i64::try_from(cost.bytes).unwrap_or(i64::MAX));
         let work = i64::try_from(cost.work.as_micros()).unwrap_or(i64::MAX);
-        self.work = self.work.saturating_sub(work).max(-WORK_OWED_MS_MAX * 1_000);
+        self.work = self.work.saturating_sub(work).max(-WORK_DEBT_MS_MAX * 1_000);
         let Rates {
             count_per_ms,
             bytes_per_ms,
             work_per_ms,
             ..
         } = self.rates;
-        let wait = |left: i64, per_ms: i64| (-left).max(0).unsigned_abs().div_ceil(per_ms.unsigned_abs());
+        let wait = |tokens: i64, per_ms: i64| (-tokens).max(0).unsigned_abs().div_ceil(per_ms.unsigned_abs());
         let wait = wait(self.count, count_per_ms)
             .max(wait(self.bytes, bytes_per_ms))
             .max(wait(self.work, work_per_ms));
@@ -122,15 +122,15 @@ impl TokenBucket {
 
     /// Charges a message that may be dropped. Returns whether it is accepted; a dropped message
     /// costs nothing.
-    pub(crate) fn takes(&mut self, bytes: usize, now: Timestamp) -> bool {
+    pub(crate) fn try_charge(&mut self, bytes: usize, now: Timestamp) -> bool {
         self.refill(now);
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
-        let takes = self.count > 0 && self.bytes >= bytes && self.work > 0;
-        if takes {
+        let is_allowed = self.count > 0 && self.bytes >= bytes && self.work > 0;
+        if is_allowed {
             self.count -= 1;
             self.bytes -= bytes;
         }
-        takes
+        is_allowed
     }
 
     /// Returns whether more than half of the allowed burst of work is used up.
@@ -140,9 +140,10 @@ impl TokenBucket {
     }
 
     fn refill(&mut self, now: Timestamp) {
-        let passed = i64::try_from(now.0.saturating_sub(self.at.0)).unwrap_or(i64::MAX);
-        self.at = self.at.max(now);
-        let refilled = |left: i64, per_ms: i64, max: i64| left.saturating_add(passed.saturating_mul(per_ms)).min(max);
+        let elapsed = i64::try_from(now.0.saturating_sub(self.refilled_at.0)).unwrap_or(i64::MAX);
+        self.refilled_at = self.refilled_at.max(now);
+        let refilled =
+            |tokens: i64, per_ms: i64, max: i64| tokens.saturating_add(elapsed.saturating_mul(per_ms)).min(max);
         let Rates {
             count_per_ms,
             bytes_per_ms,
@@ -168,7 +169,7 @@ mod tests {
 
     const NOW: Timestamp = Timestamp(1_000_000);
 
-    fn of(bytes: usize) -> Cost {
+    fn cost(bytes: usize) -> Cost {
         let work = Duration::ZERO;
         Cost { bytes, work }
     }
@@ -179,7 +180,7 @@ mod tests {
         let (mut bucket, mut now, mut frames) = (TokenBucket::new(Rates::FRAMES, NOW), NOW, 0);
         while now < NOW + time {
             frames += 1;
-            if let Some(until) = bucket.received(of(bytes), now) {
+            if let Some(until) = bucket.charge_frame(cost(bytes), now) {
                 assert!(until > now);
                 now = until;
             }
@@ -201,22 +202,25 @@ mod tests {
         let mut bucket = TokenBucket::new(Rates::FRAMES, NOW);
         let later = NOW + Duration::from_secs(3_600);
         let burst = usize::try_from(Rates::FRAMES.count_per_ms * BURST_MS).unwrap();
-        assert!((0..burst).all(|_| bucket.received(of(100), later).is_none()));
-        assert_eq!(bucket.received(of(100), later), Some(later + Duration::from_millis(1)));
+        assert!((0..burst).all(|_| bucket.charge_frame(cost(100), later).is_none()));
+        assert_eq!(
+            bucket.charge_frame(cost(100), later),
+            Some(later + Duration::from_millis(1))
+        );
         // A clock that is set back adds no tokens, and a cost of any size can be charged.
-        assert!(bucket.received(of(100), NOW).is_some());
-        assert!(bucket.received(of(usize::MAX), later).is_some());
+        assert!(bucket.charge_frame(cost(100), NOW).is_some());
+        assert!(bucket.charge_frame(cost(usize::MAX), later).is_some());
     }
 
     #[test]
     fn dropped_messages_do_not_use_up_tokens() {
         let mut bucket = TokenBucket::new(Rates::PRESENCES, NOW);
         let burst = usize::try_from(Rates::PRESENCES.count_per_ms * BURST_MS).unwrap();
-        assert_eq!((0..10 * burst).filter(|_| bucket.takes(100, NOW)).count(), burst);
+        assert_eq!((0..10 * burst).filter(|_| bucket.try_charge(100, NOW)).count(), burst);
         let later = NOW + Duration::from_secs(1);
-        assert_eq!((0..10 * burst).filter(|_| bucket.takes(100, later)).count(), 1_000);
+        assert_eq!((0..10 * burst).filter(|_| bucket.try_charge(100, later)).count(), 1_000);
         let mut bucket = TokenBucket::new(Rates::PRESENCES, NOW);
-        assert!(!bucket.takes(usize::MAX, NOW) && bucket.takes(64 * 1024, NOW));
+        assert!(!bucket.try_charge(usize::MAX, NOW) && bucket.try_charge(64 * 1024, NOW));
     }
 
     #[test]
@@ -227,26 +231,26 @@ mod tests {
         while now < end {
             worked += work;
             now = now + work;
-            now = now.max(bucket.received(Cost { bytes: 10, work }, now).unwrap_or(now));
+            now = now.max(bucket.charge_frame(Cost { bytes: 10, work }, now).unwrap_or(now));
         }
-        let most = Duration::from_millis(10_000 + 100_000 / 2);
-        assert!(worked <= most + work && worked + 4 * work >= most, "{worked:?}");
+        let max = Duration::from_millis(10_000 + 100_000 / 2);
+        assert!(worked <= max + work && worked + 4 * work >= max, "{worked:?}");
         // A very long operation does not pause reading for so long that the peer gives up.
         let long = Duration::from_secs(3_600);
-        let until = bucket.received(Cost { bytes: 10, work: long }, now);
+        let until = bucket.charge_frame(Cost { bytes: 10, work: long }, now);
         assert_eq!(until, Some(now + Duration::from_secs(10)));
 
         // Gossip messages above the limit are dropped.
         let (mut bucket, mut worked) = (TokenBucket::new(Rates::MESSAGES, NOW), Duration::ZERO);
         for ms in 0..10_000 {
             let now = NOW + Duration::from_millis(ms);
-            if bucket.takes(100, now) {
+            if bucket.try_charge(100, now) {
                 worked += work;
-                bucket.spend(Cost { bytes: 0, work }, now);
+                bucket.charge(Cost { bytes: 0, work }, now);
             }
         }
-        let most = Duration::from_millis(1_000 + 10_000 * 4 / 10);
-        assert!(worked <= most + work && worked + work >= most, "{worked:?}");
+        let max = Duration::from_millis(1_000 + 10_000 * 4 / 10);
+        assert!(worked <= max + work && worked + work >= max, "{worked:?}");
     }
 
     #[test]

@@ -8,8 +8,8 @@ use rand::SeedableRng as _;
 use super::*;
 use crate::memory_swarm;
 
-fn random(of: &PeerId) -> StdRng {
-    StdRng::from_seed(*blake3::hash(&of.to_bytes()).as_bytes())
+fn rng_for(peer: &PeerId) -> StdRng {
+    StdRng::from_seed(*blake3::hash(&peer.to_bytes()).as_bytes())
 }
 
 /// Makes the links of a member of the store with this name.
@@ -18,7 +18,7 @@ fn links(store: &str, local: PeerId) -> Links {
         local,
         KnownRelays::default(),
         Secret::of_name(store).prover(),
-        random(&local),
+        rng_for(&local),
     )
 }
 
@@ -28,7 +28,7 @@ struct Side {
     connected: HashSet<ConnectionId>,
     opened: Option<ConnectionId>,
     failed: Vec<LinkError>,
-    heard: Vec<Vec<u8>>,
+    messages: Vec<Vec<u8>>,
 }
 
 impl Side {
@@ -44,11 +44,11 @@ impl Side {
             connected: HashSet::new(),
             opened: None,
             failed: Vec::new(),
-            heard: Vec::new(),
+            messages: Vec::new(),
         }
     }
 
-    fn on(&mut self, event: SwarmEvent<(PeerId, LinkEvent)>) {
+    fn on_event(&mut self, event: SwarmEvent<(PeerId, LinkEvent)>) {
         match event {
             SwarmEvent::ConnectionEstablished { connection_id, .. } => {
                 self.connected.insert(connection_id);
@@ -56,15 +56,15 @@ impl Side {
             SwarmEvent::ConnectionClosed { connection_id, .. } => {
                 self.connected.remove(&connection_id);
             }
-            SwarmEvent::Behaviour((_, LinkEvent::Routed(route))) => self.opened = Some(route.connection),
+            SwarmEvent::Behaviour((_, LinkEvent::RouteChanged(route))) => self.opened = Some(route.connection),
             SwarmEvent::Behaviour((_, LinkEvent::Failed(error))) => self.failed.push(error),
-            SwarmEvent::Behaviour((_, LinkEvent::Heard { message, .. })) => self.heard.push(message),
+            SwarmEvent::Behaviour((_, LinkEvent::Gossip { message, .. })) => self.messages.push(message),
             _ => {}
         }
     }
 
     /// Returns whether there is exactly one connection, with an open link.
-    fn stands(&self) -> bool {
+    fn is_linked(&self) -> bool {
         self.connected.len() == 1 && self.opened.is_some_and(|opened| self.connected.contains(&opened))
     }
 
@@ -74,27 +74,27 @@ impl Side {
     }
 }
 
-async fn until(sides: &mut [Side; 2], what: &str, is_so: impl Fn(&[Side; 2]) -> bool) {
+async fn until(sides: &mut [Side; 2], description: &str, condition: impl Fn(&[Side; 2]) -> bool) {
     let waited = tokio::time::timeout(std::time::Duration::from_secs(5), async {
-        while !is_so(sides) {
+        while !condition(sides) {
             let [one, other] = sides;
             let event = select(one.swarm.select_next_some(), other.swarm.select_next_some()).await;
             match event {
-                futures::future::Either::Left((event, _)) => one.on(event),
-                futures::future::Either::Right((event, _)) => other.on(event),
+                futures::future::Either::Left((event, _)) => one.on_event(event),
+                futures::future::Either::Right((event, _)) => other.on_event(event),
             }
         }
     });
     waited
         .await
-        .unwrap_or_else(|_| panic!("timed out while waiting for: {what}"));
+        .unwrap_or_else(|_| panic!("timed out while waiting for: {description}"));
 }
 
 #[test]
 fn refuses_a_circuit_to_a_relay() {
     let (local, relay) = (PeerId::random(), PeerId::random());
     let prover = Secret::of_name("links").prover();
-    let mut links = Links::new(local, KnownRelays::of(relay), prover, random(&local));
+    let mut links = Links::new(local, KnownRelays::of(relay), prover, rng_for(&local));
     for (path, is_accepted) in [(Some(Path::Direct), true), (Some(Path::Relayed), false), (None, false)] {
         assert_eq!(links.accept(&relay, path, true).is_ok(), is_accepted);
     }
@@ -108,12 +108,15 @@ async fn keeps_one_link_when_two_members_dial_each_other_at_once() {
         for (side, address) in sides.iter_mut().zip(addresses) {
             side.swarm.dial(address).unwrap();
         }
-        until(&mut sides, "one link", |[one, other]| one.stands() && other.stands()).await;
-        for (at, side) in sides.iter_mut().enumerate() {
-            side.gossip(&[at as u8]);
+        until(&mut sides, "one link", |[one, other]| {
+            one.is_linked() && other.is_linked()
+        })
+        .await;
+        for (index, side) in sides.iter_mut().enumerate() {
+            side.gossip(&[index as u8]);
         }
         until(&mut sides, "both messages", |[one, other]| {
-            one.heard == [[1]] && other.heard == [[0]]
+            one.messages == [[1]] && other.messages == [[0]]
         })
         .await;
     }
@@ -124,15 +127,18 @@ async fn a_second_dial_replaces_the_older_connection() {
     let mut sides = [Side::new(), Side::new()];
     let address = sides[1].address.clone();
     sides[0].swarm.dial(address.clone()).unwrap();
-    until(&mut sides, "one link", |[one, other]| one.stands() && other.stands()).await;
+    until(&mut sides, "one link", |[one, other]| {
+        one.is_linked() && other.is_linked()
+    })
+    .await;
     let first = sides[0].opened;
     sides[0].swarm.dial(address).unwrap();
     until(&mut sides, "another link", |[one, other]| {
-        one.opened != first && one.stands() && other.stands()
+        one.opened != first && one.is_linked() && other.is_linked()
     })
     .await;
     sides[1].gossip(b"still here");
-    until(&mut sides, "the message", |[one, _]| one.heard == [b"still here"]).await;
+    until(&mut sides, "the message", |[one, _]| one.messages == [b"still here"]).await;
 }
 
 #[tokio::test]
@@ -140,7 +146,7 @@ async fn closes_the_connection_to_a_member_of_another_store() {
     let mut sides = [Side::of("ours"), Side::of("theirs")];
     let address = sides[1].address.clone();
     sides[0].swarm.dial(address).unwrap();
-    let has_failed = |side: &Side| matches!(side.failed[..], [LinkError::NoMember]);
+    let has_failed = |side: &Side| matches!(side.failed[..], [LinkError::NotAMember]);
     until(&mut sides, "a failed handshake", |[one, other]| {
         has_failed(one) || has_failed(other)
     })
@@ -153,14 +159,14 @@ async fn closes_the_connection_to_a_member_of_another_store() {
 }
 
 /// Adds circuits to new members. Returns the member of connection 0.
-fn add_circuits(links: &mut Links, count: usize, is_dialled: bool) -> PeerId {
+fn add_circuits(links: &mut Links, count: usize, is_outbound: bool) -> PeerId {
     let members = Vec::from_iter((0..count).map(|_| PeerId::random()));
-    for (at, member) in members.iter().enumerate() {
+    for (index, member) in members.iter().enumerate() {
         links.add(
             *member,
-            ConnectionId::new_unchecked(at),
+            ConnectionId::new_unchecked(index),
             Some(PeerId::random()),
-            is_dialled,
+            is_outbound,
         );
     }
     members[0]
@@ -178,32 +184,32 @@ async fn refuses_connections_above_the_limit() {
         full.accept(&linked, Some(Path::Direct), true).is_ok(),
         "a better connection to a linked member is accepted"
     );
-    let needless = full.accept(&linked, None, true).err().unwrap();
-    assert!(matches!(needless.downcast::<Denied>(), Ok(Denied::Redundant)));
+    let redundant = full.accept(&linked, None, true).err().unwrap();
+    assert!(matches!(redundant.downcast::<Denied>(), Ok(Denied::Redundant)));
 }
 
 #[test]
-fn unauthenticated_connections_do_not_take_the_places_of_members() {
-    let mut crowded = links("links", PeerId::random());
-    let one = add_circuits(&mut crowded, UNPROVEN_MAX, false);
-    let mut let_in = |dialled| crowded.accept(&PeerId::random(), Some(Path::Relayed), dialled).is_ok();
-    assert!(!let_in(false), "another unauthenticated connection is refused");
-    assert!(let_in(true), "an outgoing connection is accepted");
-    crowded.on_connection_handler_event(one, ConnectionId::new_unchecked(0), FromLink::Opened([0; 8]));
-    assert!(crowded.accept(&PeerId::random(), Some(Path::Relayed), false).is_ok());
+fn unauthenticated_connections_do_not_take_the_slots_of_members() {
+    let mut busy = links("links", PeerId::random());
+    let one = add_circuits(&mut busy, UNAUTHENTICATED_MAX, false);
+    let mut accepts = |dialled| busy.accept(&PeerId::random(), Some(Path::Relayed), dialled).is_ok();
+    assert!(!accepts(false), "another unauthenticated connection is refused");
+    assert!(accepts(true), "an outgoing connection is accepted");
+    busy.on_connection_handler_event(one, ConnectionId::new_unchecked(0), FromHandler::Opened([0; 8]));
+    assert!(busy.accept(&PeerId::random(), Some(Path::Relayed), false).is_ok());
 }
 
 #[test]
 fn keeps_the_connection_of_the_lower_peer_id_while_it_answers() {
-    for is_dialled in [true, false].repeat(10) {
+    for is_outbound in [true, false].repeat(10) {
         let mut links = links("links", PeerId::random());
-        let member = add_circuits(&mut links, 1, is_dialled);
-        let is_from_lower = is_dialled == (links.local < member);
+        let member = add_circuits(&mut links, 1, is_outbound);
+        let is_from_lower = is_outbound == (links.local < member);
         assert_eq!(
-            links.accept(&member, Some(Path::Relayed), !is_dialled).is_err(),
+            links.accept(&member, Some(Path::Relayed), !is_outbound).is_err(),
             is_from_lower
         );
         links.set_unresponsive(member, ConnectionId::new_unchecked(0), true);
-        assert!(links.accept(&member, Some(Path::Relayed), !is_dialled).is_ok());
+        assert!(links.accept(&member, Some(Path::Relayed), !is_outbound).is_ok());
     }
 }

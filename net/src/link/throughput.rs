@@ -10,16 +10,16 @@ use web_time::Instant;
 use crate::{link::window, status::Path};
 
 /// The length of one measurement. Long enough for windows to open.
-const PERIOD: Duration = Duration::from_secs(2);
+const SAMPLE_DURATION: Duration = Duration::from_secs(2);
 
 /// The longest pause within a transfer.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// How long a measurement is valid. Then the path gets another try.
-const VALID_FOR: Duration = Duration::from_secs(60);
+const SAMPLE_TTL: Duration = Duration::from_secs(60);
 
 /// The assumed rate of a circuit that was not measured, in bytes per second.
-const CIRCUIT_RATE: u64 = 4_000_000;
+const ASSUMED_CIRCUIT_RATE: u64 = 4_000_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Throughput {
@@ -37,7 +37,7 @@ pub(super) struct Throughput {
 
 impl Throughput {
     /// Counts bytes that were acknowledged over a path.
-    pub(super) fn acknowledged(&mut self, path: Path, bytes: u64) {
+    pub(super) fn on_ack(&mut self, path: Path, bytes: u64) {
         if self.is_busy && self.path == Some(path) {
             self.bytes += bytes;
         }
@@ -50,7 +50,7 @@ impl Throughput {
         } else if let Some(since) = self.busy_at.filter(|_| self.is_busy) {
             self.busy_for += now - since;
         }
-        if self.busy_for >= PERIOD {
+        if self.busy_for >= SAMPLE_DURATION {
             let rate = if path == Path::Relayed {
                 &mut self.circuit
             } else {
@@ -68,7 +68,7 @@ impl Throughput {
     /// Returns whether a transfer is in progress for which a circuit is faster. `rtt` is the round
     /// trip of the direct connection.
     pub(super) fn prefers_circuit(&self, rtt: Option<Duration>, now: Instant) -> bool {
-        let valid = |(rate, at): (u64, Instant)| (now - at < VALID_FOR).then_some(rate);
+        let valid = |(rate, at): (u64, Instant)| (now - at < SAMPLE_TTL).then_some(rate);
         let direct = match self.direct.and_then(valid) {
             Some(rate) => rate,
             // A transfer leaves its circuit only for a path that can be faster.
@@ -78,7 +78,7 @@ impl Throughput {
             None => return false,
         };
         // Somebody pays for the relay's traffic, so it has to be faster by a quarter.
-        self.is_transferring(now) && self.circuit.and_then(valid).unwrap_or(CIRCUIT_RATE) > direct + direct / 4
+        self.is_transferring(now) && self.circuit.and_then(valid).unwrap_or(ASSUMED_CIRCUIT_RATE) > direct + direct / 4
     }
 
     fn is_transferring(&self, now: Instant) -> bool {

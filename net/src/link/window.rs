@@ -19,7 +19,7 @@ const CIRCUIT_BYTES_MAX: u64 = 4 * 1024 * 1024;
 pub(super) const BYTES_MIN: u64 = 64 * 1024;
 
 /// How long frames may wait in queues. Longer than TCP takes to replace a lost packet.
-const QUEUED_MAX: Duration = Duration::from_millis(250);
+const QUEUE_DELAY_MAX: Duration = Duration::from_millis(250);
 
 /// Returns the largest window of a path, in bytes.
 pub(super) fn bytes_max(path: Path) -> u64 {
@@ -44,10 +44,10 @@ impl Window {
         }
     }
 
-    /// Handles the acknowledgement of `bytes` out of `in_flight`. It took `queued` longer than the
-    /// shortest round trip. The window doubles or halves at most once in a round trip.
-    pub(super) fn acknowledged(&mut self, bytes: u64, in_flight: u64, queued: Duration) {
-        if queued > QUEUED_MAX {
+    /// Handles the acknowledgement of `bytes` out of `in_flight`. It took `queue_delay` longer than
+    /// the shortest round trip. The window doubles or halves at most once in a round trip.
+    pub(super) fn on_ack(&mut self, bytes: u64, in_flight: u64, queue_delay: Duration) {
+        if queue_delay > QUEUE_DELAY_MAX {
             self.bytes = self.bytes.saturating_sub(bytes / 2).max(BYTES_MIN);
         } else if 2 * in_flight >= self.bytes {
             self.bytes = (self.bytes + bytes).min(self.bytes_max);

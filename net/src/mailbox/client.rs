@@ -10,7 +10,7 @@ use gossipstore_core::{
 };
 use libp2p::PeerId;
 
-use super::{Post, PostError, sync_error::Failure};
+use super::{HttpClient, HttpError, sync_error::SyncError};
 use crate::{
     replica::SharedReplica,
     status::{RelayState, RelayStatus},
@@ -18,23 +18,23 @@ use crate::{
 };
 
 /// The timeout of a request. A part of a pack takes so long at 70 kbit/s.
-pub(super) const TIMEOUT: Duration = Duration::from_secs(120);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The longest answer in bytes: a list with 32 summaries of the greatest length.
-const ANSWER_BYTES_MAX: usize = 32 * 1024 * 1024;
+const RESPONSE_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// The most relays that are taken from one answer of a cluster.
 const LOCATED_MAX: usize = 4;
 
 /// The interval at which a visit checks on work of the replica.
-pub(super) const PAUSE: Duration = Duration::from_millis(5);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The access to the mailbox at a connected relay.
 #[derive(Clone)]
 pub(super) struct Client {
     pub(super) store: Arc<SharedReplica>,
     pub(super) secret: Secret,
-    pub(super) post: Arc<dyn Post>,
+    pub(super) http: Arc<dyn HttpClient>,
     pub(super) relay: Relay,
 }
 
@@ -52,8 +52,8 @@ impl Relay {
     pub(super) fn new(status: &RelayStatus) -> Option<Self> {
         let services = status.services.filter(|services| services.has_mailboxes)?;
         let peer = status.peer.filter(|_| status.state == RelayState::Connected)?;
-        let given = status.address.trim();
-        let url = relay_url::from_multiaddress(given).unwrap_or_else(|| given.into());
+        let address = status.address.trim();
+        let url = relay_url::from_multiaddress(address).unwrap_or_else(|| address.into());
         // `ws` becomes `http`, and `wss` becomes `https`.
         let url = format!("http{}/mailbox", url.get(2..)?.trim_end_matches('/'));
         Some(Self {
@@ -65,31 +65,31 @@ impl Relay {
 }
 
 impl Client {
-    pub(super) async fn list(&self) -> Result<Packs, Failure> {
-        let answer = self.request(Action::List).await?;
-        Ok(Packs::read(self.secret.mailbox_key(), &answer)?)
+    pub(super) async fn list(&self) -> Result<Packs, SyncError> {
+        let response = self.request(Action::List).await?;
+        Ok(Packs::read(self.secret.mailbox_key(), &response)?)
     }
 
     /// Returns the other relays of the cluster that serve this store, each with its identity.
-    pub(super) async fn locate(&self) -> Result<Vec<(PeerId, RelayAddress)>, Failure> {
-        let answer = self.request(Action::Locate(self.secret.locator())).await?;
+    pub(super) async fn locate(&self) -> Result<Vec<(PeerId, RelayAddress)>, SyncError> {
+        let response = self.request(Action::Locate(self.secret.locator())).await?;
         let relay = |line| {
             let url = relay_url::from_multiaddress(line)?;
             Some((address::parse_one(line).ok()?.peer?, address::parse_one(&url).ok()?))
         };
-        let lines = str::from_utf8(&answer).unwrap_or_default().lines();
+        let lines = str::from_utf8(&response).unwrap_or_default().lines();
         Ok(lines.take(LOCATED_MAX).filter_map(relay).collect())
     }
 
-    pub(super) async fn erase(&self) -> Result<(), PostError> {
+    pub(super) async fn erase(&self) -> Result<(), HttpError> {
         self.request(Action::Erase).await.map(drop)
     }
 
-    pub(super) async fn request(&self, action: Action<'_>) -> Result<Vec<u8>, PostError> {
-        let answer = self.post.post(&self.relay.url, self.encode(action), ANSWER_BYTES_MAX);
-        match select(answer, Delay::new(TIMEOUT)).await {
-            Either::Left((answer, _)) => answer,
-            Either::Right(_) => Err(PostError::unanswered("the relay did not answer in time")),
+    pub(super) async fn request(&self, action: Action<'_>) -> Result<Vec<u8>, HttpError> {
+        let response = self.http.post(&self.relay.url, self.encode(action), RESPONSE_BYTES_MAX);
+        match select(response, Delay::new(REQUEST_TIMEOUT)).await {
+            Either::Left((response, _)) => response,
+            Either::Right(_) => Err(HttpError::no_response("the relay did not answer in time")),
         }
     }
 

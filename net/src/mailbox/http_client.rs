@@ -5,24 +5,24 @@ use std::fmt;
 use crate::storage::{MaybeSend, MaybeSync, Pending};
 
 /// Sends HTTP requests.
-pub trait Post: MaybeSend + MaybeSync + 'static {
+pub trait HttpClient: MaybeSend + MaybeSync + 'static {
     /// Sends `body` to a URL as a POST request, without headers of its own. Returns the body of the
     /// answer if its status is 200. Fails if it has more than `bytes_max` bytes.
-    fn post(&self, url: &str, body: Vec<u8>, bytes_max: usize) -> Pending<Result<Vec<u8>, PostError>>;
+    fn post(&self, url: &str, body: Vec<u8>, bytes_max: usize) -> Pending<Result<Vec<u8>, HttpError>>;
 }
 
 /// The reason why a request has failed.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct PostError {
+pub struct HttpError {
     /// The HTTP status. `None` if there was no answer.
     pub status: Option<u16>,
     /// The text of the answer, or the reason why there was none.
     pub reason: String,
 }
 
-impl PostError {
+impl HttpError {
     /// Returns the error of a request that got no answer.
-    pub fn unanswered(reason: impl fmt::Display) -> Self {
+    pub fn no_response(reason: impl fmt::Display) -> Self {
         Self {
             status: None,
             reason: reason.to_string(),
@@ -30,10 +30,10 @@ impl PostError {
     }
 }
 
-impl fmt::Display for PostError {
+impl fmt::Display for HttpError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.reason)
     }
 }
 
-impl std::error::Error for PostError {}
+impl std::error::Error for HttpError {}

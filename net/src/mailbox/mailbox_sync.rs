@@ -10,7 +10,7 @@ use gossipstore_core::{id::Dot, membership::Secret, replica::Input, time::Timest
 use rand::{SeedableRng as _, rngs::SmallRng};
 
 use super::{
-    Post, PostError,
+    HttpClient, HttpError,
     client::{Client, Relay},
     relay_copy::{Located, RelayCopy},
     schedule::Step,
@@ -31,15 +31,15 @@ const COPIES: usize = 2;
 /// The most further relays that clusters may name: twice as many as one answer has.
 const REFERRED_MAX: usize = 8;
 
-pub(super) struct Keeper {
+pub(super) struct MailboxSync {
     store: Arc<SharedReplica>,
     secret: Secret,
-    post: Arc<dyn Post>,
+    http: Arc<dyn HttpClient>,
     events: Events,
     /// The status of the relays when it was last read.
     relays: Vec<RelayStatus>,
     /// The number of relays in the options.
-    given: usize,
+    configured_count: usize,
     /// The relays that clusters have named. All of them keep a copy.
     referred: Vec<RelayAddress>,
     copies: Vec<RelayCopy>,
@@ -47,36 +47,36 @@ pub(super) struct Keeper {
     last_event: Option<Dot>,
     /// The last value of [`Input::Mailbox`].
     is_reachable: bool,
-    is_hurried: bool,
+    is_flush_requested: bool,
     is_stopped: bool,
-    random: SmallRng,
+    rng: SmallRng,
     timer: Timer,
     waker: Waker,
 }
 
-impl Keeper {
-    pub(super) fn new(store: Arc<SharedReplica>, secret: Secret, post: Arc<dyn Post>) -> Self {
+impl MailboxSync {
+    pub(super) fn new(store: Arc<SharedReplica>, secret: Secret, http: Arc<dyn HttpClient>) -> Self {
         let relays = store.relays();
-        let mut keeper = Self {
-            events: store.listen(Some(WatchedPrefixes::default())),
+        let mut sync = Self {
+            events: store.subscribe(Some(WatchedPrefixes::default())),
             store,
             secret,
-            post,
-            given: relays.len(),
+            http,
+            configured_count: relays.len(),
             relays,
             referred: Vec::new(),
             copies: Vec::new(),
             last_event: None,
             is_reachable: false,
-            is_hurried: false,
+            is_flush_requested: false,
             is_stopped: false,
             // Only the lengths of pauses depend on it.
-            random: SmallRng::from_seed(random_bytes().unwrap_or_default()),
+            rng: SmallRng::from_seed(random_bytes().unwrap_or_default()),
             timer: Timer::default(),
             waker: Waker::noop().clone(),
         };
-        keeper.choose_relays(keeper.store.now());
-        keeper
+        sync.choose_relays(sync.store.now());
+        sync
     }
 
     /// Does everything that is due. Ready when the store is closed.
@@ -104,7 +104,7 @@ impl Keeper {
                 continue;
             }
             self.timer
-                .set(self.copies.iter().filter_map(RelayCopy::timeout).min(), now);
+                .set(self.copies.iter().filter_map(RelayCopy::poll_timeout).min(), now);
             if self.timer.poll(cx).is_pending() {
                 return Poll::Pending;
             }
@@ -112,8 +112,8 @@ impl Keeper {
     }
 
     /// Uploads the missing events at once.
-    pub(super) fn hurry(&mut self) {
-        self.is_hurried = true;
+    pub(super) fn request_flush(&mut self) {
+        self.is_flush_requested = true;
         self.waker.wake_by_ref();
     }
 
@@ -127,11 +127,11 @@ impl Keeper {
     }
 
     /// Ends all uploads. Returns the access to each mailbox.
-    pub(super) fn stop(&mut self) -> Vec<Result<Client, PostError>> {
+    pub(super) fn stop(&mut self) -> Vec<Result<Client, HttpError>> {
         self.is_stopped = true;
         let stop = |copy: &mut RelayCopy| {
             copy.reconnect(copy.client.clone(), self.store.now());
-            let unreachable = || PostError::unanswered(format!("the relay {} is not connected", copy.relay));
+            let unreachable = || HttpError::no_response(format!("the relay {} is not connected", copy.relay));
             copy.client.clone().ok_or_else(unreachable)
         };
         let clients = self.copies.iter_mut().map(stop).collect();
@@ -141,43 +141,43 @@ impl Keeper {
 
     /// Updates the list of copies after the relays have changed.
     fn choose_relays(&mut self, now: Timestamp) {
-        let may_keep = |relay: &&RelayStatus| relay.services.is_none_or(|services| services.has_mailboxes);
+        let may_have_mailbox = |relay: &&RelayStatus| relay.services.is_none_or(|services| services.has_mailboxes);
         let mut chosen = 0;
-        let given = self
+        let configured = self
             .relays
             .iter()
-            .take(self.given)
-            .filter(may_keep)
+            .take(self.configured_count)
+            .filter(may_have_mailbox)
             .take_while(|relay| {
-                let has_room = chosen < COPIES;
+                let needs_more = chosen < COPIES;
                 // The next relay stands in for one that has never answered.
                 chosen += usize::from(relay.services.is_some() || relay.error.is_none());
-                has_room
+                needs_more
             });
-        let referred = self.referred.iter().map(|relay| &relay.given);
+        let referred = self.referred.iter().map(|relay| &relay.text);
         let mut before = std::mem::take(&mut self.copies);
-        let mut has_lost_one = false;
-        for address in given.map(|relay| &relay.address).chain(referred) {
+        let mut has_lost_relay = false;
+        for address in configured.map(|relay| &relay.address).chain(referred) {
             let status = find(&self.relays, address);
-            if !status.as_ref().is_none_or(may_keep) || self.copies.iter().any(|copy| copy.relay == *address) {
+            if !status.as_ref().is_none_or(may_have_mailbox) || self.copies.iter().any(|copy| copy.relay == *address) {
                 continue;
             }
             let known = before.iter().position(|copy| copy.relay == *address);
-            let mut copy = known.map_or_else(|| RelayCopy::new(address.clone()), |at| before.swap_remove(at));
+            let mut copy = known.map_or_else(|| RelayCopy::new(address.clone()), |index| before.swap_remove(index));
             let relay = status.and_then(Relay::new);
             if relay.as_ref() != copy.client.as_ref().map(|client| &client.relay) {
-                has_lost_one |= relay.is_none();
+                has_lost_relay |= relay.is_none();
                 let client = relay.map(|relay| Client {
                     store: Arc::clone(&self.store),
                     secret: self.secret.clone(),
-                    post: Arc::clone(&self.post),
+                    http: Arc::clone(&self.http),
                     relay,
                 });
                 copy.reconnect(client, now);
             }
             self.copies.push(copy);
         }
-        if has_lost_one {
+        if has_lost_relay {
             // A cluster names a replacement.
             self.copies
                 .iter_mut()
@@ -187,10 +187,10 @@ impl Keeper {
     }
 
     /// Adds the relays that a cluster has named, and drops failed ones that it no longer names.
-    fn refer(&mut self, located: Located, now: Timestamp) {
+    fn add_referred(&mut self, located: Located, now: Timestamp) {
         let has_failed = |relay: &RelayStatus| relay.state != RelayState::Connected && relay.error.is_some();
         self.referred.retain(|relay| {
-            located.iter().any(|(_, named)| named == relay) || !find(&self.relays, &relay.given).is_some_and(has_failed)
+            located.iter().any(|(_, named)| named == relay) || !find(&self.relays, &relay.text).is_some_and(has_failed)
         });
         for (peer, mut relay) in located {
             // The options may name the same relay by another address.
@@ -201,28 +201,28 @@ impl Keeper {
                 self.referred.push(relay);
             }
         }
-        self.store.refer(self.referred.clone());
+        self.store.set_referred(self.referred.clone());
         self.choose_relays(now);
     }
 
     /// Tells each schedule about the events that its mailbox lacks.
     fn schedule_uploads(&mut self, now: Timestamp) {
-        let is_hurried = std::mem::take(&mut self.is_hurried);
+        let is_flush_requested = std::mem::take(&mut self.is_flush_requested);
         let is_alone = !self.store.has_peers();
         self.store.read(|replica| {
             let has_written = std::mem::replace(&mut self.last_event, replica.last_event()) != self.last_event;
-            for RelayCopy { held, schedule, .. } in &mut self.copies {
-                let Some(held) = held else { continue };
-                let lacks_own = self.last_event.is_some_and(|dot| !held.covers(&dot));
-                if !lacks_own && held.dominates(replica.vector()) {
+            for RelayCopy { stored, schedule, .. } in &mut self.copies {
+                let Some(stored) = stored else { continue };
+                let is_missing_own = self.last_event.is_some_and(|dot| !stored.covers(&dot));
+                if !is_missing_own && stored.dominates(replica.vector()) {
                     continue;
                 }
-                if is_hurried {
+                if is_flush_requested {
                     schedule.request(Step::Upload, now);
                 } else if has_written {
-                    schedule.written(now);
-                } else if !lacks_own {
-                    schedule.received(is_alone, now, &mut self.random);
+                    schedule.on_local_write(now);
+                } else if !is_missing_own {
+                    schedule.on_remote_write(is_alone, now, &mut self.rng);
                 }
             }
         });
@@ -231,12 +231,12 @@ impl Keeper {
     /// Begins and continues the steps of all copies. Ready when one has ended.
     fn poll_steps(&mut self, cx: &mut Context<'_>, now: Timestamp) -> Poll<()> {
         for copy in &mut self.copies {
-            copy.begin(now);
-            if let Poll::Ready(located) = copy.poll(cx, now, &mut self.random) {
+            copy.start_step(now);
+            if let Poll::Ready(located) = copy.poll(cx, now, &mut self.rng) {
                 if located.is_empty() {
                     self.report();
                 } else {
-                    self.refer(located, now);
+                    self.add_referred(located, now);
                 }
                 return Poll::Ready(());
             }
@@ -249,12 +249,12 @@ impl Keeper {
         let is_reachable = self.copies.iter().any(RelayCopy::accepts_uploads);
         if std::mem::replace(&mut self.is_reachable, is_reachable) != is_reachable {
             // This fails only if the store is closed.
-            let _ = self.store.tell(Input::Mailbox { is_reachable });
+            let _ = self.store.try_feed(Input::Mailbox { is_reachable });
         }
         let copies = self.copies.iter().filter(|_| !self.is_stopped);
         let error = |copy: &RelayCopy| find(&self.relays, &copy.relay)?.error.as_ref();
         self.store
-            .show_mailboxes(copies.map(|copy| copy.report(error(copy))).collect());
+            .set_mailbox_status(copies.map(|copy| copy.report(error(copy))).collect());
     }
 }
 

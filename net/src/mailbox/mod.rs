@@ -2,8 +2,9 @@
 //! exchange their data (PROTOCOL.md, section 7).
 //!
 //! The relays store the copies as *packs* and cannot read them. `gossipstore_core::mailbox` decides
-//! which packs to read and to upload. Here, `keeper` chooses the relays, and has a `copy` for each.
-//! Its `schedule` chooses the times, and its `client` does the `reading` and `uploading`.
+//! which packs to read and to upload. Here, `mailbox_sync` chooses the relays, and has a
+//! `relay_copy` for each. Its `schedule` chooses the times, and its `client` does the `reading` and
+//! `uploading`.
 
 mod client;
 mod http_client;
@@ -25,10 +26,10 @@ use std::{
 use futures::StreamExt as _;
 use gossipstore_core::membership::Secret;
 
-pub use self::http_client::{Post, PostError};
-use self::mailbox_sync::Keeper;
+pub use self::http_client::{HttpClient, HttpError};
+use self::mailbox_sync::MailboxSync;
 #[cfg(not(target_arch = "wasm32"))]
-pub use self::native_http_client::Http;
+pub use self::native_http_client::NativeHttpClient;
 use crate::{
     replica::{SharedReplica, events::WatchedPrefixes},
     status::MailboxState,
@@ -38,7 +39,7 @@ use crate::{
 #[derive(Clone)]
 pub struct Mailboxes {
     store: Arc<SharedReplica>,
-    keeper: Arc<Mutex<Keeper>>,
+    sync: Arc<Mutex<MailboxSync>>,
 }
 
 impl fmt::Debug for Mailboxes {
@@ -52,23 +53,23 @@ impl Mailboxes {
         target_arch = "wasm32",
         allow(clippy::arc_with_non_send_sync, reason = "a tab has one thread")
     )]
-    pub(crate) fn new(store: Arc<SharedReplica>, secret: Secret, post: impl Post) -> Self {
-        let keeper = Keeper::new(Arc::clone(&store), secret, Arc::new(post));
+    pub(crate) fn new(store: Arc<SharedReplica>, secret: Secret, http: impl HttpClient) -> Self {
+        let sync = MailboxSync::new(Arc::clone(&store), secret, Arc::new(http));
         Self {
             store,
-            keeper: Arc::new(Mutex::new(keeper)),
+            sync: Arc::new(Mutex::new(sync)),
         }
     }
 
     /// Reads and updates the copies until the store is closed.
     pub async fn run(self) {
-        poll_fn(|cx| self.keeper().poll(cx)).await;
+        poll_fn(|cx| self.lock().poll(cx)).await;
     }
 
     /// Uploads without the usual delay. Resolves when each copy is complete or has failed; the
     /// status tells which. [`Self::run`] must be running.
     pub async fn flush(&self) {
-        let mut events = self.store.listen(Some(WatchedPrefixes::default()));
+        let mut events = self.store.subscribe(Some(WatchedPrefixes::default()));
         let is_busy = |state| matches!(state, MailboxState::Reading | MailboxState::Saving);
         while self
             .store
@@ -77,7 +78,7 @@ impl Mailboxes {
             .iter()
             .any(|mailbox| is_busy(mailbox.state))
         {
-            self.keeper().hurry();
+            self.lock().request_flush();
             if events.next().await.is_none() {
                 return;
             }
@@ -87,7 +88,7 @@ impl Mailboxes {
     /// Returns requests that upload the missing events, each with its URL. For a page that is being
     /// closed: it can still send requests of up to 60 KB, but not wait for an answer.
     pub fn last_requests(&self) -> Vec<(String, Vec<u8>)> {
-        self.keeper().last_requests()
+        self.lock().last_requests()
     }
 
     /// Deletes the copies, and uploads no new ones until the store is opened again. Other members
@@ -95,10 +96,10 @@ impl Mailboxes {
     ///
     /// # Errors
     /// Fails if a relay cannot be reached. The other copies are deleted; call it again later.
-    pub async fn erase(&self) -> Result<(), PostError> {
+    pub async fn erase(&self) -> Result<(), HttpError> {
         // An upload in progress would bring a copy back.
         self.flush().await;
-        let clients = self.keeper().stop();
+        let clients = self.lock().stop();
         let mut outcome = Ok(());
         for client in clients {
             let erased = match client {
@@ -110,7 +111,7 @@ impl Mailboxes {
         outcome
     }
 
-    fn keeper(&self) -> MutexGuard<'_, Keeper> {
-        self.keeper.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, MailboxSync> {
+        self.sync.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

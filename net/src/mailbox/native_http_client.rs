@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use ureq::{Agent, tls::TlsConfig};
 
-use super::{Post, PostError, client::TIMEOUT};
+use super::{HttpClient, HttpError, client::REQUEST_TIMEOUT};
 use crate::storage::Pending;
 
 /// Sends requests over HTTP and HTTPS, on the blocking threads of tokio.
 #[derive(Clone, Debug)]
-pub struct Http(Agent);
+pub struct NativeHttpClient(Agent);
 
-impl Default for Http {
+impl Default for NativeHttpClient {
     fn default() -> Self {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let config = Agent::config_builder()
@@ -24,26 +24,30 @@ impl Default for Http {
             .max_redirects(0)
             // The WebSocket to the same relay uses no proxy either.
             .proxy(None)
-            .timeout_global(Some(TIMEOUT));
+            .timeout_global(Some(REQUEST_TIMEOUT));
         Self(config.build().into())
     }
 }
 
-impl Post for Http {
-    fn post(&self, url: &str, body: Vec<u8>, bytes_max: usize) -> Pending<Result<Vec<u8>, PostError>> {
+impl HttpClient for NativeHttpClient {
+    fn post(&self, url: &str, body: Vec<u8>, bytes_max: usize) -> Pending<Result<Vec<u8>, HttpError>> {
         let request = self.0.post(url);
         let send = move || {
-            let mut answer = request.send(&body[..]).map_err(PostError::unanswered)?;
-            let body = answer.body_mut().with_config().limit(bytes_max as u64).read_to_vec();
-            let body = body.map_err(PostError::unanswered)?;
-            match answer.status().as_u16() {
+            let mut response = request.send(&body[..]).map_err(HttpError::no_response)?;
+            let body = response.body_mut().with_config().limit(bytes_max as u64).read_to_vec();
+            let body = body.map_err(HttpError::no_response)?;
+            match response.status().as_u16() {
                 200 => Ok(body),
-                status => Err(PostError {
+                status => Err(HttpError {
                     status: Some(status),
                     reason: String::from_utf8_lossy(&body).trim().into(),
                 }),
             }
         };
-        Box::pin(async { tokio::task::spawn_blocking(send).await.map_err(PostError::unanswered)? })
+        Box::pin(async {
+            tokio::task::spawn_blocking(send)
+                .await
+                .map_err(HttpError::no_response)?
+        })
     }
 }

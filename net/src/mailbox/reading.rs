@@ -12,18 +12,18 @@ use gossipstore_core::{
 };
 
 use super::{
-    client::{Client, PAUSE},
-    sync_error::Failure,
+    client::{Client, POLL_INTERVAL},
+    sync_error::SyncError,
 };
 use crate::{replica::SharedReplica, runtime::yield_now::YieldNow};
 
 impl Client {
     /// Asks for the list, and reads all packs with events that are missing here.
-    pub(super) async fn read_missing(&self) -> Result<Packs, Failure> {
+    pub(super) async fn read_missing(&self) -> Result<Packs, SyncError> {
         let mut packs = self.list().await?;
         while let Some(pack) = self.store.read(|replica| packs.next_to_read(replica.vector()).cloned()) {
             match self.read(&packs, &pack).await {
-                Err(Failure::Invalid(_)) => packs.mark_damaged(pack.id),
+                Err(SyncError::Invalid(_)) => packs.mark_damaged(pack.id),
                 read => read?,
             }
         }
@@ -31,25 +31,25 @@ impl Client {
         Ok(packs)
     }
 
-    async fn read(&self, packs: &Packs, pack: &Pack) -> Result<(), Failure> {
+    async fn read(&self, packs: &Packs, pack: &Pack) -> Result<(), SyncError> {
         let replay = Replay::begin(&self.store, &pack.since)?;
         let mut reader = packs.reader(pack);
         let mut yield_now = YieldNow::default();
         let mut offset = 0;
-        let mut given = pack.bytes.clone();
+        let mut inline_bytes = pack.bytes.clone();
         while !reader.is_complete() {
             // A session with a member needs less memory than a long pack, and can be resumed.
-            let is_here = || self.store.read(|replica| replica.vector().dominates(&pack.vector));
-            if offset > 0 && (self.store.is_receiving() || is_here()) {
-                return Err(Failure::Postponed);
+            let is_applied = || self.store.read(|replica| replica.vector().dominates(&pack.vector));
+            if offset > 0 && (self.store.is_receiving() || is_applied()) {
+                return Err(SyncError::Postponed);
             }
-            let bytes = match given.take() {
+            let bytes = match inline_bytes.take() {
                 Some(bytes) => bytes,
                 None => self.request(Action::Get { id: pack.id, offset }).await?,
             };
             // Only the pack's own bytes can show that it is damaged, not the page of a proxy.
             if bytes.len() as u64 != (pack.length - offset).min(PART_BYTES_MAX as u64) {
-                return Err(Failure::WrongLength);
+                return Err(SyncError::WrongLength);
             }
             if bytes.is_empty() {
                 return Err(WireError::Truncated.into());
@@ -60,7 +60,7 @@ impl Client {
             for frame in frames {
                 let peer = replay.peer;
                 self.store.feed_import(Input::Received { peer, frame });
-                yield_now.take().await;
+                yield_now.wait().await;
             }
         }
         replay.finish(&pack.vector).await
@@ -74,7 +74,7 @@ struct Replay<'a> {
 }
 
 impl<'a> Replay<'a> {
-    fn begin(store: &'a SharedReplica, since: &Arc<VersionVector>) -> Result<Self, Failure> {
+    fn begin(store: &'a SharedReplica, since: &Arc<VersionVector>) -> Result<Self, SyncError> {
         let peer = store.begin_import()?;
         let since = Arc::clone(since);
         store.feed_import(Input::Replay { peer, since });
@@ -82,7 +82,7 @@ impl<'a> Replay<'a> {
     }
 
     /// Waits until the replica has merged the pack.
-    async fn finish(self, vector: &VersionVector) -> Result<(), Failure> {
+    async fn finish(self, vector: &VersionVector) -> Result<(), SyncError> {
         loop {
             // Answers to the guest, which does not need them.
             self.store.import_frames(self.peer)?;
@@ -94,8 +94,8 @@ impl<'a> Replay<'a> {
             };
             match self.store.read(has_merged) {
                 (true, _) => return Ok(()),
-                (false, false) => return Err(Failure::Refused),
-                (false, true) => Delay::new(PAUSE).await,
+                (false, false) => return Err(SyncError::Refused),
+                (false, true) => Delay::new(POLL_INTERVAL).await,
             }
         }
     }

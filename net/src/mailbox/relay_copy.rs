@@ -14,19 +14,19 @@ use rand::rngs::SmallRng;
 use super::{
     client::Client,
     schedule::{Schedule, Step},
-    sync_error::Failure,
+    sync_error::SyncError,
 };
 use crate::{replica::mailboxes::MailboxReport, storage::Pending, transport::address::RelayAddress};
 
 /// The pause before a cluster that did not answer is asked again.
-const LOCATE_AGAIN_AFTER: Duration = Duration::from_secs(30);
+const LOCATE_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// The time in which a request without an awaited answer usually arrives.
-const LAST_REQUEST_ARRIVES: Duration = Duration::from_millis(500);
+const LAST_REQUEST_DELAY: Duration = Duration::from_millis(500);
 
 /// How long after the end of a connection a last request is still tried. Firefox closes the
 /// WebSockets of a page that is being left before it tells the page.
-const PARTING_FOR: Duration = Duration::from_secs(5);
+const DISCONNECT_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 /// The relays that a cluster has named.
 pub(super) type Located = Vec<(PeerId, RelayAddress)>;
@@ -38,13 +38,13 @@ pub(super) struct RelayCopy {
     /// `None` while the relay is not connected.
     pub(super) client: Option<Client>,
     pub(super) schedule: Schedule,
-    step: Option<(Step, Pending<Result<Outcome, Failure>>)>,
+    step: Option<(Step, Pending<Result<Outcome, SyncError>>)>,
     /// The list, once all its packs have been read over the present connection.
     packs: Option<Packs>,
     /// The client and the list of a connection that has just ended, and when to drop them.
-    parting: Option<((Client, Packs), Timestamp)>,
+    last_connection: Option<((Client, Packs), Timestamp)>,
     /// The events in the last list. Kept while the relay is not connected.
-    pub(super) held: Option<Arc<VersionVector>>,
+    pub(super) stored: Option<Arc<VersionVector>>,
     /// The state of the replica at the last [`Self::last_request`].
     last_sent: Option<Digest>,
     error: Option<String>,
@@ -67,9 +67,9 @@ impl RelayCopy {
     pub(super) fn reconnect(&mut self, client: Option<Client>, now: Timestamp) {
         let lost = self.client.take().zip(self.packs.take()).filter(|_| client.is_none());
         *self = Self {
-            parting: lost.map(|lost| (lost, now + PARTING_FOR)),
+            last_connection: lost.map(|lost| (lost, now + DISCONNECT_GRACE_PERIOD)),
             last_sent: self.last_sent.filter(|_| client.is_none()),
-            held: self.held.take().filter(|_| client.is_none()),
+            stored: self.stored.take().filter(|_| client.is_none()),
             client,
             ..Self::new(std::mem::take(&mut self.relay))
         };
@@ -77,17 +77,17 @@ impl RelayCopy {
 
     /// Returns whether events may be uploaded at any moment.
     pub(super) fn accepts_uploads(&self) -> bool {
-        self.packs.is_some() || self.parting.is_some()
+        self.packs.is_some() || self.last_connection.is_some()
     }
 
-    /// Returns when [`Self::begin`] has to be called next.
-    pub(super) fn timeout(&self) -> Option<Timestamp> {
-        let next = (self.client.is_some() && self.step.is_none()).then(|| self.schedule.timeout());
-        next.or(self.parting.as_ref().map(|(_, until)| *until))
+    /// Returns when [`Self::start_step`] has to be called next.
+    pub(super) fn poll_timeout(&self) -> Option<Timestamp> {
+        let next = (self.client.is_some() && self.step.is_none()).then(|| self.schedule.poll_timeout());
+        next.or(self.last_connection.as_ref().map(|(_, until)| *until))
     }
 
     /// Begins the next step, if one is due.
-    pub(super) fn begin(&mut self, now: Timestamp) {
+    pub(super) fn start_step(&mut self, now: Timestamp) {
         let (Some(client), None) = (&self.client, &self.step) else {
             return;
         };
@@ -108,8 +108,8 @@ impl RelayCopy {
     }
 
     /// Continues the step in progress. At its end, returns the relays that it has found.
-    pub(super) fn poll(&mut self, cx: &mut Context<'_>, now: Timestamp, random: &mut SmallRng) -> Poll<Located> {
-        if self.parting.take_if(|(_, until)| *until <= now).is_some() {
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>, now: Timestamp, rng: &mut SmallRng) -> Poll<Located> {
+        if self.last_connection.take_if(|(_, until)| *until <= now).is_some() {
             return Poll::Ready(Vec::new());
         }
         let Some((step, outcome)) = &mut self.step else {
@@ -121,11 +121,11 @@ impl RelayCopy {
         match outcome {
             Ok(Outcome::Located(relays)) => return Poll::Ready(relays),
             Ok(Outcome::Listed(packs)) => {
-                let held = Arc::new(packs.held().clone());
-                self.held = Some(Arc::clone(&held));
+                let stored = Arc::new(packs.held().clone());
+                self.stored = Some(Arc::clone(&stored));
                 if let Some(client) = &self.client {
                     // This fails only if the store is closed.
-                    let _ = client.store.tell(Input::Uploaded { held });
+                    let _ = client.store.try_feed(Input::Uploaded { held: stored });
                 }
                 if step == Step::Upload || packs.is_mixed() {
                     self.error = packs
@@ -133,19 +133,19 @@ impl RelayCopy {
                         .then(|| "a newer version has written to it; update the app".into());
                 }
                 if step == Step::Upload {
-                    self.schedule.succeeded();
+                    self.schedule.on_succeeded();
                 }
                 self.packs = Some(packs);
             }
             // The relay's own mailbox works without its cluster.
-            Err(_) if step == Step::Locate => self.schedule.request(step, now + LOCATE_AGAIN_AFTER),
-            Err(Failure::Postponed) => self.schedule.postponed(now),
-            Err(failure) if failure.is_conflict() && self.schedule.conflicted(now) => {}
-            Err(failure) => {
-                tracing::debug!(relay = self.relay, %failure, "the copy at a relay was not updated");
-                self.error = Some(failure.to_string());
+            Err(_) if step == Step::Locate => self.schedule.request(step, now + LOCATE_RETRY_DELAY),
+            Err(SyncError::Postponed) => self.schedule.on_postponed(now),
+            Err(error) if error.is_conflict() && self.schedule.on_conflict(now) => {}
+            Err(error) => {
+                tracing::debug!(relay = self.relay, %error, "the copy at a relay was not updated");
+                self.error = Some(error.to_string());
                 self.packs = None;
-                self.schedule.failed(now, random);
+                self.schedule.on_failed(now, rng);
             }
         }
         Poll::Ready(Vec::new())
@@ -154,8 +154,11 @@ impl RelayCopy {
     /// Returns the URL and the body of a request that uploads all missing events. Returns it only
     /// once, because browsers report the end of a page with several events.
     pub(super) fn last_request(&mut self, now: Timestamp) -> Option<(String, Vec<u8>)> {
-        let parting = self.parting.as_ref().map(|((client, packs), _)| (client, packs));
-        let (client, packs) = self.client.as_ref().zip(self.packs.as_ref()).or(parting)?;
+        let last_connection = self
+            .last_connection
+            .as_ref()
+            .map(|((client, packs), _)| (client, packs));
+        let (client, packs) = self.client.as_ref().zip(self.packs.as_ref()).or(last_connection)?;
         let (request, digest) = client.store.read(|replica| {
             if packs.held().dominates(replica.vector()) || self.last_sent == Some(replica.digest()) {
                 return None;
@@ -164,7 +167,7 @@ impl RelayCopy {
         })?;
         self.last_sent = Some(digest);
         // The page may only be hidden, and go on.
-        self.schedule.request(Step::Read, now + LAST_REQUEST_ARRIVES);
+        self.schedule.request(Step::Read, now + LAST_REQUEST_DELAY);
         Some((client.relay.url.clone(), request))
     }
 
@@ -172,7 +175,7 @@ impl RelayCopy {
     pub(super) fn report(&self, unreachable: Option<&String>) -> MailboxReport {
         MailboxReport {
             relay: self.relay.clone(),
-            held: self.held.clone(),
+            stored: self.stored.clone(),
             error: if self.client.is_some() {
                 self.error.clone()
             } else {

@@ -9,17 +9,17 @@ use crate::runtime::backoff::{Backoff, jitter};
 
 /// Own writes are uploaded after a second without another one, and at the latest after five. The
 /// upload of each single letter would cost more than the letters.
-const REST: Duration = Duration::from_secs(1);
-const REST_MAX: Duration = Duration::from_secs(5);
+const UPLOAD_DEBOUNCE: Duration = Duration::from_secs(1);
+const UPLOAD_DELAY_MAX: Duration = Duration::from_secs(5);
 
 /// The writes of others are uploaded after 10 to 20 seconds, because usually their authors have
 /// done so by then.
-const OTHERS_AFTER: Duration = Duration::from_secs(15);
+const REMOTE_UPLOAD_DELAY: Duration = Duration::from_secs(15);
 
 /// How often to ask for new packs, and for the relays of a cluster. Members who are online exchange
 /// data directly, so this matters only if one has left before it was linked.
-const READ_EVERY: Duration = Duration::from_secs(60);
-const LOCATE_EVERY: Duration = Duration::from_secs(10 * 60);
+const READ_INTERVAL: Duration = Duration::from_secs(60);
+const LOCATE_INTERVAL: Duration = Duration::from_secs(10 * 60);
 
 /// The pause after a failed step.
 const BACKOFF: Backoff = Backoff {
@@ -55,13 +55,13 @@ pub(super) struct Schedule {
 impl Schedule {
     /// Returns the step that is due, and counts it as begun.
     pub(super) fn take_due(&mut self, now: Timestamp) -> Option<Step> {
-        if now < self.timeout() {
+        if now < self.poll_timeout() {
             None
         } else if self.locate_at <= now {
-            self.locate_at = now + LOCATE_EVERY;
+            self.locate_at = now + LOCATE_INTERVAL;
             Some(Step::Locate)
         } else if self.read_at <= now {
-            self.read_at = now + READ_EVERY;
+            self.read_at = now + READ_INTERVAL;
             self.upload_at = Some(now);
             Some(Step::Read)
         } else {
@@ -72,26 +72,25 @@ impl Schedule {
     }
 
     /// Returns when the next step is due.
-    pub(super) fn timeout(&self) -> Timestamp {
+    pub(super) fn poll_timeout(&self) -> Timestamp {
         let next = self.locate_at.min(self.read_at);
         self.upload_at.map_or(next, |at| at.min(next)).max(self.not_before)
     }
 
-    /// Handles an own write.
-    pub(super) fn written(&mut self, now: Timestamp) {
+    pub(super) fn on_local_write(&mut self, now: Timestamp) {
         let since = *self.unsaved_since.get_or_insert(now);
-        self.upload_at = Some((now + REST).min(since + REST_MAX));
+        self.upload_at = Some((now + UPLOAD_DEBOUNCE).min(since + UPLOAD_DELAY_MAX));
     }
 
     /// Handles events of other members that the mailbox is not known to hold. If this member is
     /// alone, nobody else will upload them.
-    pub(super) fn received(&mut self, is_alone: bool, now: Timestamp, random: &mut SmallRng) {
-        let pause = if is_alone {
-            REST
+    pub(super) fn on_remote_write(&mut self, is_alone: bool, now: Timestamp, rng: &mut SmallRng) {
+        let delay = if is_alone {
+            UPLOAD_DEBOUNCE
         } else {
-            jitter(OTHERS_AFTER, 1.0 / 3.0, random)
+            jitter(REMOTE_UPLOAD_DELAY, 1.0 / 3.0, rng)
         };
-        self.request(Step::Read, now + pause);
+        self.request(Step::Read, now + delay);
     }
 
     /// Makes a step due by a time.
@@ -105,29 +104,29 @@ impl Schedule {
     }
 
     /// Handles the successful end of a visit.
-    pub(super) fn succeeded(&mut self) {
+    pub(super) fn on_succeeded(&mut self) {
         self.failures = 0;
         self.conflicts = 0;
     }
 
     /// Handles an outdated list. Returns false if that happens too often, and so is a failure.
-    pub(super) fn conflicted(&mut self, now: Timestamp) -> bool {
+    pub(super) fn on_conflict(&mut self, now: Timestamp) -> bool {
         self.request(Step::Read, now);
         self.conflicts = self.conflicts.saturating_add(1);
         self.conflicts <= CONFLICTS_MAX
     }
 
     /// Starts the visit again after a short pause.
-    pub(super) fn postponed(&mut self, now: Timestamp) {
+    pub(super) fn on_postponed(&mut self, now: Timestamp) {
         self.request(Step::Read, now);
         self.not_before = now + BACKOFF.base;
     }
 
     /// Starts the visit again after a pause that grows with each failure.
-    pub(super) fn failed(&mut self, now: Timestamp, random: &mut SmallRng) {
+    pub(super) fn on_failed(&mut self, now: Timestamp, rng: &mut SmallRng) {
         self.request(Step::Read, now);
         self.failures = self.failures.saturating_add(1);
-        self.not_before = now + BACKOFF.delay(self.failures, random);
+        self.not_before = now + BACKOFF.delay(self.failures, rng);
     }
 }
 
@@ -143,29 +142,29 @@ mod tests {
         std::iter::from_fn(|| schedule.take_due(now)).take(9).collect()
     }
 
-    fn visited() -> Schedule {
+    fn after_first_sync() -> Schedule {
         let mut schedule = Schedule::default();
         assert_eq!(steps(&mut schedule, START), [Step::Locate, Step::Read, Step::Upload]);
         schedule
     }
 
     #[test]
-    fn uploads_after_a_rest_and_at_the_latest_after_five_seconds() {
-        let mut schedule = visited();
-        schedule.written(START);
-        assert_eq!(schedule.timeout(), START + REST);
+    fn debounces_uploads_for_at_most_five_seconds() {
+        let mut schedule = after_first_sync();
+        schedule.on_local_write(START);
+        assert_eq!(schedule.poll_timeout(), START + UPLOAD_DEBOUNCE);
         for half in 1..10 {
-            let now = START + REST / 2 * half;
+            let now = START + UPLOAD_DEBOUNCE / 2 * half;
             assert_eq!(steps(&mut schedule, now), []);
-            schedule.written(now);
+            schedule.on_local_write(now);
         }
-        assert_eq!(steps(&mut schedule, START + REST_MAX), [Step::Upload]);
+        assert_eq!(steps(&mut schedule, START + UPLOAD_DELAY_MAX), [Step::Upload]);
     }
 
     #[test]
     fn reads_the_list_before_it_uploads_the_writes_of_others() {
-        let mut schedule = visited();
-        schedule.received(false, START, &mut SmallRng::seed_from_u64(1));
+        let mut schedule = after_first_sync();
+        schedule.on_remote_write(false, START, &mut SmallRng::seed_from_u64(1));
         assert_eq!(steps(&mut schedule, START + Duration::from_secs(9)), []);
         assert_eq!(
             steps(&mut schedule, START + Duration::from_secs(20)),
@@ -175,9 +174,9 @@ mod tests {
 
     #[test]
     fn writes_do_not_shorten_the_pause_after_failures() {
-        let mut schedule = visited();
-        (0..9).for_each(|_| schedule.failed(START, &mut SmallRng::seed_from_u64(1)));
-        schedule.written(START);
-        assert!(schedule.timeout() >= START + BACKOFF.cap / 2);
+        let mut schedule = after_first_sync();
+        (0..9).for_each(|_| schedule.on_failed(START, &mut SmallRng::seed_from_u64(1)));
+        schedule.on_local_write(START);
+        assert!(schedule.poll_timeout() >= START + BACKOFF.cap / 2);
     }
 }

@@ -4,12 +4,12 @@ use std::fmt;
 
 use gossipstore_core::{mailbox::STATUS_OUTDATED, wire::WireError};
 
-use super::PostError;
+use super::HttpError;
 use crate::{error::StoreError, storage::StorageError};
 
 #[derive(Debug)]
-pub(super) enum Failure {
-    Post(PostError),
+pub(super) enum SyncError {
+    HttpClient(HttpError),
     /// The relay has sent something else than a list or a pack.
     Invalid(WireError),
     /// The answer cannot be the requested part of a pack.
@@ -29,18 +29,18 @@ pub(super) enum Failure {
     NoRandomness,
 }
 
-impl Failure {
+impl SyncError {
     /// Returns whether another member has changed the list of packs in the meantime.
     pub(super) fn is_conflict(&self) -> bool {
-        matches!(self, Self::Post(error) if error.status == Some(STATUS_OUTDATED))
+        matches!(self, Self::HttpClient(error) if error.status == Some(STATUS_OUTDATED))
     }
 }
 
-impl fmt::Display for Failure {
+impl fmt::Display for SyncError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Post(_) if self.is_conflict() => f.write_str("the list of packs keeps changing"),
-            Self::Post(error) => error.fmt(f),
+            Self::HttpClient(_) if self.is_conflict() => f.write_str("the list of packs keeps changing"),
+            Self::HttpClient(error) => error.fmt(f),
             Self::Invalid(error) => write!(f, "the relay has sent invalid data: {error}"),
             Self::WrongLength => f.write_str("the answer has the wrong length; a proxy may have replaced it"),
             Self::ValuesMissing => f.write_str("some values have yet to arrive from another member"),
@@ -55,19 +55,19 @@ impl fmt::Display for Failure {
     }
 }
 
-impl From<PostError> for Failure {
-    fn from(error: PostError) -> Self {
-        Self::Post(error)
+impl From<HttpError> for SyncError {
+    fn from(error: HttpError) -> Self {
+        Self::HttpClient(error)
     }
 }
 
-impl From<WireError> for Failure {
+impl From<WireError> for SyncError {
     fn from(error: WireError) -> Self {
         Self::Invalid(error)
     }
 }
 
-impl From<StoreError> for Failure {
+impl From<StoreError> for SyncError {
     fn from(error: StoreError) -> Self {
         Self::Store(error)
     }

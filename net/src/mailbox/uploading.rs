@@ -9,8 +9,8 @@ use gossipstore_core::{
 };
 
 use super::{
-    client::{Client, PAUSE},
-    sync_error::Failure,
+    client::{Client, POLL_INTERVAL},
+    sync_error::SyncError,
 };
 use crate::runtime::{random::random_bytes, yield_now::YieldNow};
 
@@ -19,26 +19,26 @@ const EVENTS_PER_STEP: usize = 4_000;
 
 /// The longest request that a closing page can still send. Browsers allow 64 KiB for all requests
 /// together.
-const LAST_BYTES_MAX: usize = 60_000;
+const LAST_REQUEST_BYTES_MAX: usize = 60_000;
 
 /// How many bytes of the newest packs such a request repeats; see [`Packs::plan_last`].
 const REPEATED_BYTES_MAX: u64 = 8 * 1024;
 
 impl Client {
     /// Uploads one pack, if the mailbox lacks events. Returns the new list.
-    pub(super) async fn upload_missing(&self, mut packs: Packs) -> Result<Packs, Failure> {
-        let mut is_whole = self.store.read(|replica| replica.store().deferred() == 0);
+    pub(super) async fn upload_missing(&self, mut packs: Packs) -> Result<Packs, SyncError> {
+        let mut has_all_values = self.store.read(|replica| replica.store().deferred() == 0);
         loop {
-            match self.upload(&mut packs, is_whole).await {
-                Err(Failure::ValueLost) if is_whole => is_whole = false,
+            match self.upload(&mut packs, has_all_values).await {
+                Err(SyncError::ValueLost) if has_all_values => has_all_values = false,
                 uploaded => return uploaded.map(|()| packs),
             }
         }
     }
 
-    async fn upload(&self, packs: &mut Packs, is_whole: bool) -> Result<(), Failure> {
+    async fn upload(&self, packs: &mut Packs, has_all_values: bool) -> Result<(), SyncError> {
         let id = pack_id()?;
-        let plan = |replica: &Replica| packs.plan(id, replica.vector(), is_whole);
+        let plan = |replica: &Replica| packs.plan(id, replica.vector(), has_all_values);
         let Some(upload) = self.store.read(plan) else {
             return Ok(());
         };
@@ -47,29 +47,29 @@ impl Client {
         let mut offset = 0;
         let vector = loop {
             let step = |replica: &Replica| match replica.store() {
-                store if packs.would_lack_values(store) && replica.is_fetching() => Err(Failure::Postponed),
-                store if packs.would_lack_values(store) => Err(Failure::ValuesMissing),
+                store if packs.would_lack_values(store) && replica.is_fetching() => Err(SyncError::Postponed),
+                store if packs.would_lack_values(store) => Err(SyncError::ValuesMissing),
                 store => Ok(recorder.step(store, &mut Budget::of(EVENTS_PER_STEP))),
             };
             if let Some(vector) = self.store.read(step)? {
                 break vector;
             }
-            let lacking = recorder.lacks();
-            if !lacking.is_empty() {
-                let loaded = self.store.load(lacking).await.map_err(Failure::Storage)?.into_iter();
-                let values: Vec<_> = loaded.map(|(absent, value)| (absent.dot, value)).collect();
+            let missing = recorder.lacks();
+            if !missing.is_empty() {
+                let loaded = self.store.load(missing).await.map_err(SyncError::Storage)?.into_iter();
+                let values: Vec<_> = loaded.map(|(value_ref, value)| (value_ref.dot, value)).collect();
                 if !upload.replaces.is_empty() && values.iter().any(|(_, value)| value.is_none()) {
-                    return Err(Failure::ValueLost);
+                    return Err(SyncError::ValueLost);
                 }
                 recorder.supply(values);
             }
             while recorder.recorded() >= PART_BYTES_MAX {
                 self.put(&upload, &mut offset, recorder.take(), None).await?;
             }
-            yield_now.take().await;
+            yield_now.wait().await;
         };
-        let summary = packs.summary(&upload, &vector).ok_or(Failure::TooManyAuthors)?;
-        self.until_may_leave().await?;
+        let summary = packs.summary(&upload, &vector).ok_or(SyncError::TooManyAuthors)?;
+        self.wait_until_marked_sent().await?;
         let bytes = recorder.take();
         self.put(&upload, &mut offset, bytes, Some(&summary)).await?;
         packs.uploaded(upload, vector, offset);
@@ -78,20 +78,20 @@ impl Client {
 
     /// Waits until the storage knows that the own events count as sent. Otherwise the replica would
     /// write them again after a crash, even if another member has deleted them since.
-    async fn until_may_leave(&self) -> Result<(), Failure> {
+    async fn wait_until_marked_sent(&self) -> Result<(), SyncError> {
         while self
             .store
             .read(|replica| replica.store().own_authors().unsent().next().is_some())
         {
-            self.store.tell(Input::Mailbox { is_reachable: true })?;
-            Delay::new(PAUSE).await;
+            self.store.try_feed(Input::Mailbox { is_reachable: true })?;
+            Delay::new(POLL_INTERVAL).await;
         }
         let Some(batch) = self.store.read(Replica::last_batch) else {
             return Ok(());
         };
         while !self.store.read(|replica| replica.has_persisted(batch)) {
             match self.store.check_storage() {
-                Ok(()) => Delay::new(PAUSE).await,
+                Ok(()) => Delay::new(POLL_INTERVAL).await,
                 Err(error) if self.store.read(Replica::is_withholding) => return Err(error.into()),
                 // With a full disk, the mailbox is the only safe place for the writes.
                 Err(_) => break,
@@ -107,11 +107,13 @@ impl Client {
         offset: &mut u64,
         bytes: Vec<u8>,
         summary: Option<&[u8]>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), SyncError> {
         let parts = bytes.chunks(PART_BYTES_MAX);
         let last = parts.len().saturating_sub(1);
-        for (at, bytes) in parts.enumerate() {
-            let listing = summary.filter(|_| at == last).map(|summary| listing(upload, summary));
+        for (index, bytes) in parts.enumerate() {
+            let listing = summary
+                .filter(|_| index == last)
+                .map(|summary| listing(upload, summary));
             let part = Part {
                 id: upload.id,
                 offset: *offset,
@@ -140,7 +142,7 @@ impl Client {
                 listing: Some(listing(&upload, &summary)),
                 bytes: &recorder.take(),
             }));
-            (request.len() <= LAST_BYTES_MAX).then_some(request)
+            (request.len() <= LAST_REQUEST_BYTES_MAX).then_some(request)
         })
     }
 }
@@ -152,7 +154,7 @@ fn record_at_once(recorder: &mut Recorder, replica: &Replica) -> Option<VersionV
         if vector.is_some() {
             return vector;
         }
-        if recorder.recorded() > LAST_BYTES_MAX || !recorder.lacks().is_empty() {
+        if recorder.recorded() > LAST_REQUEST_BYTES_MAX || !recorder.lacks().is_empty() {
             return None;
         }
     }
@@ -166,6 +168,6 @@ fn listing<'a>(upload: &Upload, summary: &'a [u8]) -> Listing<'a> {
     }
 }
 
-fn pack_id() -> Result<PackId, Failure> {
-    random_bytes().map(PackId).map_err(|_| Failure::NoRandomness)
+fn pack_id() -> Result<PackId, SyncError> {
+    random_bytes().map(PackId).map_err(|_| SyncError::NoRandomness)
 }

@@ -15,11 +15,11 @@ use crate::{
     discovery::{
         members::MemberAction,
         namespaces::Registration,
-        registrations::{MEMBERS_ASKED, RegistrationAction},
+        registrations::{DISCOVER_LIMIT, RegistrationAction},
         relays::RelayAction,
         rendezvous::Request,
     },
-    gossip::message_in,
+    gossip::payload_of,
     link::liveness::LivenessAction,
     replica::Outgoing,
     transport::{
@@ -30,7 +30,7 @@ use crate::{
 };
 
 impl Node {
-    pub(super) fn act_on_relay(&mut self, action: RelayAction, now: Timestamp) {
+    pub(super) fn execute_relay_action(&mut self, action: RelayAction, now: Timestamp) {
         match action {
             RelayAction::Dial(address) => {
                 let dial = match address.peer {
@@ -41,42 +41,42 @@ impl Node {
                     None => DialOpts::unknown_peer_id().address(address.address.clone()).build(),
                 };
                 let connection = dial.connection_id();
-                self.relays.dialling(&address, connection);
+                self.relays.on_dial_started(&address, connection);
                 if let Err(error) = self.swarm.dial(dial) {
                     self.relays
-                        .dial_failed(connection, explain_dial(&error), now, &mut self.random);
+                        .on_dial_failed(connection, explain_dial(&error), now, &mut self.rng);
                 }
             }
             RelayAction::Reserve { relay, circuit } => match self.swarm.listen_on(circuit) {
-                Ok(listener) => self.relays.reserving(&relay, listener),
-                Err(error) => self.relays.failed(&relay, root_cause(&error), now, &mut self.random),
+                Ok(listener) => self.relays.on_reserving(&relay, listener),
+                Err(error) => self.relays.on_failed(&relay, root_cause(&error), now, &mut self.rng),
             },
             RelayAction::Disconnect(peer) => {
                 // An error means that the peer is already disconnected.
                 let _ = self.swarm.disconnect_peer_id(peer);
             }
-            RelayAction::Reached(peer) => {
+            RelayAction::Connected(peer) => {
                 self.update_ice_servers();
-                self.registrations.relay_reached(peer, now);
-                self.members.relay_reached(peer, now);
+                self.registrations.on_relay_connected(peer, now);
+                self.members.on_relay_connected(peer, now);
             }
             RelayAction::Ready(peer) => {
                 self.update_ice_servers();
                 let time = self.relays.known().time(&peer, Instant::now()).unwrap_or(now);
                 if !self.namespaces.are_current(&peer, time) {
-                    self.registrations.repeat(&peer, now);
+                    self.registrations.register_again(&peer, now);
                 }
                 self.alternatives.retry_now(now);
-                self.members.relay_is_back(&peer, now);
+                self.members.on_relay_ready(&peer, now);
             }
-            RelayAction::Gone(peer) => {
+            RelayAction::Lost(peer) => {
                 // yamux does not wake the readers of a connection that this end closes.
                 for circuit in self.liveness.circuits(peer) {
                     self.swarm.close_connection(circuit);
                 }
-                self.namespaces.forget(&peer);
-                self.registrations.relay_gone(&peer);
-                self.members.relay_gone(&peer);
+                self.namespaces.clear_cookies(&peer);
+                self.registrations.on_relay_lost(&peer);
+                self.members.on_relay_lost(&peer);
             }
         }
     }
@@ -86,29 +86,29 @@ impl Node {
         direct::set_ice_servers(&mut self.swarm.behaviour_mut().direct, servers);
     }
 
-    pub(super) fn act_on_registration(&mut self, action: RegistrationAction, now: Timestamp) {
+    pub(super) fn execute_registration_action(&mut self, action: RegistrationAction, now: Timestamp) {
         let rendezvous = &mut self.swarm.behaviour_mut().rendezvous;
         // All members that meet at a relay derive the namespace of the day from the relay's clock.
         let time_at = |relay| self.relays.known().time(relay, Instant::now()).unwrap_or(now);
         match action {
             RegistrationAction::Register { relay, seconds } => {
-                let Registration { leave, take } = self.namespaces.register(relay, time_at(&relay));
-                for name in leave {
+                let Registration { expired, current } = self.namespaces.register(relay, time_at(&relay));
+                for name in expired {
                     rendezvous.send(relay, Request::unregister(name));
                 }
-                for name in take {
+                for name in current {
                     rendezvous.register(relay, name, seconds);
                 }
             }
             RegistrationAction::Discover { relay } => {
-                for (name, cookie) in self.namespaces.questions(relay, time_at(&relay)) {
-                    rendezvous.send(relay, Request::discover(name, MEMBERS_ASKED, cookie));
+                for (name, cookie) in self.namespaces.queries(relay, time_at(&relay)) {
+                    rendezvous.send(relay, Request::discover(name, DISCOVER_LIMIT, cookie));
                 }
             }
         }
     }
 
-    pub(super) fn act_on_member(&mut self, action: MemberAction, now: Timestamp) {
+    pub(super) fn execute_member_action(&mut self, action: MemberAction, now: Timestamp) {
         match action {
             MemberAction::Dial { member, through } => {
                 let circuits = through.iter().map(|&peer| {
@@ -122,7 +122,7 @@ impl Node {
                     .build();
                 if let Err(error) = self.swarm.dial(dial) {
                     tracing::debug!(%member, %error, "could not dial a member");
-                    self.members.disconnected(&member, now, &mut self.random);
+                    self.members.on_disconnected(&member, now, &mut self.rng);
                 }
             }
             MemberAction::Disconnect { member } => {
@@ -142,15 +142,15 @@ impl Node {
             .condition(PeerCondition::Always)
             .addresses(addresses)
             .build();
-        self.alternatives.begun(&peer, dial.connection_id());
+        self.alternatives.on_started(&peer, dial.connection_id());
         if self.swarm.dial(dial).is_err() {
-            self.alternatives.failed(&peer, now, &mut self.random);
+            self.alternatives.on_failed(&peer, now, &mut self.rng);
         }
     }
 
     /// Begins or ends the attempts of [`Self::dial_alternative`].
-    pub(super) fn want_alternative(&mut self, peer: PeerId, is_wanted: bool, now: Timestamp) {
-        self.attend = true;
+    pub(super) fn set_alternative_wanted(&mut self, peer: PeerId, is_wanted: bool, now: Timestamp) {
+        self.discovery_dirty = true;
         if is_wanted {
             self.alternatives.add(peer, now);
         } else {
@@ -158,7 +158,7 @@ impl Node {
         }
     }
 
-    pub(super) fn act_on_liveness(
+    pub(super) fn execute_liveness_action(
         &mut self,
         peer: PeerId,
         connection: ConnectionId,
@@ -168,10 +168,10 @@ impl Node {
         let links = &mut self.swarm.behaviour_mut().links;
         match action {
             LivenessAction::Ping => links.ping(peer, connection),
-            LivenessAction::Unresponsive(is_so) if self.relays.known().contains(&peer) => {
-                self.want_alternative(peer, is_so, now)
+            LivenessAction::Unresponsive(is_unresponsive) if self.relays.known().contains(&peer) => {
+                self.set_alternative_wanted(peer, is_unresponsive, now)
             }
-            LivenessAction::Unresponsive(is_so) => links.set_unresponsive(peer, connection, is_so),
+            LivenessAction::Unresponsive(is_unresponsive) => links.set_unresponsive(peer, connection, is_unresponsive),
             LivenessAction::Close => {
                 tracing::debug!(%connection, "closing a dead connection");
                 self.swarm.close_connection(connection);
@@ -190,10 +190,10 @@ impl Node {
             return;
         }
         match self.swarm.listen_on(address::circuit_of(member)) {
-            Ok(listener) => self.reservations.begun(&member, listener),
+            Ok(listener) => self.reservations.on_started(&member, listener),
             Err(error) => {
                 tracing::debug!(%member, %error, "could not request a reservation from a member");
-                self.reservations.failed(&member, now, &mut self.random);
+                self.reservations.on_failed(&member, now, &mut self.rng);
             }
         }
     }
@@ -206,10 +206,10 @@ impl Node {
             .addresses(vec![address::direct_to(member)])
             .build();
         let connection = dial.connection_id();
-        self.upgrades.dialling(&member, connection);
+        self.upgrades.on_dial_started(&member, connection);
         if let Err(error) = self.swarm.dial(dial) {
             self.upgrades
-                .dial_failed(connection, || explain_attempt(&error), now, &mut self.random);
+                .on_dial_failed(connection, || explain_attempt(&error), now, &mut self.rng);
         }
     }
 
@@ -217,7 +217,7 @@ impl Node {
     pub(super) fn send_to(&mut self, peer: Peer, frame: Vec<u8>) {
         if let Some(member) = self.peers.member(peer) {
             self.replica
-                .note_peer(peer, |linked| linked.bytes_out += frame.len() as u64);
+                .update_peer(peer, |linked| linked.bytes_out += frame.len() as u64);
             self.swarm.behaviour_mut().links.send(member, frame);
         }
     }
@@ -226,13 +226,13 @@ impl Node {
     pub(super) fn gossip_to(&mut self, peer: Peer, bytes: Vec<u8>, now: Timestamp) {
         if let Some(member) = self.peers.member(peer) {
             self.replica
-                .note_peer(peer, |linked| linked.bytes_out += bytes.len() as u64);
+                .update_peer(peer, |linked| linked.bytes_out += bytes.len() as u64);
             // Presences get no answer.
-            let is_answered = !Gossip::is_present(message_in(&bytes));
+            let expects_reply = !Gossip::is_present(payload_of(&bytes));
             if let Some(connection) = self.swarm.behaviour_mut().links.gossip(member, bytes)
-                && is_answered
+                && expects_reply
             {
-                self.liveness.sent(connection, now);
+                self.liveness.on_sent(connection, now);
             }
         }
     }
@@ -240,7 +240,7 @@ impl Node {
     /// Starts the loads that the replica has requested. Sends its frames and gossip messages, up to
     /// [`BROADCASTS_PER_TURN`] messages.
     pub(super) fn flush_outgoing(&mut self, now: Timestamp) {
-        self.loads.begin(self.replica.take_loads());
+        self.loads.start(self.replica.take_loads());
         let mut broadcasts = 0;
         while let Some(outgoing) = self.replica.next_outgoing() {
             match outgoing {

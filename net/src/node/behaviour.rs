@@ -27,14 +27,14 @@ impl Behaviour {
     pub(crate) fn new(
         keypair: &Keypair,
         secret: &Secret,
-        random: &mut StdRng,
+        rng: &mut StdRng,
         relays: KnownRelays,
         relay: relay::client::Behaviour,
         direct: direct::Behaviour,
     ) -> io::Result<Self> {
         let local = keypair.public().to_peer_id();
         Ok(Self {
-            links: Links::new(local, relays, secret.prover(), StdRng::from_rng(random)),
+            links: Links::new(local, relays, secret.prover(), StdRng::from_rng(rng)),
             relay,
             direct,
             rendezvous: Rendezvous::new(keypair)?,

@@ -28,7 +28,7 @@ use web_time::Instant;
 
 use crate::{
     discovery::{
-        members::{MEMBERS_WANTED, Members},
+        members::{MEMBERS_TARGET, Members},
         namespaces::Namespaces,
         peer_exchange::Introductions,
         registrations::Registrations,
@@ -36,20 +36,20 @@ use crate::{
         rendezvous::Request,
         upgrades::Upgrades,
     },
-    error::{OpenError, refused},
+    error::{OpenError, system_error},
     gossip::Gossip,
     handle::Handle,
-    link::{liveness::Liveness, multipath::Route, peer_numbers::PeerNumbering, peers::Peers, rate_limit::Cost},
+    link::{liveness::Liveness, multipath::Route, peer_numbers::PeerNumbers, peers::Peers, rate_limit::Cost},
     node::behaviour::{Behaviour, BehaviourEvent},
     options::IceServer,
     replica::{PathReport, SharedReplica, StorageAccess},
     runtime::{
-        attempts::{Attempts, Retries},
+        attempts::{Attempts, RetryPolicy},
         clock,
         clock::Clock,
         random::random_bytes,
         timer::Timer,
-        wake_gate::WakeGated,
+        wake_gate::WakeGate,
         yield_now::YieldNow,
     },
     status::Path,
@@ -66,7 +66,7 @@ use crate::{
 const BROADCASTS_PER_TURN: NonZeroUsize = NonZeroUsize::new(64).expect("64 is not 0");
 
 /// How long a closing node still sends its last writes and unregisters from its relays.
-const SHUTDOWN_FLUSH: Duration = Duration::from_millis(150);
+const SHUTDOWN_FLUSH_TIMEOUT: Duration = Duration::from_millis(150);
 
 /// How long a closing node then waits for its connections to close.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -85,23 +85,23 @@ pub(crate) fn start(
     clock: Clock,
     mut writer: Option<StorageWriter>,
 ) -> Result<(Node, Handle), OpenError> {
-    let shown_relays = options.shown_relays();
+    let initial_relay_status = options.initial_relay_status();
     let (invitation, addresses) = (options.invitation, options.relays);
     let secret = &invitation.secret;
-    let mut random = StdRng::from_seed(random_bytes().map_err(|error| refused(&error))?);
+    let mut rng = StdRng::from_seed(random_bytes().map_err(|error| system_error(&error))?);
     let known_relays = KnownRelays::new(&addresses);
-    let mut swarm = swarm::build(secret, &mut random, known_relays.clone()).map_err(|error| refused(&error))?;
-    let unable = direct::listen(&mut swarm).err();
-    let storage = writer.as_mut().map(|writer| StorageAccess::to(writer.storage()));
-    let replica = Arc::new(SharedReplica::new(replica, clock, storage, shown_relays));
+    let mut swarm = swarm::build(secret, &mut rng, known_relays.clone()).map_err(|error| system_error(&error))?;
+    let unsupported_reason = direct::listen(&mut swarm).err();
+    let storage = writer.as_mut().map(|writer| StorageAccess::new(writer.storage()));
+    let replica = Arc::new(SharedReplica::new(replica, clock, storage, initial_relay_status));
     let now = replica.now();
     let node = Node {
         namespaces: Namespaces::new(secret.topics()),
         registrations: Registrations::default(),
         members: Members::new(*swarm.local_peer_id()),
-        upgrades: Upgrades::new(*swarm.local_peer_id(), unable),
-        reservations: Attempts::new(Retries::PATIENT),
-        alternatives: Attempts::new(Retries::URGENT),
+        upgrades: Upgrades::new(*swarm.local_peer_id(), unsupported_reason),
+        reservations: Attempts::new(RetryPolicy::SLOW),
+        alternatives: Attempts::new(RetryPolicy::FAST),
         introductions: Introductions::default(),
         liveness: Liveness::default(),
         relays: Relays::new(addresses, known_relays, now),
@@ -110,14 +110,14 @@ pub(crate) fn start(
         loads: Loads::default(),
         replica: replica.clone(),
         gossip: Gossip::new(swarm.local_peer_id()),
-        swarm: WakeGated::new(swarm),
+        swarm: WakeGate::new(swarm),
         peers: Peers::default(),
-        peer_numbers: PeerNumbering::default(),
-        random: SmallRng::from_rng(&mut random),
+        peer_numbers: PeerNumbers::default(),
+        rng: SmallRng::from_rng(&mut rng),
         timer: Timer::default(),
         yield_now: YieldNow::default(),
-        attend: true,
-        keeps_busy: None,
+        discovery_dirty: true,
+        work_source: None,
     };
     Ok((node, Handle::new(replica, invitation)))
 }
@@ -126,7 +126,7 @@ pub(crate) fn start(
 /// unregistering from the relays, and closes the store.
 pub struct Node {
     replica: Arc<SharedReplica>,
-    swarm: WakeGated<Swarm<Behaviour>>,
+    swarm: WakeGate<Swarm<Behaviour>>,
     namespaces: Namespaces,
     relays: Relays,
     /// The STUN and TURN servers of the options. Without them, the relays serve as STUN servers.
@@ -145,15 +145,15 @@ pub struct Node {
     loads: Loads,
     peers: Peers,
     gossip: Gossip,
-    peer_numbers: PeerNumbering,
-    random: SmallRng,
+    peer_numbers: PeerNumbers,
+    rng: SmallRng,
     timer: Timer,
     yield_now: YieldNow,
     /// Whether an event occurred that relays or discovery may have to react to.
-    attend: bool,
+    discovery_dirty: bool,
     /// The peer whose frame or message left the replica with unfinished work. That work counts
     /// towards the peer's rate limit.
-    keeps_busy: Option<Peer>,
+    work_source: Option<Peer>,
 }
 
 /// The reason why the event loop woke up.
@@ -175,7 +175,7 @@ impl std::fmt::Debug for Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        self.replica.ended();
+        self.replica.on_node_ended();
     }
 }
 
@@ -186,7 +186,7 @@ impl Node {
         // loads.
         self.yield_now.request();
         while !self.replica.is_closing() {
-            match self.woken(false).await {
+            match self.next_event(false).await {
                 LoopEvent::Network(event) => self.on_network(*event),
                 LoopEvent::Storage(event) => self.on_storage(event),
                 LoopEvent::Other => {}
@@ -202,8 +202,8 @@ impl Node {
 
     /// Waits for the next event. If the replica has unfinished work, this yields first and then
     /// handles one network event, so that long work blocks neither the page nor the network.
-    async fn woken(&mut self, leaving: bool) -> LoopEvent {
-        let work_left = self.yield_now.is_requested();
+    async fn next_event(&mut self, is_leaving: bool) -> LoopEvent {
+        let has_work_left = self.yield_now.is_requested();
         poll_fn(|cx| {
             if self.yield_now.poll(cx).is_pending() {
                 return Poll::Pending;
@@ -214,13 +214,13 @@ impl Node {
                 return Poll::Ready(LoopEvent::Storage(event));
             }
             if let Poll::Ready((peer, loaded)) = self.loads.poll(cx) {
-                self.replica.loaded(peer, loaded);
+                self.replica.on_loaded(peer, loaded);
                 return Poll::Ready(LoopEvent::Other);
             }
             // Checked before the network, so that a write becomes durable without waiting for
             // network events.
             let is_free = self.writer.as_ref().is_some_and(StorageWriter::is_free);
-            if !work_left && is_free && self.replica.has_batches() {
+            if !has_work_left && is_free && self.replica.has_batches() {
                 return Poll::Ready(LoopEvent::Other);
             }
             if let Poll::Ready(event) = self.swarm.poll_next_unpin(cx) {
@@ -228,7 +228,7 @@ impl Node {
                     event.expect("a swarm's event stream never ends"),
                 )));
             }
-            if work_left || self.replica.poll_work(cx, leaving) || self.timer.poll(cx).is_ready() {
+            if has_work_left || self.replica.poll_work(cx, is_leaving) || self.timer.poll(cx).is_ready() {
                 return Poll::Ready(LoopEvent::Other);
             }
             Poll::Pending
@@ -239,39 +239,39 @@ impl Node {
     /// Does everything that is due, then sets the timer for the next deadline.
     fn tick(&mut self) {
         let now = self.replica.now();
-        if self.replica.timeout().is_some_and(|at| at <= now) {
-            self.work_on(now);
+        if self.replica.poll_timeout().is_some_and(|at| at <= now) {
+            self.continue_work(now);
         }
-        self.find_faults();
-        if self.replica.has_network_changed() {
-            self.attend = true;
-            self.liveness.network_changed(now);
+        self.process_violations();
+        if self.replica.take_network_change() {
+            self.discovery_dirty = true;
+            self.liveness.on_network_changed(now);
             self.relays.retry_now(now);
             self.members.retry_now(now);
             self.upgrades.retry_now(now);
             self.alternatives.retry_now(now);
         }
         for (peer, connection, action) in self.liveness.tick(now) {
-            self.act_on_liveness(peer, connection, action, now);
+            self.execute_liveness_action(peer, connection, action, now);
         }
         if let Some(referred) = self.replica.take_referred() {
-            self.attend = true;
-            self.relays.refer(referred, now, &mut self.random);
+            self.discovery_dirty = true;
+            self.relays.set_referred(referred, now, &mut self.rng);
         }
         // Discovery and connections are checked only when one of their deadlines has passed or an
         // event concerns them.
-        if std::mem::take(&mut self.attend) || self.discovery_timeout().is_some_and(|at| at <= now) {
-            self.relays.tick(now, &mut self.random);
+        if std::mem::take(&mut self.discovery_dirty) || self.discovery_timeout().is_some_and(|at| at <= now) {
+            self.relays.tick(now, &mut self.rng);
             while let Some(action) = self.relays.next_action() {
-                self.act_on_relay(action, now);
+                self.execute_relay_action(action, now);
             }
             self.registrations
-                .set_enough_members(self.peers.iter().count() >= MEMBERS_WANTED, now);
+                .set_enough_members(self.peers.iter().count() >= MEMBERS_TARGET, now);
             for action in self.registrations.tick(now) {
-                self.act_on_registration(action, now);
+                self.execute_registration_action(action, now);
             }
-            for action in self.members.tick(now, &mut self.random) {
-                self.act_on_member(action, now);
+            for action in self.members.tick(now, &mut self.rng) {
+                self.execute_member_action(action, now);
             }
             for member in self.upgrades.due(now) {
                 self.upgrade(member, now);
@@ -282,59 +282,59 @@ impl Node {
             for peer in self.alternatives.due(now) {
                 self.dial_alternative(peer, now);
             }
-            for member in self.peers.resumable(now) {
+            for member in self.peers.take_resumable(now) {
                 self.swarm.behaviour_mut().links.set_paused(member, false);
             }
-            self.show();
+            self.update_status();
         }
         self.persist(now);
         self.flush_outgoing(now);
-        let work_left = self.replica.has_work_left();
-        if work_left {
+        let has_work_left = self.replica.has_work_left();
+        if has_work_left {
             self.yield_now.request();
         }
-        let times = [
-            self.replica.timeout_to_wait_for().filter(|_| !work_left),
+        let deadlines = [
+            self.replica.arm_timeout().filter(|_| !has_work_left),
             self.discovery_timeout(),
-            self.liveness.timeout(),
-            self.writer.as_ref().and_then(StorageWriter::timeout),
+            self.liveness.poll_timeout(),
+            self.writer.as_ref().and_then(StorageWriter::poll_timeout),
         ];
-        self.timer.set(times.into_iter().flatten().min(), now);
+        self.timer.set(deadlines.into_iter().flatten().min(), now);
     }
 
     /// Returns the next deadline of discovery and connections.
     fn discovery_timeout(&self) -> Option<Timestamp> {
-        let times = [
-            self.relays.timeout(),
-            self.registrations.timeout(),
-            self.members.timeout(),
-            self.upgrades.timeout(),
-            self.reservations.timeout(),
-            self.alternatives.timeout(),
-            self.peers.timeout(),
+        let deadlines = [
+            self.relays.poll_timeout(),
+            self.registrations.poll_timeout(),
+            self.members.poll_timeout(),
+            self.upgrades.poll_timeout(),
+            self.reservations.poll_timeout(),
+            self.alternatives.poll_timeout(),
+            self.peers.poll_timeout(),
         ];
-        times.into_iter().flatten().min()
+        deadlines.into_iter().flatten().min()
     }
 
     /// Continues the unfinished work of the replica. Its cost counts towards the rate limit of the
     /// peer that caused it.
-    fn work_on(&mut self, now: Timestamp) {
-        let Some(peer) = self.keeps_busy else {
+    fn continue_work(&mut self, now: Timestamp) {
+        let Some(peer) = self.work_source else {
             return self.replica.feed(Input::Tick);
         };
-        let Cost { work, .. } = self.replica.feed_of(peer, Input::Tick);
-        if self.peers.keeps_busy(peer, work, now) {
+        let Cost { work, .. } = self.replica.feed_from(peer, Input::Tick);
+        if self.peers.charge_work(peer, work, now) {
             self.pause(peer);
         }
-        self.keeps_busy = self.keeps_busy.filter(|_| self.replica.has_work_left());
+        self.work_source = self.work_source.filter(|_| self.replica.has_work_left());
     }
 
     /// Gives the replica an input from a peer, and returns its cost.
-    fn feed_of(&mut self, peer: Peer, input: Input) -> Cost {
+    fn feed_from(&mut self, peer: Peer, input: Input) -> Cost {
         let was_busy = self.replica.has_work_left();
-        let cost = self.replica.feed_of(peer, input);
+        let cost = self.replica.feed_from(peer, input);
         if !was_busy && self.replica.has_work_left() {
-            self.keeps_busy = Some(peer);
+            self.work_source = Some(peer);
         }
         cost
     }
@@ -343,23 +343,24 @@ impl Node {
     /// and flow control slows the sender down.
     fn pause(&mut self, peer: Peer) {
         if let Some(member) = self.peers.member(peer) {
-            self.replica.refuse(|refused| refused.throttled += 1);
+            self.replica.count_refusals(|refused| refused.throttled += 1);
             self.swarm.behaviour_mut().links.set_paused(member, true);
         }
     }
 
     /// Updates the status of the relays, and of the paths to members.
-    fn show(&self) {
+    fn update_status(&self) {
         let mut relays = self.relays.status(clock::wall(), Instant::now());
         for relay in &mut relays {
             relay.unresponsive = relay
                 .peer
                 .is_some_and(|peer| self.liveness.unresponsive(&peer).is_some());
         }
-        self.replica.show_relays(relays);
-        self.replica.refuse(|refused| refused.members = self.members.given_up());
+        self.replica.set_relay_status(relays);
+        self.replica
+            .count_refusals(|refused| refused.members = self.members.unreachable_count());
         for (peer, member, route) in self.peers.iter() {
-            self.replica.show_path(peer, self.path_report(member, route));
+            self.replica.set_path(peer, self.path_report(member, route));
         }
     }
 
@@ -370,7 +371,7 @@ impl Node {
                 None if direct::uses_turn(&self.swarm.behaviour().direct, member) => Path::Turn,
                 None => Path::Direct,
             },
-            relayed_because: self.upgrades.why(member).map(Into::into),
+            relayed_because: self.upgrades.relayed_reason(member).map(Into::into),
             rtt: self.liveness.rtt(route.connection),
             is_unresponsive: route.is_unresponsive,
         }
@@ -389,23 +390,23 @@ impl Node {
                 rendezvous.send(relay, Request::unregister(name.clone()));
             }
         }
-        self.run_on(SHUTDOWN_FLUSH, |_| false).await;
+        self.run_for(SHUTDOWN_FLUSH_TIMEOUT, |_| false).await;
         for peer in self.swarm.connected_peers().copied().collect::<Vec<_>>() {
             // This cannot fail, because the peer is in the list of connected peers.
             let _ = self.swarm.disconnect_peer_id(peer);
         }
-        self.run_on(CLOSE_TIMEOUT, |swarm| swarm.network_info().num_peers() == 0)
+        self.run_for(CLOSE_TIMEOUT, |swarm| swarm.network_info().num_peers() == 0)
             .await;
     }
 
-    /// Continues the work in progress, without starting anything new, for `time` or until `enough`
+    /// Continues the work in progress, without starting anything new, for `time` or until `is_done`
     /// returns true.
-    async fn run_on(&mut self, time: Duration, enough: impl Fn(&Swarm<Behaviour>) -> bool) {
+    async fn run_for(&mut self, time: Duration, is_done: impl Fn(&Swarm<Behaviour>) -> bool) {
         let now = self.replica.now();
         let end = now + time;
-        while !enough(&self.swarm) && self.replica.now() < end {
+        while !is_done(&self.swarm) && self.replica.now() < end {
             self.timer.set(Some(end), self.replica.now());
-            match self.woken(true).await {
+            match self.next_event(true).await {
                 LoopEvent::Network(event) => self.on_network(*event),
                 LoopEvent::Storage(event) => self.on_storage(event),
                 LoopEvent::Other => {}

@@ -38,7 +38,7 @@ impl Node {
             }
             self.persist(self.replica.now());
             if self.yield_now.is_requested() {
-                self.yield_now.take().await;
+                self.yield_now.wait().await;
                 continue;
             }
             let Some(writer) = self.writer.as_mut().filter(|writer| writer.is_writing()) else {

@@ -25,7 +25,7 @@ use crate::{
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Builds the swarm of a node. It does not listen or dial yet.
-pub(crate) fn build(secret: &Secret, random: &mut StdRng, relays: KnownRelays) -> io::Result<Swarm<Behaviour>> {
+pub(crate) fn build(secret: &Secret, rng: &mut StdRng, relays: KnownRelays) -> io::Result<Swarm<Behaviour>> {
     // Each opening gets a new identity. Nobody can track a person from one opening to the next, and
     // two copies of a browser profile do not share an identity.
     let keypair = Keypair::generate_ed25519();
@@ -36,13 +36,13 @@ pub(crate) fn build(secret: &Secret, random: &mut StdRng, relays: KnownRelays) -
     let transport = transport
         .map(move |(peer, connection), endpoint| {
             if let ConnectedPoint::Dialer { address, .. } = &endpoint {
-                known.answered(address, peer);
+                known.set_identity(address, peer);
             }
             let connection = Connection::new(connection, peer, known);
             (peer, StreamMuxerBox::new(connection))
         })
         .boxed();
-    let behaviour = Behaviour::new(&keypair, secret, random, relays, relay, direct)?;
+    let behaviour = Behaviour::new(&keypair, secret, rng, relays, relay, direct)?;
     #[cfg(target_arch = "wasm32")]
     let config = Config::with_wasm_executor();
     #[cfg(not(target_arch = "wasm32"))]

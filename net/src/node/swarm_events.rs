@@ -34,19 +34,19 @@ impl Node {
                 num_established,
                 ..
             } => {
-                self.attend = true;
+                self.discovery_dirty = true;
                 if self.relays.known().contains(&peer_id) {
                     return self.on_relay_connected(peer_id, connection_id, num_established.get() > 1, now);
                 }
                 let kind = self
                     .relays
                     .known()
-                    .carrier(&endpoint)
+                    .circuit_relay(&endpoint)
                     .map_or(Kind::Direct, Kind::Circuit);
-                self.liveness.connected(peer_id, connection_id, kind, now);
+                self.liveness.on_connected(peer_id, connection_id, kind, now);
                 if transport::path_of(&endpoint).is_none() {
-                    self.upgrades.circuit_stands(peer_id, now);
-                    self.members.met(peer_id, now);
+                    self.upgrades.on_circuit_opened(peer_id, now);
+                    self.members.on_signalling_circuit(peer_id, now);
                 }
             }
             SwarmEvent::ConnectionClosed {
@@ -56,28 +56,28 @@ impl Node {
                 cause,
                 ..
             } => {
-                self.attend = true;
+                self.discovery_dirty = true;
                 self.liveness.remove(connection_id, now);
-                self.alternatives.ended(&connection_id, now, &mut self.random);
+                self.alternatives.on_ended(&connection_id, now, &mut self.rng);
                 let error = || "the direct connection ended during its handshake".into();
-                self.upgrades.dial_failed(connection_id, error, now, &mut self.random);
+                self.upgrades.on_dial_failed(connection_id, error, now, &mut self.rng);
                 if num_established > 0 {
                     // If this was a relay's old connection, the new one can be used now.
-                    return self.relays.connected(&peer_id, connection_id, now);
+                    return self.relays.on_connected(&peer_id, connection_id, now);
                 }
                 if self.relays.known().contains(&peer_id) {
                     let error = cause.map_or_else(
                         || "the connection was closed".into(),
                         |cause| format!("the connection was lost: {}", root_cause(&cause)),
                     );
-                    self.relays.failed(&peer_id, error, now, &mut self.random);
+                    self.relays.on_failed(&peer_id, error, now, &mut self.rng);
                 } else {
-                    self.upgrades.over(&peer_id);
+                    self.upgrades.remove(&peer_id);
                     // Not earlier: libp2p panics if a removed listener still gets its reservation.
                     if let Some(listener) = self.reservations.remove(&peer_id) {
                         self.swarm.remove_listener(listener);
                     }
-                    self.members.disconnected(&peer_id, now, &mut self.random);
+                    self.members.on_disconnected(&peer_id, now, &mut self.rng);
                 }
             }
             SwarmEvent::OutgoingConnectionError {
@@ -85,15 +85,15 @@ impl Node {
                 peer_id,
                 error,
             } => {
-                self.attend = true;
+                self.discovery_dirty = true;
                 self.relays
-                    .dial_failed(connection_id, explain_dial(&error), now, &mut self.random);
+                    .on_dial_failed(connection_id, explain_dial(&error), now, &mut self.rng);
                 self.upgrades
-                    .dial_failed(connection_id, || explain_attempt(&error), now, &mut self.random);
-                self.alternatives.ended(&connection_id, now, &mut self.random);
+                    .on_dial_failed(connection_id, || explain_attempt(&error), now, &mut self.rng);
+                self.alternatives.on_ended(&connection_id, now, &mut self.rng);
                 if let Some(peer) = peer_id.filter(|peer| !self.swarm.is_connected(peer)) {
                     tracing::debug!(%peer, error = explain_dial(&error), "could not dial a peer");
-                    self.members.disconnected(&peer, now, &mut self.random);
+                    self.members.on_disconnected(&peer, now, &mut self.rng);
                 }
             }
             SwarmEvent::IncomingConnectionError {
@@ -102,27 +102,27 @@ impl Node {
                 error,
                 ..
             } => {
-                self.attend = true;
+                self.discovery_dirty = true;
                 self.count_denied(&error);
                 if let Some(refused) = peer_id {
-                    self.liveness.doubt(&refused, now);
+                    self.liveness.probe(&refused, now);
                 }
                 // libp2p names no peer for a failed handshake, but the address of WebRTC has it.
                 let mut parts = send_back_addr.iter();
                 if let (Some(Protocol::WebRTC), Some(Protocol::P2p(peer))) = (parts.next(), parts.next()) {
-                    self.upgrades.incoming_failed(&peer, root_cause(&error));
+                    self.upgrades.on_incoming_failed(&peer, root_cause(&error));
                 }
             }
             SwarmEvent::ListenerClosed {
                 listener_id, reason, ..
             } => {
-                self.attend = true;
+                self.discovery_dirty = true;
                 let error = match reason {
                     Ok(()) => "the reservation ended".into(),
                     Err(error) => format!("it granted no reservation: {}", root_cause(&error)),
                 };
-                self.relays.listener_closed(listener_id, error, now, &mut self.random);
-                self.reservations.ended(&listener_id, now, &mut self.random);
+                self.relays.on_listener_closed(listener_id, error, now, &mut self.rng);
+                self.reservations.on_ended(&listener_id, now, &mut self.rng);
             }
             // An address through a member is not published. Members who can use it learn of it from
             // that member by peer exchange.
@@ -138,35 +138,35 @@ impl Node {
     /// Handles a new connection to a relay. If its whole handshake was faster than the answer to a
     /// ping on an older one, that one is dead.
     fn on_relay_connected(&mut self, relay: PeerId, connection: ConnectionId, has_older: bool, now: Timestamp) {
-        self.relays.connected(&relay, connection, now);
+        self.relays.on_connected(&relay, connection, now);
         if let Some(dead) = self.liveness.unresponsive(&relay) {
-            self.relays.replacing(&relay, now);
-            self.liveness.replaced(now);
+            self.relays.on_replacing(&relay, now);
+            self.liveness.on_relay_replaced(now);
             self.swarm.close_connection(dead);
         } else if has_older {
             self.swarm.close_connection(connection);
             return;
         }
-        self.liveness.connected(relay, connection, Kind::Relay, now);
+        self.liveness.on_connected(relay, connection, Kind::Relay, now);
     }
 
     pub(super) fn on_behaviour(&mut self, event: BehaviourEvent, now: Timestamp) {
         match event {
             BehaviourEvent::Links((peer, event)) => self.on_link(peer, event, now),
             BehaviourEvent::Relay(relay::client::Event::ReservationReqAccepted { relay_peer_id, .. }) => {
-                self.attend = true;
-                self.relays.reserved(&relay_peer_id, now);
-                self.reservations.succeeded(&relay_peer_id);
+                self.discovery_dirty = true;
+                self.relays.on_reserved(&relay_peer_id, now);
+                self.reservations.on_succeeded(&relay_peer_id);
             }
-            BehaviourEvent::Rendezvous((relay, answer)) => {
-                self.attend = true;
-                self.on_rendezvous(relay, answer, now);
+            BehaviourEvent::Rendezvous((relay, response)) => {
+                self.discovery_dirty = true;
+                self.on_rendezvous(relay, response, now);
             }
             BehaviourEvent::Direct(event) => {
                 let has_changed = match direct::reservation_event(event) {
-                    Some(ReservationEvent::Came(member)) => self.introductions.add(member),
+                    Some(ReservationEvent::Added(member)) => self.introductions.add(member),
                     // libp2p reports this for any connection, also for a circuit.
-                    Some(ReservationEvent::Left(member)) => {
+                    Some(ReservationEvent::Removed(member)) => {
                         !self.swarm.is_connected(&member) && self.introductions.remove(member)
                     }
                     None => false,
@@ -179,31 +179,33 @@ impl Node {
         }
     }
 
-    fn on_rendezvous(&mut self, relay: PeerId, answer: Answer, now: Timestamp) {
-        match answer {
+    fn on_rendezvous(&mut self, relay: PeerId, response: Answer, now: Timestamp) {
+        match response {
             Answer::Registered(Ok(seconds)) => {
-                self.registrations.registered(&relay, seconds, now, &mut self.random);
-                self.relays.note(&relay, None);
+                self.registrations.on_registered(&relay, seconds, now, &mut self.rng);
+                self.relays.set_error(&relay, None);
             }
             Answer::Registered(Err(refusal @ Refusal(status))) => {
                 if self
                     .registrations
-                    .register_failed(&relay, refusal, now, &mut self.random)
+                    .on_register_failed(&relay, refusal, now, &mut self.rng)
                 {
-                    let note = format!("it relays connections but does not support finding members (status {status})");
-                    self.relays.note(&relay, Some(note));
+                    let message =
+                        format!("it relays connections but does not support finding members (status {status})");
+                    self.relays.set_error(&relay, Some(message));
                 }
             }
             Answer::Discovered(Ok(found)) => {
-                self.registrations.discovered(&relay, now, &mut self.random);
-                self.members.discovered(&relay, found.members.into_iter(), now);
+                self.registrations.on_discovered(&relay, now, &mut self.rng);
+                self.members.on_discovered(&relay, found.members.into_iter(), now);
                 if let Some(cookie) = found.cookie {
-                    self.namespaces.remember(relay, found.namespace, cookie);
+                    self.namespaces.set_cookie(relay, found.namespace, cookie);
                 }
             }
             Answer::Discovered(Err(refusal)) => {
-                let stale = self.namespaces.forget(&relay) && refusal == Refusal::INVALID_COOKIE;
-                self.registrations.discover_failed(&relay, stale, now, &mut self.random);
+                let is_cookie_stale = self.namespaces.clear_cookies(&relay) && refusal == Refusal::INVALID_COOKIE;
+                self.registrations
+                    .on_discover_failed(&relay, is_cookie_stale, now, &mut self.rng);
             }
         }
     }
@@ -212,7 +214,7 @@ impl Node {
         if let ListenError::Denied { cause } = error
             && let Some(Denied::Full) = cause.downcast_ref()
         {
-            self.replica.refuse(|refused| refused.connections += 1);
+            self.replica.count_refusals(|refused| refused.connections += 1);
         }
     }
 }

@@ -62,11 +62,11 @@ pub enum NodeEvent {
 /// How many change events wait for a subscriber separately; further ones are merged into the last.
 /// That is enough for any burst while a subscriber runs, and little enough to keep in memory for
 /// one that does not.
-const BATCHES_WAITING_MAX: usize = 1_024;
+const QUEUED_BATCHES_MAX: usize = 1_024;
 
 /// How many failures wait for a subscriber. Older ones are dropped: failures are meant for a log,
 /// and the newest one says most.
-const FAILURES_WAITING_MAX: usize = 16;
+const QUEUED_FAILURES_MAX: usize = 16;
 
 /// Prefixes of keys that a subscriber watches. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -91,23 +91,23 @@ impl WatchedPrefixes {
 /// The subscribers of a store.
 #[derive(Debug, Default)]
 pub(crate) struct Subscribers {
-    listeners: Vec<Weak<Mutex<Queue>>>,
+    queues: Vec<Weak<Mutex<Queue>>>,
 }
 
 impl Subscribers {
     /// Adds a subscriber to all changes, or to those under `watched` and those that make a
     /// conflict.
-    pub(crate) fn join(&mut self, watched: Option<WatchedPrefixes>) -> Events {
+    pub(crate) fn subscribe(&mut self, watched: Option<WatchedPrefixes>) -> Events {
         let queue = Arc::new(Mutex::new(Queue {
             watched,
             ..Queue::default()
         }));
-        self.listeners.push(Arc::downgrade(&queue));
+        self.queues.push(Arc::downgrade(&queue));
         Events { queue }
     }
 
-    pub(crate) fn tell(&mut self, event: &NodeEvent) {
-        self.listeners.retain(|listener| match listener.upgrade() {
+    pub(crate) fn notify(&mut self, event: &NodeEvent) {
+        self.queues.retain(|weak| match weak.upgrade() {
             Some(queue) => {
                 lock(&queue).push(event);
                 true
@@ -118,9 +118,9 @@ impl Subscribers {
 
     /// Ends each subscriber's stream after the events that still wait.
     pub(crate) fn end(&mut self) {
-        for queue in self.listeners.drain(..).filter_map(|listener| listener.upgrade()) {
+        for queue in self.queues.drain(..).filter_map(|weak| weak.upgrade()) {
             let mut queue = lock(&queue);
-            queue.ended = true;
+            queue.has_ended = true;
             queue.wake();
         }
     }
@@ -153,7 +153,7 @@ impl Stream for Events {
         let mut queue = lock(&self.queue);
         match queue.pop() {
             Some(event) => Poll::Ready(Some(event)),
-            None if queue.ended => Poll::Ready(None),
+            None if queue.has_ended => Poll::Ready(None),
             None => {
                 queue.waker = Some(cx.waker().clone());
                 Poll::Pending
@@ -180,7 +180,7 @@ struct Queue {
     progress: OrderedMap<String, (u64, u64)>,
     status_changed: bool,
     presence_changed: bool,
-    ended: bool,
+    has_ended: bool,
     waker: Option<Waker>,
 }
 
@@ -195,7 +195,7 @@ impl Queue {
             NodeEvent::Changed { revision, changes } => {
                 // These changes have a later revision.
                 self.unwatched = None;
-                if self.changes.len() < BATCHES_WAITING_MAX {
+                if self.changes.len() < QUEUED_BATCHES_MAX {
                     self.changes.push_back((*revision, changes.clone()));
                 } else {
                     self.merge(*revision, changes);
@@ -207,7 +207,7 @@ impl Queue {
                 self.progress.insert(peer.clone(), (*done, *expected));
             }
             NodeEvent::Forked(_) | NodeEvent::SessionFailed { .. } | NodeEvent::StorageFailed(_) => {
-                if self.failures.len() == FAILURES_WAITING_MAX {
+                if self.failures.len() == QUEUED_FAILURES_MAX {
                     self.failures.pop_front();
                 }
                 self.failures.push_back(event.clone());
@@ -231,14 +231,17 @@ impl Queue {
         };
         *last_revision = revision;
         if self.merged.is_empty() {
-            self.merged
-                .extend(last.iter().enumerate().map(|(at, change)| (change.key.clone(), at)));
+            self.merged.extend(
+                last.iter()
+                    .enumerate()
+                    .map(|(index, change)| (change.key.clone(), index)),
+            );
         }
         for change in changes {
             match self.merged.get(&change.key) {
-                Some(&at) => {
-                    let previous = last[at].previous.take();
-                    last[at] = Change {
+                Some(&index) => {
+                    let previous = last[index].previous.take();
+                    last[index] = Change {
                         previous,
                         ..change.clone()
                     };
@@ -313,11 +316,11 @@ mod tests {
 
     #[test]
     fn delivers_each_batch_separately_to_a_subscriber_that_keeps_up() {
-        let mut audience = Subscribers::default();
-        let mut events = audience.join(None);
+        let mut subscribers = Subscribers::default();
+        let mut events = subscribers.subscribe(None);
         let event = |byte: u8| changed(byte.into(), [change("k", None, Some(byte))]);
         for byte in 0..3 {
-            audience.tell(&event(byte));
+            subscribers.notify(&event(byte));
         }
         for byte in 0..3 {
             assert_eq!(take(&mut events), Some(event(byte)));
@@ -327,22 +330,22 @@ mod tests {
 
     #[test]
     fn merges_changes_for_a_slow_subscriber_without_losing_any() {
-        let mut audience = Subscribers::default();
-        let mut events = audience.join(None);
+        let mut subscribers = Subscribers::default();
+        let mut events = subscribers.subscribe(None);
         let filler = changed(1, [change("filler", None, None)]);
-        for _ in 0..BATCHES_WAITING_MAX - 1 {
-            audience.tell(&filler);
+        for _ in 0..QUEUED_BATCHES_MAX - 1 {
+            subscribers.notify(&filler);
         }
-        audience.tell(&changed(2, [change("a", Some(0), Some(1)), change("b", None, Some(7))]));
-        audience.tell(&changed(3, [change("a", Some(1), Some(2))]));
-        audience.tell(&changed(4, [change("c", Some(3), None), change("a", Some(2), None)]));
-        assert_eq!(lock(&events.queue).changes.len(), BATCHES_WAITING_MAX);
+        subscribers.notify(&changed(2, [change("a", Some(0), Some(1)), change("b", None, Some(7))]));
+        subscribers.notify(&changed(3, [change("a", Some(1), Some(2))]));
+        subscribers.notify(&changed(4, [change("c", Some(3), None), change("a", Some(2), None)]));
+        assert_eq!(lock(&events.queue).changes.len(), QUEUED_BATCHES_MAX);
 
-        for _ in 0..BATCHES_WAITING_MAX - 1 {
+        for _ in 0..QUEUED_BATCHES_MAX - 1 {
             assert_eq!(take(&mut events).as_ref(), Some(&filler));
         }
         let last = changed(5, [change("a", None, Some(9))]);
-        audience.tell(&last);
+        subscribers.notify(&last);
         let merged = [
             change("a", Some(0), None),
             change("b", None, Some(7)),
@@ -354,50 +357,50 @@ mod tests {
 
     #[test]
     fn counts_changes_that_are_not_watched() {
-        let mut audience = Subscribers::default();
+        let mut subscribers = Subscribers::default();
         let watched = WatchedPrefixes::default();
-        let mut events = audience.join(Some(watched.clone()));
+        let mut events = subscribers.subscribe(Some(watched.clone()));
         let event = |revision, key| changed(revision, [change(key, None, Some(1))]);
         for revision in 1..=3 {
-            audience.tell(&event(revision, "a/1"));
+            subscribers.notify(&event(revision, "a/1"));
         }
         assert_eq!(take(&mut events), None);
         assert!(events.has_unwatched());
         assert_eq!(events.take_unwatched(), Some(3));
         assert_eq!(events.take_unwatched(), None);
         watched.set(vec!["b/".into(), "a/".into()]);
-        audience.tell(&event(4, "c"));
-        audience.tell(&event(5, "a/1"));
+        subscribers.notify(&event(4, "c"));
+        subscribers.notify(&event(5, "a/1"));
         assert_eq!(take(&mut events), Some(event(5, "a/1")));
         assert_eq!(events.take_unwatched(), None, "an earlier revision says nothing");
         let mut conflict = change("c", None, Some(1));
         conflict.siblings = 2;
-        audience.tell(&changed(6, [conflict.clone()]));
+        subscribers.notify(&changed(6, [conflict.clone()]));
         assert_eq!(take(&mut events), Some(changed(6, [conflict])));
     }
 
     #[test]
     fn merges_status_and_progress_events_and_keeps_the_newest_failures() {
-        let mut audience = Subscribers::default();
-        let mut events = audience.join(None);
+        let mut subscribers = Subscribers::default();
+        let mut events = subscribers.subscribe(None);
         let failure = |n: usize| NodeEvent::SessionFailed {
             peer: n.to_string(),
             error: SessionError::WrongStore,
         };
-        for n in 0..FAILURES_WAITING_MAX + 3 {
-            audience.tell(&NodeEvent::StatusChanged);
-            audience.tell(&NodeEvent::PresenceChanged);
-            audience.tell(&NodeEvent::Progress {
+        for n in 0..QUEUED_FAILURES_MAX + 3 {
+            subscribers.notify(&NodeEvent::StatusChanged);
+            subscribers.notify(&NodeEvent::PresenceChanged);
+            subscribers.notify(&NodeEvent::Progress {
                 peer: "p".into(),
                 done: n as u64,
                 expected: 100,
             });
-            audience.tell(&failure(n));
+            subscribers.notify(&failure(n));
         }
-        for n in 3..FAILURES_WAITING_MAX + 3 {
+        for n in 3..QUEUED_FAILURES_MAX + 3 {
             assert_eq!(take(&mut events), Some(failure(n)));
         }
-        let done = (FAILURES_WAITING_MAX + 2) as u64;
+        let done = (QUEUED_FAILURES_MAX + 2) as u64;
         assert_eq!(
             take(&mut events),
             Some(NodeEvent::Progress {
@@ -413,12 +416,12 @@ mod tests {
 
     #[test]
     fn ends_a_stream_after_the_waiting_events_and_forgets_dropped_streams() {
-        let mut audience = Subscribers::default();
-        let mut events = audience.join(None);
-        drop(audience.join(None));
-        audience.tell(&NodeEvent::StatusChanged);
-        assert_eq!(audience.listeners.len(), 1);
-        audience.end();
+        let mut subscribers = Subscribers::default();
+        let mut events = subscribers.subscribe(None);
+        drop(subscribers.subscribe(None));
+        subscribers.notify(&NodeEvent::StatusChanged);
+        assert_eq!(subscribers.queues.len(), 1);
+        subscribers.end();
         assert_eq!(events.next().now_or_never(), Some(Some(NodeEvent::StatusChanged)));
         assert_eq!(events.next().now_or_never(), Some(None));
     }

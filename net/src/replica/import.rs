@@ -15,14 +15,14 @@ use crate::{
     error::{ImportError, StoreError},
     replica::SharedReplica,
     runtime::{clock::Clock, random::random_bytes, timer::Timer, yield_now::YieldNow},
-    storage::{loading, loading::LOADED_PER_TURN},
+    storage::{loading, loading::ENTRIES_PER_TURN},
 };
 
 /// The pause when neither replica has a frame to send, because a merge or a write is in progress.
-const PAUSE: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// How long neither replica may send anything before the import is aborted.
-const TIMEOUT: Duration = Duration::from_secs(60);
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The replica that is imported. It acts as a peer of the store's replica.
 struct ImportPeer {
@@ -35,14 +35,14 @@ struct ImportPeer {
 
 /// How many bytes of a file are checked or loaded before yielding: some milliseconds of work, even
 /// in a slow browser.
-const READ_PER_TURN: usize = 512 * 1024;
+const READ_BYTES_PER_TURN: usize = 512 * 1024;
 
 /// Loads the replica in an exported file, to merge it into a replica of `store`. It never writes.
 pub(crate) async fn read(file: Vec<u8>, store: StoreId) -> Result<Replica, ImportError> {
     let mut yield_now = YieldNow::default();
     let mut import = Import::new(file).map_err(ImportError::File)?;
-    while !import.check(READ_PER_TURN).map_err(ImportError::File)? {
-        yield_now.take().await;
+    while !import.check(READ_BYTES_PER_TURN).map_err(ImportError::File)? {
+        yield_now.wait().await;
     }
     let (id, records) = import.records().map_err(ImportError::File)?;
     let seed = random_bytes().map_err(|error| ImportError::System {
@@ -59,9 +59,9 @@ pub(crate) async fn read(file: Vec<u8>, store: StoreId) -> Result<Replica, Impor
     for (key, record) in records {
         entries += opening.take(key, record).map_err(ImportError::Replica)?;
         bytes += record.len();
-        if entries >= LOADED_PER_TURN || bytes >= READ_PER_TURN {
+        if entries >= ENTRIES_PER_TURN || bytes >= READ_BYTES_PER_TURN {
             (entries, bytes) = (0, 0);
-            yield_now.take().await;
+            yield_now.wait().await;
         }
     }
     let opened = loading::finish(opening).await.map_err(ImportError::Replica)?;
@@ -95,14 +95,14 @@ impl ImportPeer {
     async fn merge_into(&mut self, store: &SharedReplica) -> Result<(), StoreError> {
         let mut yield_now = YieldNow::default();
         let mut timer = Timer::default();
-        let mut moved_at = store.now();
-        self.feed(Input::PeerUp { peer: self.peer }, moved_at);
+        let mut progressed_at = store.now();
+        self.feed(Input::PeerUp { peer: self.peer }, progressed_at);
         // The import is complete once the store has applied every event of the file.
         while !store.read(|replica| replica.vector().dominates(self.replica.vector())) {
             let now = store.now();
-            let mut moved = false;
+            let mut has_progressed = false;
             while let Some(frame) = self.frames.pop_front() {
-                moved = true;
+                has_progressed = true;
                 let peer = self.peer;
                 store.feed_import(Input::Received { peer, frame });
             }
@@ -111,17 +111,17 @@ impl ImportPeer {
                 return Err(StoreError::MergeFailed);
             }
             for frame in store.import_frames(self.peer)? {
-                moved = true;
+                has_progressed = true;
                 self.feed(Input::Received { peer: self.peer, frame }, now);
             }
             self.feed(Input::Drained { peer: self.peer }, now);
             if self.replica.poll_timeout().is_some_and(|at| at <= now) {
                 self.feed(Input::Tick, now);
             }
-            if moved {
-                moved_at = now;
-                yield_now.take().await;
-            } else if now > moved_at + TIMEOUT {
+            if has_progressed {
+                progressed_at = now;
+                yield_now.wait().await;
+            } else if now > progressed_at + STALL_TIMEOUT {
                 return Err(StoreError::MergeFailed);
             } else {
                 wait(&mut timer, now).await;
@@ -148,6 +148,6 @@ impl ImportPeer {
 }
 
 async fn wait(timer: &mut Timer, now: Timestamp) {
-    timer.set(Some(now + PAUSE), now);
+    timer.set(Some(now + POLL_INTERVAL), now);
     poll_fn(|cx| timer.poll(cx)).await;
 }

@@ -17,7 +17,7 @@ use crate::storage::{
 /// About how many bytes of the values that one read has loaded are kept in memory. The replica
 /// hashes each of them in one step. After a long read, such as an export, that would block a tab's
 /// thread for seconds, and evict values that are used more often.
-const KEPT_BYTES: usize = 1024 * 1024;
+const CACHED_BYTES_PER_READ: usize = 1024 * 1024;
 
 impl SharedReplica {
     /// Calls `read` and returns its result if all values that it needed were in memory or in
@@ -28,20 +28,20 @@ impl SharedReplica {
         values: &mut Values,
     ) -> Option<T> {
         let mut state = self.lock();
-        let whole = read(&state.replica, values);
+        let result = read(&state.replica, values);
         if !values.missing.is_empty() {
             values.used.clear();
             return None;
         }
         state.replica.touch(&values.used);
         if !values.read.is_empty() {
-            let mut room = KEPT_BYTES;
+            let mut budget = CACHED_BYTES_PER_READ;
             let values = std::mem::take(&mut values.read).into_iter();
             let values = values.filter(|(_, value)| {
                 let Some(value) = value else { return true };
-                let is_kept = room > 0;
-                room = room.saturating_sub(value.len());
-                is_kept
+                let is_cached = budget > 0;
+                budget = budget.saturating_sub(value.len());
+                is_cached
             });
             let values = values.collect();
             state.feed(Input::Loaded { peer: None, values });
@@ -49,36 +49,33 @@ impl SharedReplica {
             // send.
             self.node.wake();
         }
-        Some(whole)
+        Some(result)
     }
 
     /// Reads values from the storage.
-    pub(crate) fn load(
-        &self,
-        absent: Vec<ValueRef>,
-    ) -> impl Future<Output = Result<Vec<Loaded>, StorageError>> + use<> {
-        reads::load(self.lock().reader(), absent)
+    pub(crate) fn load(&self, refs: Vec<ValueRef>) -> impl Future<Output = Result<Vec<Loaded>, StorageError>> + use<> {
+        reads::load(self.lock().reader(), refs)
     }
 
     /// Has the replica ask peers for values that the storage does not have. Resolves when the
     /// values are here, or when no linked peer has them.
     pub(crate) fn fetch(&self, dots: Vec<Dot>) -> impl Future<Output = ()> + use<> {
-        let answer = {
+        let receiver = {
             let mut state = self.lock();
             let values = dots.iter().map(|dot| (*dot, None)).collect();
             state.feed(Input::Loaded { peer: None, values });
             state.feed(Input::Await { dots: dots.clone() });
-            state.wait_for(Lacking::Some(dots))
+            state.wait_for(Awaited::Some(dots))
         };
         self.node.wake();
         // The sender is dropped when the wait is over, so there is no value to return.
-        answer.map(drop)
+        receiver.map(drop)
     }
 
     /// Resolves when all values that are being fetched are here, or when no linked peer has the
     /// rest.
     pub(crate) fn fetch_all(&self) -> impl Future<Output = ()> + use<> {
-        self.lock().wait_for(Lacking::All).map(drop)
+        self.lock().wait_for(Awaited::All).map(drop)
     }
 
     /// Takes the requested loads, for the node to run.
@@ -88,8 +85,8 @@ impl SharedReplica {
 
     /// Handles the values that a load has read for a session. `None` stands for a value that the
     /// storage does not have.
-    pub(crate) fn loaded(&self, peer: Peer, loaded: Vec<Loaded>) {
-        let values = loaded.into_iter().map(|(absent, value)| (absent.dot, value));
+    pub(crate) fn on_loaded(&self, peer: Peer, loaded: Vec<Loaded>) {
+        let values = loaded.into_iter().map(|(value_ref, value)| (value_ref.dot, value));
         let (peer, values) = (Some(peer), values.collect());
         self.feed(Input::Loaded { peer, values });
     }
@@ -97,7 +94,7 @@ impl SharedReplica {
 
 /// The values that a reader waits for.
 #[derive(Debug)]
-pub(super) enum Lacking {
+pub(super) enum Awaited {
     /// The values of these entries.
     Some(Vec<Dot>),
     /// All values that are being fetched.
@@ -105,25 +102,25 @@ pub(super) enum Lacking {
 }
 
 impl State {
-    fn wait_for(&mut self, lacking: Lacking) -> oneshot::Receiver<()> {
-        let (reader, answer) = oneshot::channel();
-        self.readers.push((lacking, reader));
-        self.answer_readers();
-        answer
+    fn wait_for(&mut self, awaited: Awaited) -> oneshot::Receiver<()> {
+        let (sender, receiver) = oneshot::channel();
+        self.value_waiters.push((awaited, sender));
+        self.wake_value_waiters();
+        receiver
     }
 
     /// Resolves the readers whose values have arrived, or that no linked peer has.
-    pub(super) fn answer_readers(&mut self) {
+    pub(super) fn wake_value_waiters(&mut self) {
         let replica = &self.replica;
-        self.readers.retain(|(lacking, _)| match lacking {
-            Lacking::Some(dots) => dots.iter().any(|dot| replica.is_awaited(dot)),
-            Lacking::All => replica.is_fetching(),
+        self.value_waiters.retain(|(awaited, _)| match awaited {
+            Awaited::Some(dots) => dots.iter().any(|dot| replica.is_awaited(dot)),
+            Awaited::All => replica.is_fetching(),
         });
     }
 
-    pub(super) fn load(&mut self, peer: Peer, absent: Vec<ValueRef>) {
+    pub(super) fn load(&mut self, peer: Peer, refs: Vec<ValueRef>) {
         let reader = self.reader();
-        self.loads.push_back(Load { peer, absent, reader });
+        self.loads.push_back(Load { peer, refs, reader });
     }
 
     fn reader(&self) -> Option<Arc<dyn StorageReader>> {

@@ -17,7 +17,7 @@ use gossipstore_core::{
 };
 use libp2p::PeerId;
 
-use super::{Linked, PathReport, Phase, SharedReplica, State};
+use super::{LinkedPeer, PathReport, Phase, SharedReplica, State};
 use crate::{error::StoreError, replica::events::NodeEvent, runtime::yield_now::YieldNow};
 
 /// What waits for a replica in this process.
@@ -35,7 +35,7 @@ impl LocalPeer {
         self.wake();
     }
 
-    pub(super) fn hear(&mut self, message: &[u8]) {
+    pub(super) fn send_gossip(&mut self, message: &[u8]) {
         if let Some(messages) = &mut self.messages {
             messages.push_back(message.into());
             self.wake();
@@ -92,7 +92,7 @@ impl SharedReplica {
 
     /// Returns whether the store's replica has refused one of its frames.
     pub(crate) fn import_failed(&self, peer: Peer) -> bool {
-        self.lock().faults.contains(&peer)
+        self.lock().violations.contains(&peer)
     }
 
     /// Removes an imported replica.
@@ -100,7 +100,7 @@ impl SharedReplica {
         let mut state = self.lock();
         state.feed(Input::PeerDown { peer });
         state.locals.remove(&peer);
-        state.faults.retain(|other| *other != peer);
+        state.violations.retain(|other| *other != peer);
         drop(state);
         self.node.wake();
     }
@@ -160,7 +160,7 @@ impl LocalConnection {
                 target.receive(sender, Input::Gossiped { peer, message });
             }
             source.receive(peer, Input::Drained { peer });
-            yield_now.take().await;
+            yield_now.wait().await;
         }
     }
 
@@ -171,7 +171,7 @@ impl LocalConnection {
     }
 }
 
-type Waiting = (VecDeque<Vec<u8>>, VecDeque<Vec<u8>>);
+type FramesAndMessages = (VecDeque<Vec<u8>>, VecDeque<Vec<u8>>);
 
 impl SharedReplica {
     fn add_member(&self) -> Result<Peer, StoreError> {
@@ -179,7 +179,7 @@ impl SharedReplica {
             messages: Some(VecDeque::new()),
             ..LocalPeer::default()
         })?;
-        let linked = Linked::new(PeerId::random(), PathReport::LOCAL);
+        let linked = LinkedPeer::new(PeerId::random(), PathReport::LOCAL);
         self.peer_up(peer, linked);
         self.node.wake();
         Ok(peer)
@@ -197,7 +197,7 @@ impl SharedReplica {
 
     /// Takes the frames and messages for a replica in this process, as soon as there are some.
     /// `None` if it was removed, or if the store is closed and nothing is left.
-    fn poll_local(&self, peer: Peer, cx: &mut Context<'_>) -> Poll<Option<Waiting>> {
+    fn poll_local(&self, peer: Peer, cx: &mut Context<'_>) -> Poll<Option<FramesAndMessages>> {
         let mut state = self.lock();
         let phase = state.phase;
         // A store that is being closed still sends its last writes.
@@ -234,7 +234,7 @@ impl SharedReplica {
         };
         linked.bytes_in += bytes as u64;
         state.feed(input);
-        state.subscribers.tell(&NodeEvent::StatusChanged);
+        state.subscribers.notify(&NodeEvent::StatusChanged);
         drop(state);
         self.node.wake();
     }

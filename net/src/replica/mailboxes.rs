@@ -16,17 +16,16 @@ use crate::{
 pub(crate) struct MailboxReport {
     pub(crate) relay: String,
     /// The events in the mailbox. `None` until it has been read.
-    pub(crate) held: Option<Arc<VersionVector>>,
+    pub(crate) stored: Option<Arc<VersionVector>>,
     pub(crate) error: Option<String>,
 }
 
 impl SharedReplica {
-    /// Updates the status of the mailboxes.
-    pub(crate) fn show_mailboxes(&self, mailboxes: Vec<MailboxReport>) {
+    pub(crate) fn set_mailbox_status(&self, mailboxes: Vec<MailboxReport>) {
         let mut state = self.lock();
         if state.phase == Phase::Open && state.mailboxes != mailboxes {
             state.mailboxes = mailboxes;
-            state.subscribers.tell(&NodeEvent::StatusChanged);
+            state.subscribers.notify(&NodeEvent::StatusChanged);
         }
     }
 
@@ -47,12 +46,12 @@ impl SharedReplica {
     }
 
     /// Asks the node to use these relays beside those of the options.
-    pub(crate) fn refer(&self, relays: Vec<RelayAddress>) {
+    pub(crate) fn set_referred(&self, relays: Vec<RelayAddress>) {
         self.lock().referred = Some(relays);
         self.node.wake();
     }
 
-    /// Takes the last list of [`Self::refer`].
+    /// Takes the last list of [`Self::set_referred`].
     pub(crate) fn take_referred(&self) -> Option<Vec<RelayAddress>> {
         self.lock().referred.take()
     }
@@ -61,13 +60,14 @@ impl SharedReplica {
 impl State {
     pub(super) fn mailbox_status(&self) -> Vec<MailboxStatus> {
         // A long write is pending before the vector covers it.
-        let holds_all = |held: &VersionVector| self.replica.pending() == 0 && held.dominates(self.replica.vector());
+        let is_complete =
+            |stored: &VersionVector| self.replica.pending() == 0 && stored.dominates(self.replica.vector());
         let status = |mailbox: &MailboxReport| MailboxStatus {
             relay: mailbox.relay.clone(),
-            state: match &mailbox.held {
+            state: match &mailbox.stored {
                 _ if mailbox.error.is_some() => MailboxState::Waiting,
                 None => MailboxState::Reading,
-                Some(held) if holds_all(held) => MailboxState::Saved,
+                Some(stored) if is_complete(stored) => MailboxState::Saved,
                 Some(_) => MailboxState::Saving,
             },
             error: mailbox.error.clone(),
@@ -77,17 +77,17 @@ impl State {
 
     /// Returns the number of this device's events that no mailbox holds, or 0 without mailboxes.
     /// Until a mailbox has been read, these are the events that were not delivered to anybody.
-    pub(super) fn not_uploaded(&self) -> usize {
+    pub(super) fn not_uploaded_count(&self) -> usize {
         if self.mailboxes.is_empty() {
             return 0;
         }
         let missing = |(author, delivery): (AuthorId, Delivery)| {
-            let held = self.mailboxes.iter().filter_map(|mailbox| mailbox.held.as_ref());
-            let held = held.map(|held| held.get(&author)).max();
+            let stored = self.mailboxes.iter().filter_map(|mailbox| mailbox.stored.as_ref());
+            let stored = stored.map(|stored| stored.get(&author)).max();
             self.replica
                 .vector()
                 .get(&author)
-                .saturating_sub(held.unwrap_or(delivery.delivered()))
+                .saturating_sub(stored.unwrap_or(delivery.delivered()))
         };
         let events = self.replica.store().own_authors().iter().map(missing);
         usize::try_from(events.fold(0, u64::saturating_add)).unwrap_or(usize::MAX)

@@ -31,10 +31,10 @@ use gossipstore_core::{
 };
 use web_time::Instant;
 
-use self::{loads::Lacking, local_peers::LocalPeer, mailboxes::MailboxReport, outgoing::OutgoingQueue};
+use self::{loads::Awaited, local_peers::LocalPeer, mailboxes::MailboxReport, outgoing::OutgoingQueue};
 pub(crate) use self::{
     outgoing::Outgoing,
-    status::{Linked, PathReport},
+    status::{LinkedPeer, PathReport},
 };
 use crate::{
     error::StoreError,
@@ -73,7 +73,7 @@ pub(crate) struct StorageAccess {
 }
 
 impl StorageAccess {
-    pub(crate) fn to(storage: &dyn Storage) -> Self {
+    pub(crate) fn new(storage: &dyn Storage) -> Self {
         Self {
             kind: storage.kind(),
             reader: storage.reader().into(),
@@ -92,19 +92,19 @@ struct State {
     /// Values that have to be read from the storage.
     loads: VecDeque<Load>,
     /// Readers that wait for values to be fetched from peers.
-    readers: Vec<(Lacking, oneshot::Sender<()>)>,
+    value_waiters: Vec<(Awaited, oneshot::Sender<()>)>,
     /// Why nothing can be stored at present, or why the data is in memory only.
     storage_problem: Option<StorageFailure>,
     last_batch: Option<BatchId>,
     phase: Phase,
     next_command: u64,
     replies: HashMap<CommandId, oneshot::Sender<Result<(), StoreError>>>,
-    closers: Vec<oneshot::Sender<()>>,
+    close_waiters: Vec<oneshot::Sender<()>>,
     outgoing: OutgoingQueue,
     subscribers: Subscribers,
     /// How often visible data has changed.
     revision: u64,
-    peers: OrderedMap<Peer, Linked>,
+    peers: OrderedMap<Peer, LinkedPeer>,
     /// The replicas in this process that are linked without a network.
     locals: OrderedMap<Peer, LocalPeer>,
     last_local: Peer,
@@ -114,11 +114,12 @@ struct State {
     referred: Option<Vec<RelayAddress>>,
     refused: Refusals,
     /// The senders of refused frames, until the node takes them with
-    /// [`SharedReplica::take_faults`]. At most one entry for each frame received between two calls.
-    faults: Vec<Peer>,
+    /// [`SharedReplica::take_violations`]. At most one entry for each frame received between two
+    /// calls.
+    violations: Vec<Peer>,
     network_changed: bool,
     /// The tick of the replica for which the node's timer is set.
-    awaited: Option<Timestamp>,
+    armed_timeout: Option<Timestamp>,
 }
 
 impl SharedReplica {
@@ -136,13 +137,13 @@ impl SharedReplica {
                 storage,
                 batches: Vec::new(),
                 loads: VecDeque::new(),
-                readers: Vec::new(),
+                value_waiters: Vec::new(),
                 storage_problem: None,
                 last_batch: None,
                 phase: Phase::Open,
                 next_command: 0,
                 replies: HashMap::new(),
-                closers: Vec::new(),
+                close_waiters: Vec::new(),
                 outgoing: OutgoingQueue::default(),
                 subscribers: Subscribers::default(),
                 revision: 0,
@@ -150,12 +151,12 @@ impl SharedReplica {
                 locals: OrderedMap::new(),
                 last_local: Peer(u64::MAX),
                 refused: Refusals::default(),
-                faults: Vec::new(),
+                violations: Vec::new(),
                 relays,
                 mailboxes: Vec::new(),
                 referred: None,
                 network_changed: false,
-                awaited: None,
+                armed_timeout: None,
             }),
             node: AtomicWaker::new(),
         }
@@ -168,7 +169,7 @@ impl SharedReplica {
         command: Command,
         call: Option<RequestId>,
     ) -> impl Future<Output = Result<(), StoreError>> + 'static {
-        let (reply, answer) = oneshot::channel();
+        let (reply, receiver) = oneshot::channel();
         let mut state = self.lock();
         // If the store is not open, `reply` is dropped here and the caller gets
         // `StoreError::Closed`.
@@ -187,7 +188,7 @@ impl SharedReplica {
             }
         }
         drop(state);
-        async move { answer.await.unwrap_or(Err(StoreError::Closed)) }
+        async move { receiver.await.unwrap_or(Err(StoreError::Closed)) }
     }
 
     pub(crate) fn read<T>(&self, read: impl FnOnce(&Replica) -> T) -> T {
@@ -195,7 +196,7 @@ impl SharedReplica {
     }
 
     /// Gives the replica an input that has no reply. Fails if the store is not open.
-    pub(crate) fn tell(&self, input: Input) -> Result<(), StoreError> {
+    pub(crate) fn try_feed(&self, input: Input) -> Result<(), StoreError> {
         {
             let mut state = self.lock();
             if state.phase != Phase::Open {
@@ -211,9 +212,9 @@ impl SharedReplica {
         self.lock().revision
     }
 
-    pub(crate) fn listen(&self, watched: Option<WatchedPrefixes>) -> Events {
+    pub(crate) fn subscribe(&self, watched: Option<WatchedPrefixes>) -> Events {
         let mut state = self.lock();
-        let events = state.subscribers.join(watched);
+        let events = state.subscribers.subscribe(watched);
         if state.phase == Phase::Closed {
             state.subscribers.end();
         }
@@ -230,7 +231,7 @@ impl SharedReplica {
     }
 
     pub(crate) fn close(&self) -> impl Future<Output = ()> + 'static {
-        let (closer, closed) = oneshot::channel();
+        let (waiter, closed) = oneshot::channel();
         {
             let mut state = self.lock();
             if state.phase == Phase::Open {
@@ -238,7 +239,7 @@ impl SharedReplica {
                 state.locals.values_mut().for_each(LocalPeer::wake);
             }
             if state.phase != Phase::Closed {
-                state.closers.push(closer);
+                state.close_waiters.push(waiter);
             }
         }
         self.node.wake();
@@ -259,7 +260,7 @@ impl SharedReplica {
             state.phase = Phase::Superseded;
             state.locals.values_mut().for_each(LocalPeer::wake);
             state.outgoing.clear();
-            state.readers.clear();
+            state.value_waiters.clear();
             for (_, reply) in state.replies.drain() {
                 // An error means that the caller has dropped its future.
                 let _ = reply.send(Err(StoreError::Superseded));
@@ -282,36 +283,36 @@ impl SharedReplica {
 
     /// Like [`Self::feed`], for an input that comes from a peer or continues its work. Returns the
     /// cost, which counts towards the peer's rate limit.
-    pub(crate) fn feed_of(&self, peer: Peer, input: Input) -> Cost {
+    pub(crate) fn feed_from(&self, peer: Peer, input: Input) -> Cost {
         let mut state = self.lock();
-        let (begun, staged) = (Instant::now(), state.replica.staged_bytes(peer));
+        let (start, staged) = (Instant::now(), state.replica.staged_bytes(peer));
         state.feed(input);
         Cost {
             bytes: state.replica.staged_bytes(peer).saturating_sub(staged),
-            work: begun.elapsed(),
+            work: start.elapsed(),
         }
     }
 
     /// Returns the sender of each frame that the replica has refused since the last call. The
     /// replica may refuse an input long after it was given.
-    pub(crate) fn take_faults(&self) -> Vec<Peer> {
+    pub(crate) fn take_violations(&self) -> Vec<Peer> {
         let state = &mut *self.lock();
         let locals = &state.locals;
-        let of_members = state.faults.extract_if(.., |peer| !locals.contains_key(peer));
-        of_members.collect()
+        let from_members = state.violations.extract_if(.., |peer| !locals.contains_key(peer));
+        from_members.collect()
     }
 
     /// Returns when the replica needs its next [`Input::Tick`].
-    pub(crate) fn timeout(&self) -> Option<Timestamp> {
+    pub(crate) fn poll_timeout(&self) -> Option<Timestamp> {
         self.lock().replica.poll_timeout()
     }
 
-    /// As [`Self::timeout`], for the timer of the node. The node is woken if the replica needs an
-    /// earlier tick later on.
-    pub(crate) fn timeout_to_wait_for(&self) -> Option<Timestamp> {
+    /// As [`Self::poll_timeout`], for the timer of the node. The node is woken if the replica needs
+    /// an earlier tick later on.
+    pub(crate) fn arm_timeout(&self) -> Option<Timestamp> {
         let state = &mut *self.lock();
-        state.awaited = state.replica.poll_timeout();
-        state.awaited
+        state.armed_timeout = state.replica.poll_timeout();
+        state.armed_timeout
     }
 
     /// Returns whether the replica has unfinished work, which it continues at the next
@@ -337,25 +338,25 @@ impl SharedReplica {
     }
 
     /// Returns whether a caller has reported a network change since the last call.
-    pub(crate) fn has_network_changed(&self) -> bool {
+    pub(crate) fn take_network_change(&self) -> bool {
         std::mem::take(&mut self.lock().network_changed)
     }
 
     /// Registers the node's waker, then returns whether there is already work to do.
-    pub(crate) fn poll_work(&self, cx: &mut Context<'_>, knows_of_closing: bool) -> bool {
+    pub(crate) fn poll_work(&self, cx: &mut Context<'_>, is_leaving: bool) -> bool {
         self.node.register(cx.waker());
         let state = self.lock();
         // While the node is leaving the network, the replica gets no ticks.
         let needs_tick = || state.needs_earlier_tick() || state.referred.is_some() || state.phase != Phase::Open;
-        state.has_work() || !knows_of_closing && needs_tick()
+        state.has_work() || !is_leaving && needs_tick()
     }
 
     /// Adds a peer to the status. The replica opens a session with it.
-    pub(crate) fn peer_up(&self, peer: Peer, linked: Linked) {
+    pub(crate) fn peer_up(&self, peer: Peer, linked: LinkedPeer) {
         let mut state = self.lock();
         state.peers.insert(peer, linked);
         state.feed(Input::PeerUp { peer });
-        state.subscribers.tell(&NodeEvent::StatusChanged);
+        state.subscribers.notify(&NodeEvent::StatusChanged);
     }
 
     /// Removes a peer. `has_left` says whether the other end closed the connection.
@@ -366,11 +367,11 @@ impl SharedReplica {
             false => Input::PeerDown { peer },
         });
         state.peers.remove(&peer);
-        state.subscribers.tell(&NodeEvent::StatusChanged);
+        state.subscribers.notify(&NodeEvent::StatusChanged);
     }
 
     /// Handles the end of the node: all pending futures resolve and all event streams end.
-    pub(crate) fn ended(&self) {
+    pub(crate) fn on_node_ended(&self) {
         let mut state = self.lock();
         state.phase = Phase::Closed;
         state.peers.clear();
@@ -378,9 +379,9 @@ impl SharedReplica {
         state.mailboxes.clear();
         state.outgoing.clear();
         state.replies.clear();
-        state.readers.clear();
-        state.closers.clear();
-        state.subscribers.tell(&NodeEvent::StatusChanged);
+        state.value_waiters.clear();
+        state.close_waiters.clear();
+        state.subscribers.notify(&NodeEvent::StatusChanged);
         state.subscribers.end();
     }
 
@@ -404,7 +405,7 @@ impl State {
 
     fn needs_earlier_tick(&self) -> bool {
         let next = self.replica.poll_timeout();
-        next.is_some_and(|next| self.awaited.is_none_or(|awaited| next < awaited))
+        next.is_some_and(|next| self.armed_timeout.is_none_or(|armed_timeout| next < armed_timeout))
     }
 
     fn feed(&mut self, input: Input) {
@@ -422,7 +423,7 @@ impl State {
                     // Peers that are linked later receive the transaction in a session.
                     Output::Broadcast { .. } if self.peers.is_empty() => {}
                     Output::Broadcast { message } => {
-                        self.locals.values_mut().for_each(|local| local.hear(&message));
+                        self.locals.values_mut().for_each(|local| local.send_gossip(&message));
                         if self.peers.keys().any(|peer| !self.locals.contains_key(peer)) {
                             self.outgoing.push(Outgoing::Broadcast { message });
                         }
@@ -446,20 +447,21 @@ impl State {
             }
         }
         if self.replica.pending() != pending {
-            self.subscribers.tell(&NodeEvent::StatusChanged);
+            self.subscribers.notify(&NodeEvent::StatusChanged);
         }
-        self.answer_readers();
+        self.wake_value_waiters();
     }
 
     fn emit(&mut self, event: Event) {
-        let told = match event {
+        let node_event = match event {
             Event::Changed(changes) => {
                 self.revision += 1;
                 let revision = self.revision;
                 Some(NodeEvent::Changed { revision, changes })
             }
             Event::Progress { peer, done, expected } => {
-                self.name(peer).map(|peer| NodeEvent::Progress { peer, done, expected })
+                self.peer_name(peer)
+                    .map(|peer| NodeEvent::Progress { peer, done, expected })
             }
             Event::Received { .. } | Event::SyncChanged { .. } => Some(NodeEvent::StatusChanged),
             Event::SiblingsDropped { key, values } => {
@@ -470,21 +472,23 @@ impl State {
             Event::PresenceChanged => Some(NodeEvent::PresenceChanged),
             Event::SessionFailed { peer, error } => {
                 if error != SessionError::Silent {
-                    self.faults.push(peer);
+                    self.violations.push(peer);
                 }
-                self.name(peer).map(|peer| NodeEvent::SessionFailed { peer, error })
+                self.peer_name(peer)
+                    .map(|peer| NodeEvent::SessionFailed { peer, error })
             }
             Event::GossipRefused { peer, error } => {
                 self.refused.messages += 1;
-                self.name(peer).map(|peer| NodeEvent::SessionFailed { peer, error })
+                self.peer_name(peer)
+                    .map(|peer| NodeEvent::SessionFailed { peer, error })
             }
         };
-        if let Some(event) = told {
-            self.subscribers.tell(&event);
+        if let Some(event) = node_event {
+            self.subscribers.notify(&event);
         }
     }
 
-    fn name(&self, peer: Peer) -> Option<String> {
+    fn peer_name(&self, peer: Peer) -> Option<String> {
         self.peers.get(&peer).map(|linked| linked.id.to_string())
     }
 }

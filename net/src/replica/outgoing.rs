@@ -7,7 +7,7 @@ use gossipstore_core::id::Peer;
 /// How many bytes of gossip messages may wait for the node: tens of thousands of small writes, or
 /// about a hundred of the largest ones that are gossiped at all. Further messages are dropped.
 /// Sessions deliver those writes, and are better suited to large amounts of data.
-const BROADCAST_BYTES_WAITING_MAX: usize = 4 * 1024 * 1024;
+const QUEUED_BROADCAST_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// Data that the node has to send.
 #[derive(PartialEq, Eq, Debug)]
@@ -21,7 +21,7 @@ pub(crate) enum Outgoing {
 /// A queue of outgoing data. The replica limits the number of frames for each peer.
 #[derive(Debug, Default)]
 pub(super) struct OutgoingQueue {
-    waiting: VecDeque<Outgoing>,
+    queue: VecDeque<Outgoing>,
     /// The total length of the waiting gossip messages.
     broadcast_bytes: usize,
 }
@@ -31,16 +31,16 @@ impl OutgoingQueue {
     pub(super) fn push(&mut self, outgoing: Outgoing) {
         if let Outgoing::Broadcast { message } = &outgoing {
             let bytes = self.broadcast_bytes + message.len();
-            if bytes > BROADCAST_BYTES_WAITING_MAX {
+            if bytes > QUEUED_BROADCAST_BYTES_MAX {
                 return;
             }
             self.broadcast_bytes = bytes;
         }
-        self.waiting.push_back(outgoing);
+        self.queue.push_back(outgoing);
     }
 
     pub(super) fn pop(&mut self) -> Option<Outgoing> {
-        let next = self.waiting.pop_front();
+        let next = self.queue.pop_front();
         if let Some(Outgoing::Broadcast { message }) = &next {
             self.broadcast_bytes -= message.len();
         }
@@ -48,7 +48,7 @@ impl OutgoingQueue {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.waiting.is_empty()
+        self.queue.is_empty()
     }
 
     pub(super) fn clear(&mut self) {
@@ -67,7 +67,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        replica::{Linked, PathReport, SharedReplica},
+        replica::{LinkedPeer, PathReport, SharedReplica},
         runtime::clock::Clock,
     };
 
@@ -75,7 +75,7 @@ mod tests {
         let mut clock = Clock::new();
         let replica = Replica::new(Config::new(StoreId::from_name("list"), [1; 32]), clock.now());
         let replica = SharedReplica::new(replica, clock, None, Vec::new());
-        let linked = Linked::new(PeerId::random(), PathReport::LOCAL);
+        let linked = LinkedPeer::new(PeerId::random(), PathReport::LOCAL);
         replica.peer_up(Peer(0), linked);
         replica
     }
@@ -103,15 +103,15 @@ mod tests {
     #[test]
     fn limits_the_bytes_of_waiting_gossip_messages() {
         let replica = replica_with_a_peer();
-        let writes = 2 * BROADCAST_BYTES_WAITING_MAX / INLINE_VALUE_BYTES_MAX;
+        let writes = 2 * QUEUED_BROADCAST_BYTES_MAX / INLINE_VALUE_BYTES_MAX;
         for round in 0..3 {
             for key in 0..writes {
                 write(&replica, round * writes + key);
             }
             let bytes = broadcast_bytes(&replica);
-            assert!(bytes <= BROADCAST_BYTES_WAITING_MAX, "{bytes}");
+            assert!(bytes <= QUEUED_BROADCAST_BYTES_MAX, "{bytes}");
             assert!(
-                bytes > BROADCAST_BYTES_WAITING_MAX - 2 * INLINE_VALUE_BYTES_MAX,
+                bytes > QUEUED_BROADCAST_BYTES_MAX - 2 * INLINE_VALUE_BYTES_MAX,
                 "sent messages make room for new ones: {bytes}"
             );
         }

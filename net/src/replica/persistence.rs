@@ -31,7 +31,7 @@ impl SharedReplica {
                 let mut state = self.lock();
                 if state.storage_problem.take().is_some() {
                     state.feed(Input::StorageWorks);
-                    state.subscribers.tell(&NodeEvent::StatusChanged);
+                    state.subscribers.notify(&NodeEvent::StatusChanged);
                 }
                 if !dots.is_empty() {
                     state.feed(Input::Kept { dots });
@@ -47,18 +47,18 @@ impl SharedReplica {
                 }
             }
             StorageEvent::Failed(StorageError::Superseded) => self.supersede(),
-            StorageEvent::Failed(error) => self.storage_failed(&error),
+            StorageEvent::Failed(error) => self.on_storage_failed(&error),
         }
     }
 
     /// Handles a storage failure. If the storage is gone for good, the store continues in memory.
-    fn storage_failed(&self, error: &StorageError) {
+    fn on_storage_failed(&self, error: &StorageError) {
         tracing::warn!(%error, "a storage operation failed");
         let mut state = self.lock();
         let is_gone = matches!(error, StorageError::Gone { .. });
-        let again = if is_gone { "" } else { "; the write will be retried" };
+        let retry_note = if is_gone { "" } else { "; the write will be retried" };
         let failure = StorageFailure {
-            reason: format!("{error}{again}").into(),
+            reason: format!("{error}{retry_note}").into(),
             is_full: matches!(error, StorageError::Full { .. }),
         };
         let is_first = state.storage_problem.replace(failure.clone()).is_none();
@@ -73,8 +73,8 @@ impl SharedReplica {
             }
         }
         if is_first {
-            state.subscribers.tell(&NodeEvent::StorageFailed(failure));
+            state.subscribers.notify(&NodeEvent::StorageFailed(failure));
         }
-        state.subscribers.tell(&NodeEvent::StatusChanged);
+        state.subscribers.notify(&NodeEvent::StatusChanged);
     }
 }

@@ -33,14 +33,14 @@ impl PathReport {
 
 /// A linked peer, with the details that the status shows.
 #[derive(Debug)]
-pub(crate) struct Linked {
+pub(crate) struct LinkedPeer {
     pub(super) id: PeerId,
     report: PathReport,
     pub(crate) bytes_in: u64,
     pub(crate) bytes_out: u64,
 }
 
-impl Linked {
+impl LinkedPeer {
     pub(crate) fn new(id: PeerId, report: PathReport) -> Self {
         Self {
             id,
@@ -53,45 +53,42 @@ impl Linked {
 
 impl SharedReplica {
     /// Updates the status of a peer without an event.
-    pub(crate) fn note_peer(&self, peer: Peer, note: impl FnOnce(&mut Linked)) {
+    pub(crate) fn update_peer(&self, peer: Peer, update: impl FnOnce(&mut LinkedPeer)) {
         if let Some(linked) = self.lock().peers.get_mut(&peer) {
-            note(linked);
+            update(linked);
         }
     }
 
-    /// Updates the counters of refusals.
-    pub(crate) fn refuse(&self, note: impl FnOnce(&mut Refusals)) {
+    pub(crate) fn count_refusals(&self, update: impl FnOnce(&mut Refusals)) {
         let mut state = self.lock();
         let before = state.refused;
-        note(&mut state.refused);
+        update(&mut state.refused);
         if state.refused != before {
-            state.subscribers.tell(&NodeEvent::StatusChanged);
+            state.subscribers.notify(&NodeEvent::StatusChanged);
         }
     }
 
     /// Counts an invalid gossip message, and notifies subscribers.
-    pub(crate) fn refuse_gossip(&self, peer: Peer, error: WireError) {
+    pub(crate) fn count_invalid_gossip(&self, peer: Peer, error: WireError) {
         let error = error.into();
         self.lock().emit(Event::GossipRefused { peer, error });
     }
 
-    /// Updates the status of the relays.
-    pub(crate) fn show_relays(&self, relays: Vec<RelayStatus>) {
+    pub(crate) fn set_relay_status(&self, relays: Vec<RelayStatus>) {
         let mut state = self.lock();
         if state.relays != relays {
             state.relays = relays;
-            state.subscribers.tell(&NodeEvent::StatusChanged);
+            state.subscribers.notify(&NodeEvent::StatusChanged);
         }
     }
 
-    /// Updates the path to a peer.
-    pub(crate) fn show_path(&self, peer: Peer, report: PathReport) {
+    pub(crate) fn set_path(&self, peer: Peer, report: PathReport) {
         let mut state = self.lock();
         if let Some(linked) = state.peers.get_mut(&peer)
             && linked.report != report
         {
             linked.report = report;
-            state.subscribers.tell(&NodeEvent::StatusChanged);
+            state.subscribers.notify(&NodeEvent::StatusChanged);
         }
     }
 }
@@ -134,7 +131,7 @@ impl State {
             },
             relays: self.relays.clone(),
             mailboxes: self.mailbox_status(),
-            pending: self.replica.pending().max(self.not_uploaded()),
+            pending: self.replica.pending().max(self.not_uploaded_count()),
             refused: Refusals {
                 transactions: self.replica.early_dropped(),
                 presences: self.replica.presences().refused(),

@@ -9,19 +9,19 @@ use rand::rngs::SmallRng;
 use crate::runtime::backoff::Backoff;
 
 /// The pause after too many failures. By then the network may have changed unnoticed.
-const RESTED_AFTER: Duration = Duration::from_secs(60 * 60);
+const COOLDOWN: Duration = Duration::from_secs(60 * 60);
 
 /// When attempts are repeated.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Retries {
+pub(crate) struct RetryPolicy {
     backoff: Backoff,
     /// After this many failures, only [`Attempts::retry_now`] or a long pause leads to another.
     failures_max: u32,
 }
 
-impl Retries {
+impl RetryPolicy {
     /// For cheap attempts that nobody waits for.
-    pub(crate) const PATIENT: Self = Self {
+    pub(crate) const SLOW: Self = Self {
         backoff: Backoff {
             base: Duration::from_secs(2),
             cap: Duration::from_secs(60),
@@ -30,13 +30,13 @@ impl Retries {
     };
 
     /// For expensive attempts whose result depends on the network.
-    pub(crate) const FEW: Self = Self {
+    pub(crate) const LIMITED: Self = Self {
         failures_max: 3,
-        ..Self::PATIENT
+        ..Self::SLOW
     };
 
     /// For attempts during an outage.
-    pub(crate) const URGENT: Self = Self {
+    pub(crate) const FAST: Self = Self {
         backoff: Backoff {
             base: Duration::from_millis(500),
             cap: Duration::from_secs(1),
@@ -49,7 +49,7 @@ impl Retries {
 #[derive(Debug)]
 pub(crate) struct Attempts<Id> {
     members: HashMap<PeerId, Attempt<Id>>,
-    retries: Retries,
+    policy: RetryPolicy,
 }
 
 #[derive(Debug)]
@@ -65,14 +65,14 @@ enum State<Id> {
         until: Timestamp,
     },
     /// The attempt is in progress or has succeeded.
-    Begun(Id),
+    Started(Id),
 }
 
 impl<Id: PartialEq> Attempts<Id> {
-    pub(crate) fn new(retries: Retries) -> Self {
+    pub(crate) fn new(policy: RetryPolicy) -> Self {
         Self {
             members: HashMap::new(),
-            retries,
+            policy,
         }
     }
 
@@ -96,7 +96,7 @@ impl<Id: PartialEq> Attempts<Id> {
     /// Removes a member. Returns the attempt that has begun, if there is one.
     pub(crate) fn remove(&mut self, member: &PeerId) -> Option<Id> {
         match self.members.remove(member)?.state {
-            State::Begun(id) => Some(id),
+            State::Started(id) => Some(id),
             State::Waiting { .. } => None,
         }
     }
@@ -105,55 +105,54 @@ impl<Id: PartialEq> Attempts<Id> {
         self.members.contains_key(member)
     }
 
-    /// Returns the members whose next attempt is due. Report each attempt with [`Self::begun`] or
-    /// [`Self::failed`].
+    /// Returns the members whose next attempt is due. Report each attempt with [`Self::on_started`]
+    /// or [`Self::on_failed`].
     pub(crate) fn due(&self, now: Timestamp) -> Vec<PeerId> {
         let is_due = |attempt: &Attempt<Id>| matches!(attempt.state, State::Waiting { until } if until <= now);
         let due = self.members.iter().filter(|(_, attempt)| is_due(attempt));
         due.map(|(member, _)| *member).collect()
     }
 
-    /// Records that an attempt has begun.
-    pub(crate) fn begun(&mut self, member: &PeerId, id: Id) {
+    pub(crate) fn on_started(&mut self, member: &PeerId, id: Id) {
         if let Some(attempt) = self.members.get_mut(member) {
-            attempt.state = State::Begun(id);
+            attempt.state = State::Started(id);
         }
     }
 
     /// Handles the success of an attempt. If it ends later, the backoff starts afresh.
-    pub(crate) fn succeeded(&mut self, member: &PeerId) {
+    pub(crate) fn on_succeeded(&mut self, member: &PeerId) {
         if let Some(attempt) = self.members.get_mut(member) {
             attempt.failures = 0;
         }
     }
 
     /// Handles a failed attempt. The next one follows after the backoff.
-    pub(crate) fn failed(&mut self, member: &PeerId, now: Timestamp, random: &mut SmallRng) {
+    pub(crate) fn on_failed(&mut self, member: &PeerId, now: Timestamp, rng: &mut SmallRng) {
         if let Some(attempt) = self.members.get_mut(member) {
             attempt.failures = attempt.failures.saturating_add(1);
-            let until = if attempt.failures < self.retries.failures_max {
-                now + self.retries.backoff.delay(attempt.failures, random)
+            let until = if attempt.failures < self.policy.failures_max {
+                now + self.policy.backoff.delay(attempt.failures, rng)
             } else {
-                now + RESTED_AFTER
+                now + COOLDOWN
             };
             attempt.state = State::Waiting { until };
         }
     }
 
-    /// Handles the end of an attempt that has begun, like [`Self::failed`]. Returns its member, or
-    /// `None` if the id belongs to something else.
-    pub(crate) fn ended(&mut self, id: &Id, now: Timestamp, random: &mut SmallRng) -> Option<PeerId> {
-        let is_it = |attempt: &Attempt<Id>| matches!(&attempt.state, State::Begun(begun) if begun == id);
-        let (&member, _) = self.members.iter().find(|(_, attempt)| is_it(attempt))?;
-        self.failed(&member, now, random);
+    /// Handles the end of an attempt that has begun, like [`Self::on_failed`]. Returns its member,
+    /// or `None` if the id belongs to something else.
+    pub(crate) fn on_ended(&mut self, id: &Id, now: Timestamp, rng: &mut SmallRng) -> Option<PeerId> {
+        let is_match = |attempt: &Attempt<Id>| matches!(&attempt.state, State::Started(started) if started == id);
+        let (&member, _) = self.members.iter().find(|(_, attempt)| is_match(attempt))?;
+        self.on_failed(&member, now, rng);
         Some(member)
     }
 
     /// Returns when [`Self::due`] has to be called next, if no event comes before.
-    pub(crate) fn timeout(&self) -> Option<Timestamp> {
+    pub(crate) fn poll_timeout(&self) -> Option<Timestamp> {
         let waiting = self.members.values().filter_map(|attempt| match attempt.state {
             State::Waiting { until } => Some(until),
-            State::Begun(_) => None,
+            State::Started(_) => None,
         });
         waiting.min()
     }
@@ -170,37 +169,37 @@ mod tests {
     #[test]
     fn runs_one_attempt_with_each_member_and_repeats_it_with_backoff() {
         let member = PeerId::random();
-        let mut random = SmallRng::seed_from_u64(3);
-        let mut attempts = Attempts::new(Retries::PATIENT);
+        let mut rng = SmallRng::seed_from_u64(3);
+        let mut attempts = Attempts::new(RetryPolicy::SLOW);
         attempts.add(member, NOW);
         assert_eq!(attempts.due(NOW), [member]);
-        attempts.begun(&member, 1);
-        attempts.succeeded(&member);
+        attempts.on_started(&member, 1);
+        attempts.on_succeeded(&member);
         attempts.add(member, NOW);
-        assert_eq!((attempts.due(NOW), attempts.timeout()), (vec![], None));
+        assert_eq!((attempts.due(NOW), attempts.poll_timeout()), (vec![], None));
 
-        assert_eq!(attempts.ended(&2, NOW, &mut random), None);
-        assert_eq!(attempts.timeout(), None, "other ids are ignored");
-        assert_eq!(attempts.ended(&1, NOW, &mut random), Some(member));
-        let first = attempts.timeout().expect("the attempt is repeated");
-        assert!(first > NOW && first <= NOW + Retries::PATIENT.backoff.base);
+        assert_eq!(attempts.on_ended(&2, NOW, &mut rng), None);
+        assert_eq!(attempts.poll_timeout(), None, "other ids are ignored");
+        assert_eq!(attempts.on_ended(&1, NOW, &mut rng), Some(member));
+        let first = attempts.poll_timeout().expect("the attempt is repeated");
+        assert!(first > NOW && first <= NOW + RetryPolicy::SLOW.backoff.base);
         assert_eq!(attempts.due(NOW), []);
         assert_eq!(attempts.due(first), [member]);
         for _ in 0..10 {
-            attempts.failed(&member, NOW, &mut random);
+            attempts.on_failed(&member, NOW, &mut rng);
         }
-        assert!(attempts.timeout().expect("the attempt is repeated") >= NOW + Retries::PATIENT.backoff.cap / 2);
-        attempts.succeeded(&member);
-        attempts.failed(&member, NOW, &mut random);
-        assert!(attempts.timeout().expect("the attempt is repeated") <= NOW + Retries::PATIENT.backoff.base);
+        assert!(attempts.poll_timeout().expect("the attempt is repeated") >= NOW + RetryPolicy::SLOW.backoff.cap / 2);
+        attempts.on_succeeded(&member);
+        attempts.on_failed(&member, NOW, &mut rng);
+        assert!(attempts.poll_timeout().expect("the attempt is repeated") <= NOW + RetryPolicy::SLOW.backoff.base);
     }
 
     #[test]
     fn attempts_nothing_with_removed_members() {
         let members = [PeerId::random(), PeerId::random()];
-        let mut attempts = Attempts::new(Retries::PATIENT);
+        let mut attempts = Attempts::new(RetryPolicy::SLOW);
         members.iter().for_each(|member| attempts.add(*member, NOW));
-        attempts.begun(&members[0], 1);
+        attempts.on_started(&members[0], 1);
         assert_eq!(attempts.remove(&members[0]), Some(1));
         assert_eq!(attempts.remove(&members[1]), None);
         assert_eq!(attempts.remove(&members[1]), None);

@@ -17,16 +17,16 @@ pub(crate) struct Backoff {
 impl Backoff {
     /// Returns the delay after this number of consecutive failures, counted from 1. It is random,
     /// between half of the exponential delay and all of it.
-    pub(crate) fn delay(self, failures: u32, random: &mut impl Rng) -> Duration {
+    pub(crate) fn delay(self, failures: u32, rng: &mut impl Rng) -> Duration {
         let doublings = failures.saturating_sub(1).min(16);
         let full = self.base.saturating_mul(1 << doublings).min(self.cap);
-        jitter(full.mul_f64(0.75), 1.0 / 3.0, random)
+        jitter(full.mul_f64(0.75), 1.0 / 3.0, rng)
     }
 }
 
-/// Returns a random duration that differs from `around` by at most the fraction `share`.
-pub(crate) fn jitter(around: Duration, share: f64, random: &mut impl Rng) -> Duration {
-    around.mul_f64(1.0 + share * (random.random::<f64>() * 2.0 - 1.0))
+/// Returns a random duration that differs from `base` by at most the fraction `fraction`.
+pub(crate) fn jitter(base: Duration, fraction: f64, rng: &mut impl Rng) -> Duration {
+    base.mul_f64(1.0 + fraction * (rng.random::<f64>() * 2.0 - 1.0))
 }
 
 #[cfg(test)]
@@ -41,7 +41,7 @@ mod tests {
             base: Duration::from_millis(300),
             cap: Duration::from_secs(10),
         };
-        let mut random = SmallRng::seed_from_u64(1);
+        let mut rng = SmallRng::seed_from_u64(1);
         for (failures, full) in [
             (1, 300),
             (2, 600),
@@ -51,7 +51,7 @@ mod tests {
             (u32::MAX, 10_000),
         ] {
             for _ in 0..100 {
-                let delay = backoff.delay(failures, &mut random).as_millis();
+                let delay = backoff.delay(failures, &mut rng).as_millis();
                 assert!((full / 2..=full).contains(&delay), "{failures} failures: {delay} ms");
             }
         }

@@ -27,12 +27,12 @@ impl Clock {
 
     fn read(&mut self, wall: Timestamp, instant: Instant) -> Timestamp {
         let elapsed = instant.saturating_duration_since(self.last_instant);
-        let moved_on = self.last + elapsed;
-        if wall.max(moved_on) > self.last {
+        let monotonic = self.last + elapsed;
+        if wall.max(monotonic) > self.last {
             // `last` advances in whole milliseconds. Only then `last_instant` may advance, or
             // frequent readings would lose the fractions.
             self.last_instant = instant;
-            self.last = wall.max(moved_on);
+            self.last = wall.max(monotonic);
         }
         self.last
     }

@@ -16,41 +16,41 @@ use std::{
 use futures::{Stream, StreamExt as _, task::AtomicWaker};
 
 #[derive(Debug)]
-pub(crate) struct WakeGated<S> {
+pub(crate) struct WakeGate<S> {
     inner: S,
-    asked: Arc<Asked>,
+    flag: Arc<WakeFlag>,
     waker: Waker,
 }
 
 /// Whether the stream has to be polled, and the task to wake for it.
 #[derive(Debug)]
-struct Asked {
+struct WakeFlag {
     is_set: AtomicBool,
-    owner: AtomicWaker,
+    task: AtomicWaker,
 }
 
-impl Wake for Asked {
+impl Wake for WakeFlag {
     fn wake(self: Arc<Self>) {
         self.is_set.store(true, Ordering::Release);
-        self.owner.wake();
+        self.task.wake();
     }
 }
 
-impl<S> WakeGated<S> {
+impl<S> WakeGate<S> {
     pub(crate) fn new(inner: S) -> Self {
-        let asked = Arc::new(Asked {
+        let flag = Arc::new(WakeFlag {
             is_set: AtomicBool::new(true),
-            owner: AtomicWaker::new(),
+            task: AtomicWaker::new(),
         });
         Self {
             inner,
-            waker: Waker::from(Arc::clone(&asked)),
-            asked,
+            waker: Waker::from(Arc::clone(&flag)),
+            flag,
         }
     }
 }
 
-impl<S> Deref for WakeGated<S> {
+impl<S> Deref for WakeGate<S> {
     type Target = S;
 
     fn deref(&self) -> &S {
@@ -58,27 +58,27 @@ impl<S> Deref for WakeGated<S> {
     }
 }
 
-impl<S> DerefMut for WakeGated<S> {
+impl<S> DerefMut for WakeGate<S> {
     /// Marks the stream to be polled, because any change to it may need that.
     fn deref_mut(&mut self) -> &mut S {
-        self.asked.is_set.store(true, Ordering::Release);
+        self.flag.is_set.store(true, Ordering::Release);
         &mut self.inner
     }
 }
 
-impl<S: Stream + Unpin> Stream for WakeGated<S> {
+impl<S: Stream + Unpin> Stream for WakeGate<S> {
     type Item = S::Item;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<S::Item>> {
         let this = &mut *self;
-        this.asked.owner.register(cx.waker());
-        if !this.asked.is_set.swap(false, Ordering::AcqRel) {
+        this.flag.task.register(cx.waker());
+        if !this.flag.is_set.swap(false, Ordering::AcqRel) {
             return Poll::Pending;
         }
         let polled = this.inner.poll_next_unpin(&mut Context::from_waker(&this.waker));
         if polled.is_ready() {
             // More items may be ready.
-            this.asked.is_set.store(true, Ordering::Release);
+            this.flag.is_set.store(true, Ordering::Release);
         }
         polled
     }
@@ -92,9 +92,9 @@ mod tests {
 
     use super::*;
 
-    fn drain<S: Stream<Item = u8> + Unpin>(gated: &mut WakeGated<S>, items: &mut Vec<u8>) {
+    fn drain<S: Stream<Item = u8> + Unpin>(gate: &mut WakeGate<S>, items: &mut Vec<u8>) {
         let waker = noop_waker();
-        while let Poll::Ready(Some(item)) = gated.poll_next_unpin(&mut Context::from_waker(&waker)) {
+        while let Poll::Ready(Some(item)) = gate.poll_next_unpin(&mut Context::from_waker(&waker)) {
             items.push(item);
         }
     }
@@ -107,20 +107,20 @@ mod tests {
             polls.set(polls.get() + 1);
             receiver.poll_next_unpin(cx)
         });
-        let mut gated = WakeGated::new(counted);
+        let mut gate = WakeGate::new(counted);
         let mut items = Vec::new();
-        let mut poll = |gated: &mut _| {
-            drain(gated, &mut items);
+        let mut poll = |gate: &mut _| {
+            drain(gate, &mut items);
             polls.get()
         };
-        assert_eq!(poll(&mut gated), 1, "the first poll registers the waker");
-        assert_eq!(poll(&mut gated), 1);
+        assert_eq!(poll(&mut gate), 1, "the first poll registers the waker");
+        assert_eq!(poll(&mut gate), 1);
         sender.try_send(1).expect("there is room");
         sender.try_send(2).expect("there is room");
-        assert_eq!(poll(&mut gated), 4, "polls until no item is ready");
-        assert_eq!(poll(&mut gated), 4);
-        let _ = &mut *gated;
-        assert_eq!(poll(&mut gated), 5);
+        assert_eq!(poll(&mut gate), 4, "polls until no item is ready");
+        assert_eq!(poll(&mut gate), 4);
+        let _ = &mut *gate;
+        assert_eq!(poll(&mut gate), 5);
         assert_eq!(items, [1, 2]);
     }
 }

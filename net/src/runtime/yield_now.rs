@@ -13,35 +13,35 @@ use std::{
 #[derive(Debug, Default)]
 pub struct YieldNow {
     source: platform::Source,
-    requested: bool,
+    is_requested: bool,
 }
 
 impl YieldNow {
     /// Requests a yield, unless one is already pending.
     pub fn request(&mut self) {
-        if !self.requested {
-            self.requested = true;
+        if !self.is_requested {
+            self.is_requested = true;
             self.source.begin();
         }
     }
 
     /// Requests a yield and waits until it is over.
-    pub(crate) async fn take(&mut self) {
+    pub(crate) async fn wait(&mut self) {
         self.request();
         poll_fn(|cx| self.poll(cx)).await;
     }
 
     /// Returns whether a yield is pending.
     pub(crate) fn is_requested(&self) -> bool {
-        self.requested
+        self.is_requested
     }
 
     /// Resolves when no yield is pending.
     pub fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        if self.requested && self.source.poll(cx).is_pending() {
+        if self.is_requested && self.source.poll(cx).is_pending() {
             return Poll::Pending;
         }
-        self.requested = false;
+        self.is_requested = false;
         Poll::Ready(())
     }
 }
@@ -102,8 +102,8 @@ mod platform {
 
     #[derive(Debug)]
     struct Channel {
-        near: MessagePort,
-        far: MessagePort,
+        receiver: MessagePort,
+        sender: MessagePort,
         state: Rc<RefCell<State>>,
         _on_message: Closure<dyn FnMut()>,
     }
@@ -111,7 +111,7 @@ mod platform {
     #[derive(Debug, Default)]
     struct State {
         /// Whether the message has been sent and has not arrived yet.
-        sent: bool,
+        is_in_flight: bool,
         waker: Option<Waker>,
     }
 
@@ -144,7 +144,7 @@ mod platform {
                 move || {
                     let waker = {
                         let mut state = state.borrow_mut();
-                        state.sent = false;
+                        state.is_in_flight = false;
                         state.waker.take()
                     };
                     if let Some(waker) = waker {
@@ -152,11 +152,11 @@ mod platform {
                     }
                 }
             });
-            let near = channel.port1();
-            near.set_onmessage(Some(on_message.as_ref().unchecked_ref()));
+            let receiver = channel.port1();
+            receiver.set_onmessage(Some(on_message.as_ref().unchecked_ref()));
             Some(Self {
-                near,
-                far: channel.port2(),
+                receiver,
+                sender: channel.port2(),
                 state,
                 _on_message: on_message,
             })
@@ -164,12 +164,12 @@ mod platform {
 
         fn send(&self) {
             // If sending fails, there is nothing to wait for.
-            self.state.borrow_mut().sent = self.far.post_message(&JsValue::UNDEFINED).is_ok();
+            self.state.borrow_mut().is_in_flight = self.sender.post_message(&JsValue::UNDEFINED).is_ok();
         }
 
         fn poll(&self, cx: &mut Context<'_>) -> Poll<()> {
             let mut state = self.state.borrow_mut();
-            if state.sent {
+            if state.is_in_flight {
                 state.waker = Some(cx.waker().clone());
                 return Poll::Pending;
             }
@@ -179,9 +179,9 @@ mod platform {
 
     impl Drop for Channel {
         fn drop(&mut self) {
-            self.near.set_onmessage(None);
-            self.near.close();
-            self.far.close();
+            self.receiver.set_onmessage(None);
+            self.receiver.close();
+            self.sender.close();
         }
     }
 }

@@ -104,10 +104,10 @@ pub struct StorageStatus {
     /// Bytes of all keys and of their winning values.
     pub used_bytes: u64,
     /// The number of values that still have to be fetched from other members. Their keys are here.
-    #[serde(skip_serializing_if = "is_none")]
+    #[serde(skip_serializing_if = "is_zero")]
     pub missing: usize,
     /// The number of writes that are visible but not durable yet.
-    #[serde(skip_serializing_if = "is_none")]
+    #[serde(skip_serializing_if = "is_zero")]
     pub unsaved: usize,
     /// The storage quota in bytes, if the system reports one.
     pub quota_bytes: Option<u64>,
@@ -115,7 +115,7 @@ pub struct StorageStatus {
     pub problem: Option<String>,
 }
 
-fn is_none(count: &usize) -> bool {
+fn is_zero(count: &usize) -> bool {
     *count == 0
 }
 
@@ -216,7 +216,7 @@ pub(crate) fn network<'a>(paths: impl Iterator<Item = Path>, relays: &'a [RelayS
     });
     // `Connecting` is shown only for a relay whose last attempt did not fail, so that retries do
     // not make the status flicker.
-    let fresh =
+    let is_connecting =
         |relay: &&'a RelayStatus| relay.state == RelayState::Connecting && relay.error.is_none() || relay.unresponsive;
     if linked != Network::Offline {
         linked
@@ -225,7 +225,7 @@ pub(crate) fn network<'a>(paths: impl Iterator<Item = Path>, relays: &'a [RelayS
         .any(|relay| relay.state == RelayState::Connected && !relay.unresponsive)
     {
         Network::Relayed
-    } else if relays.iter().find(fresh).is_some() {
+    } else if relays.iter().find(is_connecting).is_some() {
         Network::Connecting
     } else {
         Network::Offline
@@ -280,9 +280,9 @@ mod tests {
 
     #[test]
     fn serializes_with_the_names_of_the_typescript_api() {
-        let words = |value: serde_json::Value| value.as_str().map(str::to_owned);
+        let text = |value: serde_json::Value| value.as_str().map(str::to_owned);
         assert_eq!(
-            words(serde_json::to_value(Network::Relayed).unwrap()).as_deref(),
+            text(serde_json::to_value(Network::Relayed).unwrap()).as_deref(),
             Some("relayed")
         );
         let status = Status {

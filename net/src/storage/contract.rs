@@ -14,16 +14,16 @@ use super::{READ_BYTES, Record, Storage, StorageError};
 pub async fn check<S: Storage>(mut open: impl AsyncFnMut() -> S) {
     let mut storage = open().await;
     let mut model = OrderedMap::new();
-    same(&mut storage, &model, "a new storage is empty").await;
+    assert_matches_model(&mut storage, &model, "a new storage is empty").await;
 
     // Keys may hold any bytes, and records are returned in byte order of their keys.
     let keys: [&[u8]; 8] = [b"a", b"\0", b"a\0", b"ab", b"\xff\xff", b"\xff", &[7; 1_100], b"b"];
     let first = keys.map(|key| (key.to_vec(), Some(key.repeat(3))));
     write(&mut storage, &mut model, first).await;
-    same(&mut storage, &model, "written records can be read").await;
+    assert_matches_model(&mut storage, &model, "written records can be read").await;
     drop(storage);
     let mut storage = open().await;
-    same(&mut storage, &model, "records survive closing and opening").await;
+    assert_matches_model(&mut storage, &model, "records survive closing and opening").await;
 
     let changes = [
         (b"a".to_vec(), Some(Vec::new())),
@@ -32,7 +32,7 @@ pub async fn check<S: Storage>(mut open: impl AsyncFnMut() -> S) {
         (b"new".to_vec(), Some(vec![0, 1, 255])),
     ];
     write(&mut storage, &mut model, changes).await;
-    same(&mut storage, &model, "records can be replaced, deleted and empty").await;
+    assert_matches_model(&mut storage, &model, "records can be replaced, deleted and empty").await;
 
     let reader = storage.reader();
     for upto in [
@@ -59,7 +59,7 @@ pub async fn check<S: Storage>(mut open: impl AsyncFnMut() -> S) {
     let many = (0..300_u32).map(|n| (n.to_be_bytes().to_vec(), Some(vec![n as u8; 10_000])));
     let large = (vec![255; 3], Some(vec![9; 3 * READ_BYTES]));
     write(&mut storage, &mut model, many.chain([large])).await;
-    let longest = same(&mut storage, &model, "many records are read in several parts").await;
+    let longest = assert_matches_model(&mut storage, &model, "many records are read in several parts").await;
     assert!(longest < 2 * READ_BYTES, "one read returned {longest} bytes");
     write(
         &mut storage,
@@ -69,14 +69,14 @@ pub async fn check<S: Storage>(mut open: impl AsyncFnMut() -> S) {
     .await;
     drop(storage);
     let mut storage = open().await;
-    same(&mut storage, &model, "deleted records stay deleted").await;
+    assert_matches_model(&mut storage, &model, "deleted records stay deleted").await;
     write(&mut storage, &mut model, []).await;
-    same(&mut storage, &model, "an empty transaction changes nothing").await;
+    assert_matches_model(&mut storage, &model, "an empty transaction changes nothing").await;
 
     // Guard keys that the transaction itself writes, deletes or does not touch, and one that exists
     // before.
     write(&mut storage, &mut model, [(b"stands".to_vec(), Some(vec![3]))]).await;
-    for (guard, is_heeded) in [
+    for (guard, is_fenced) in [
         ("guard", false),
         ("a", false),
         ("never", false),
@@ -96,8 +96,8 @@ pub async fn check<S: Storage>(mut open: impl AsyncFnMut() -> S) {
             changes: changes.into_iter().chain(long.into_iter().flatten()).collect(),
             guard: Some(guard.into()),
         };
-        assert_eq!(transaction.clone().carry_out(&mut model), !is_heeded);
-        let expected = if is_heeded {
+        assert_eq!(transaction.clone().carry_out(&mut model), !is_fenced);
+        let expected = if is_fenced {
             Err(StorageError::Superseded)
         } else {
             Ok(())
@@ -107,45 +107,45 @@ pub async fn check<S: Storage>(mut open: impl AsyncFnMut() -> S) {
             expected,
             "the guard {guard:?}"
         );
-        same(&mut storage, &model, "a transaction is atomic").await;
+        assert_matches_model(&mut storage, &model, "a transaction is atomic").await;
     }
 }
 
-/// Tests how an empty storage recovers when `lose` breaks its connection: no data is lost, and the
-/// next read connects again.
+/// Tests how an empty storage recovers when `disconnect` breaks its connection: no data is lost,
+/// and the next read connects again.
 ///
 /// # Panics
 /// Panics like [`check`].
-pub async fn check_connection<S: Storage>(mut storage: S, mut lose: impl FnMut()) {
+pub async fn check_connection<S: Storage>(mut storage: S, mut disconnect: impl FnMut()) {
     let (mut model, reader) = (OrderedMap::new(), storage.reader());
-    same(&mut storage, &model, "a new storage is empty").await;
+    assert_matches_model(&mut storage, &model, "a new storage is empty").await;
     write(&mut storage, &mut model, [(vec![1], Some(vec![1]))]).await;
-    lose();
-    same(&mut storage, &model, "reading connects again").await;
+    disconnect();
+    assert_matches_model(&mut storage, &model, "reading connects again").await;
     write(&mut storage, &mut model, [(vec![2], Some(vec![2]))]).await;
-    lose();
+    disconnect();
     let last = reader.last(&[9]).await;
     assert_eq!(last, Ok(Some((vec![2], vec![2]))), "an earlier reader still works");
 
     // The connection breaks before a transaction and during one, with short and long transactions.
     for (n, bytes) in [(3, 10), (4, 3 * READ_BYTES)] {
-        for is_within in [false, true] {
-            same(&mut storage, &model, "reading connects again").await;
-            let changes = (0..4).map(|part| (vec![n, part, is_within.into()], Some(vec![n; bytes])));
+        for is_during_write in [false, true] {
+            assert_matches_model(&mut storage, &model, "reading connects again").await;
+            let changes = (0..4).map(|part| (vec![n, part, is_during_write.into()], Some(vec![n; bytes])));
             let transaction = Arc::new(Transaction {
                 changes: changes.collect(),
-                guard: Some(vec![n, 0, is_within.into()]),
+                guard: Some(vec![n, 0, is_during_write.into()]),
             });
-            let written = if is_within {
+            let written = if is_during_write {
                 let written = storage.write(Arc::clone(&transaction));
-                lose();
+                disconnect();
                 written.await
             } else {
-                lose();
+                disconnect();
                 storage.write(Arc::clone(&transaction)).await
             };
             let last = storage.reader().last(&[n, 9]).await.expect("a reader connects again");
-            let is_done = last.is_some_and(|(key, _)| key == [n, 3, is_within.into()]);
+            let is_done = last.is_some_and(|(key, _)| key == [n, 3, is_during_write.into()]);
             match written {
                 Ok(()) => assert!(is_done, "a transaction reported as applied was applied"),
                 Err(StorageError::Disconnected { .. }) => {}
@@ -161,7 +161,7 @@ pub async fn check_connection<S: Storage>(mut storage: S, mut lose: impl FnMut()
             Transaction::clone(&transaction).carry_out(&mut model);
         }
     }
-    same(&mut storage, &model, "a transaction is atomic").await;
+    assert_matches_model(&mut storage, &model, "a transaction is atomic").await;
 }
 
 async fn write(
@@ -182,7 +182,7 @@ async fn write(
 
 /// Checks that the storage holds the records of the model. Returns the bytes of the longest read
 /// without its last record.
-async fn same(storage: &mut impl Storage, model: &OrderedMap<Vec<u8>, Vec<u8>>, what: &str) -> usize {
+async fn assert_matches_model(storage: &mut impl Storage, model: &OrderedMap<Vec<u8>, Vec<u8>>, rule: &str) -> usize {
     let (mut read, mut after, mut longest) = (Vec::<Record>::new(), None, 0);
     loop {
         let records = storage.read(after.as_deref()).await.expect("records can be read");
@@ -202,7 +202,7 @@ async fn same(storage: &mut impl Storage, model: &OrderedMap<Vec<u8>, Vec<u8>>, 
         .collect();
     assert!(
         read == expected,
-        "{what}: found {} records, expected {}",
+        "{rule}: found {} records, expected {}",
         read.len(),
         expected.len()
     );

@@ -14,34 +14,34 @@ use crate::{
 };
 
 /// How many entries are loaded before yielding: some milliseconds of work, even in a slow browser.
-pub(crate) const LOADED_PER_TURN: usize = 500;
+pub(crate) const ENTRIES_PER_TURN: usize = 500;
 
 /// Iterates over all records of a storage.
 pub(crate) struct Records {
-    read: vec::IntoIter<Record>,
+    buffered: vec::IntoIter<Record>,
     /// The read of the next records, which is already running. `None` after the last.
-    asked: Option<Pending<Result<Vec<Record>, StorageError>>>,
+    prefetch: Option<Pending<Result<Vec<Record>, StorageError>>>,
 }
 
 impl Records {
-    pub(crate) fn of(storage: &mut dyn Storage) -> Self {
+    pub(crate) fn new(storage: &mut dyn Storage) -> Self {
         Self {
-            read: Vec::new().into_iter(),
-            asked: Some(storage.read(None)),
+            buffered: Vec::new().into_iter(),
+            prefetch: Some(storage.read(None)),
         }
     }
 
     pub(crate) async fn next(&mut self, storage: &mut dyn Storage) -> Result<Option<Record>, OpenError> {
-        if self.read.len() == 0
-            && let Some(asked) = self.asked.take()
+        if self.buffered.len() == 0
+            && let Some(prefetch) = self.prefetch.take()
         {
-            let records = asked.await.map_err(OpenError::Unreachable)?;
+            let records = prefetch.await.map_err(OpenError::Unreachable)?;
             // Request the next records now, so that the storage reads them while these are
             // processed.
-            self.asked = records.last().map(|(last, _)| storage.read(Some(last)));
-            self.read = records.into_iter();
+            self.prefetch = records.last().map(|(last, _)| storage.read(Some(last)));
+            self.buffered = records.into_iter();
         }
-        Ok(self.read.next())
+        Ok(self.buffered.next())
     }
 }
 
@@ -54,9 +54,9 @@ pub(crate) struct Loading {
 impl Loading {
     /// Starts to load: reads until the journal, or the whole storage, has been read.
     pub(crate) async fn begin(storage: &mut dyn Storage, opening: Opening) -> Result<Self, OpenError> {
-        let records = Records::of(storage);
+        let records = Records::new(storage);
         let mut loading = Self { opening, records };
-        while !loading.opening.is_past_commits() && loading.take(storage).await?.is_some() {}
+        while !loading.opening.is_past_commits() && loading.load_next(storage).await?.is_some() {}
         Ok(loading)
     }
 
@@ -70,19 +70,19 @@ impl Loading {
         let mut loaded = 0;
         // Large values are not loaded here. They are read on demand.
         while !self.opening.is_complete()
-            && let Some(entries) = self.take(storage).await?
+            && let Some(entries) = self.load_next(storage).await?
         {
             loaded += entries;
-            if loaded >= LOADED_PER_TURN {
+            if loaded >= ENTRIES_PER_TURN {
                 loaded = 0;
-                yield_now.take().await;
+                yield_now.wait().await;
             }
         }
         finish(self.opening).await.map_err(|error| unreadable(&error))
     }
 
     /// Loads the next record, if there is one. Returns the number of entries that it contained.
-    async fn take(&mut self, storage: &mut dyn Storage) -> Result<Option<usize>, OpenError> {
+    async fn load_next(&mut self, storage: &mut dyn Storage) -> Result<Option<usize>, OpenError> {
         let Some((key, record)) = self.records.next(storage).await? else {
             return Ok(None);
         };
@@ -94,8 +94,8 @@ impl Loading {
 /// Builds the replica after all records were loaded. Returns `None` if there were none.
 pub(crate) async fn finish(mut opening: Opening) -> Result<Option<Opened>, OpeningError> {
     let mut yield_now = YieldNow::default();
-    while !opening.work(&mut Budget::of(LOADED_PER_TURN))? {
-        yield_now.take().await;
+    while !opening.work(&mut Budget::of(ENTRIES_PER_TURN))? {
+        yield_now.wait().await;
     }
     opening.finish()
 }

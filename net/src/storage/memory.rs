@@ -30,9 +30,9 @@ impl Storage for MemoryStorage {
         let next = records
             .range::<[u8]>((from, Bound::Unbounded))
             .take_while(|(key, record)| {
-                let is_wanted = bytes < READ_BYTES;
+                let fits = bytes < READ_BYTES;
                 bytes += key.len() + record.len();
-                is_wanted
+                fits
             });
         let next = next.map(|(key, record)| (key.clone(), record.clone())).collect();
         Box::pin(ready(Ok(next)))
@@ -40,8 +40,8 @@ impl Storage for MemoryStorage {
 
     fn write(&mut self, transaction: Arc<Transaction>) -> Pending<Result<(), StorageError>> {
         let mut records = self.records.lock().expect("no code panics while holding this lock");
-        let is_carried_out = Arc::unwrap_or_clone(transaction).carry_out(&mut records);
-        Box::pin(ready(is_carried_out.then_some(()).ok_or(StorageError::Superseded)))
+        let is_applied = Arc::unwrap_or_clone(transaction).carry_out(&mut records);
+        Box::pin(ready(is_applied.then_some(()).ok_or(StorageError::Superseded)))
     }
 
     fn reader(&self) -> Box<dyn StorageReader> {

@@ -20,7 +20,7 @@ use crate::{
 pub struct PartialStore {
     pub(crate) store: StoreId,
     pub(crate) replica: ReplicaId,
-    pub(crate) points: PointReader,
+    pub(crate) point_reader: PointReader,
     pub(crate) totals: Totals,
     pub(crate) reader: Box<dyn StorageReader>,
     pub(crate) kind: StorageKind,
@@ -34,12 +34,12 @@ impl PartialStore {
     /// Fails if the stored data cannot be read. Loading the store then fails too.
     pub async fn get(&self, key: &str) -> Result<Option<Value>, OpenError> {
         let page = self.last(&PointReader::place(key)).await?;
-        let page = page.as_ref().map(|(place, record)| (&place[..], &record[..]));
-        match self.points.read(key, page).map_err(|error| unreadable(&error))? {
+        let page = page.as_ref().map(|(record_key, record)| (&record_key[..], &record[..]));
+        match self.point_reader.read(key, page).map_err(|error| unreadable(&error))? {
             PointRead::Value(value) => Ok(value),
-            PointRead::Away(absent) => {
-                let found = self.last(&absent.record_key()).await?;
-                let value = found.and_then(|(place, record)| absent.read((&place, &record)).ok()?);
+            PointRead::Away(value_ref) => {
+                let found = self.last(&value_ref.record_key()).await?;
+                let value = found.and_then(|(record_key, record)| value_ref.read((&record_key, &record)).ok()?);
                 value.map(Some).ok_or_else(|| unreadable(&"a value is missing"))
             }
         }

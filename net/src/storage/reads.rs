@@ -35,30 +35,33 @@ const LANE_BYTES: usize = 32 * 1024;
 /// Reads values from the storage.
 pub(crate) async fn load(
     reader: Option<Arc<dyn StorageReader>>,
-    absent: Vec<ValueRef>,
+    refs: Vec<ValueRef>,
 ) -> Result<Vec<Loaded>, StorageError> {
     let Some(reader) = reader else {
-        return Ok(nothing(absent));
+        return Ok(all_missing(refs));
     };
-    let read = lanes(absent)
+    let read = lanes(refs)
         .into_iter()
         .map(|lane| load_in_order(Arc::clone(&reader), lane));
     stream::iter(read).buffered(READ_CONCURRENCY).try_concat().await
 }
 
-fn nothing(absent: Vec<ValueRef>) -> Vec<Loaded> {
-    absent.into_iter().map(|absent| (absent, None)).collect()
+fn all_missing(refs: Vec<ValueRef>) -> Vec<Loaded> {
+    refs.into_iter().map(|value_ref| (value_ref, None)).collect()
 }
 
 /// Splits values, sorted by their place in the storage, into lanes that are each read in order.
-fn lanes(absent: Vec<ValueRef>) -> Vec<Vec<ValueRef>> {
-    let mut absent: Vec<_> = absent.into_iter().map(|absent| (absent.record_key(), absent)).collect();
-    ordered::sort_by(&mut absent, |(one, _), (other, _)| one < other);
-    let count = absent.len().div_ceil(READ_CONCURRENCY).max(LANE_VALUES_MIN);
+fn lanes(refs: Vec<ValueRef>) -> Vec<Vec<ValueRef>> {
+    let mut refs: Vec<_> = refs
+        .into_iter()
+        .map(|value_ref| (value_ref.record_key(), value_ref))
+        .collect();
+    ordered::sort_by(&mut refs, |(one, _), (other, _)| one < other);
+    let count = refs.len().div_ceil(READ_CONCURRENCY).max(LANE_VALUES_MIN);
     let (mut lanes, mut lane, mut bytes) = (Vec::new(), Vec::new(), 0);
-    for (_, absent) in absent {
-        bytes += absent.print.length as usize;
-        lane.push(absent);
+    for (_, value_ref) in refs {
+        bytes += value_ref.print.length as usize;
+        lane.push(value_ref);
         if lane.len() >= count || bytes >= LANE_BYTES {
             lanes.push(std::mem::take(&mut lane));
             bytes = 0;
@@ -69,17 +72,20 @@ fn lanes(absent: Vec<ValueRef>) -> Vec<Vec<ValueRef>> {
 }
 
 /// Reads values in order. Values in the same page are found by reading it once.
-async fn load_in_order(reader: Arc<dyn StorageReader>, absent: Vec<ValueRef>) -> Result<Vec<Loaded>, StorageError> {
-    let (mut loaded, mut page) = (Vec::with_capacity(absent.len()), OrderedMap::new());
-    for absent in absent {
-        if !page.contains_key(&absent.dot)
-            && let Some((place, record)) = reader.last(&absent.record_key()).await?
+async fn load_in_order(reader: Arc<dyn StorageReader>, refs: Vec<ValueRef>) -> Result<Vec<Loaded>, StorageError> {
+    let (mut loaded, mut page) = (Vec::with_capacity(refs.len()), OrderedMap::new());
+    for value_ref in refs {
+        if !page.contains_key(&value_ref.dot)
+            && let Some((record_key, record)) = reader.last(&value_ref.record_key()).await?
         {
             // A damaged record counts as missing.
-            page = disk::values(&place, &record).unwrap_or_default().into_iter().collect();
+            page = disk::values(&record_key, &record)
+                .unwrap_or_default()
+                .into_iter()
+                .collect();
         }
-        let value = page.remove(&absent.dot).and_then(|value| absent.checked(value));
-        loaded.push((absent, value));
+        let value = page.remove(&value_ref.dot).and_then(|value| value_ref.checked(value));
+        loaded.push((value_ref, value));
     }
     Ok(loaded)
 }
@@ -88,7 +94,7 @@ async fn load_in_order(reader: Arc<dyn StorageReader>, absent: Vec<ValueRef>) ->
 #[derive(Debug)]
 pub(crate) struct Load {
     pub(crate) peer: Peer,
-    pub(crate) absent: Vec<ValueRef>,
+    pub(crate) refs: Vec<ValueRef>,
     pub(crate) reader: Option<Arc<dyn StorageReader>>,
 }
 
@@ -96,9 +102,9 @@ impl Load {
     /// Reads the values. If the storage fails, they are reported as missing, because the peer can
     /// ask another member or ask again.
     async fn run(self) -> (Peer, Vec<Loaded>) {
-        let loaded = load(self.reader, self.absent.clone()).await.unwrap_or_else(|error| {
+        let loaded = load(self.reader, self.refs.clone()).await.unwrap_or_else(|error| {
             tracing::warn!(%error, "values could not be read");
-            nothing(self.absent)
+            all_missing(self.refs)
         });
         (self.peer, loaded)
     }
@@ -107,19 +113,19 @@ impl Load {
 /// The loads in progress.
 #[derive(Default)]
 pub(crate) struct Loads {
-    under_way: FuturesUnordered<Pending<(Peer, Vec<Loaded>)>>,
+    in_flight: FuturesUnordered<Pending<(Peer, Vec<Loaded>)>>,
 }
 
 impl Loads {
-    pub(crate) fn begin(&mut self, loads: VecDeque<Load>) {
+    pub(crate) fn start(&mut self, loads: VecDeque<Load>) {
         for load in loads {
-            self.under_way.push(Box::pin(load.run()));
+            self.in_flight.push(Box::pin(load.run()));
         }
     }
 
     /// Returns the result of the next load that has finished.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<(Peer, Vec<Loaded>)> {
-        match self.under_way.poll_next_unpin(cx) {
+        match self.in_flight.poll_next_unpin(cx) {
             Poll::Ready(Some(read)) => Poll::Ready(read),
             Poll::Ready(None) | Poll::Pending => Poll::Pending,
         }
@@ -139,23 +145,23 @@ pub struct Values {
 impl Values {
     /// Returns the value of an entry. `None` means that the storage has lost it, or that it has not
     /// been read yet. In the second case the read function is called again.
-    pub fn of(&mut self, dot: Dot, key: &Key, body: &StoredValue) -> Option<Value> {
+    pub fn get(&mut self, dot: Dot, key: &Key, body: &StoredValue) -> Option<Value> {
         match (body, ValueRef::of(dot, key, body)) {
             (StoredValue::Loaded(value), _) => {
                 self.used.push(dot);
                 Some(Value::clone(value))
             }
-            (_, Some(absent)) => self.of_absent(&absent),
+            (_, Some(value_ref)) => self.get_by_ref(&value_ref),
             (_, None) => None,
         }
     }
 
-    /// Returns the value of an entry that is known not to be in memory, like [`Self::of`].
-    pub fn of_absent(&mut self, absent: &ValueRef) -> Option<Value> {
-        match self.read.get(&absent.dot) {
+    /// Returns the value of an entry that is known not to be in memory, like [`Self::get`].
+    pub fn get_by_ref(&mut self, value_ref: &ValueRef) -> Option<Value> {
+        match self.read.get(&value_ref.dot) {
             Some(value) => value.clone(),
             None => {
-                self.missing.push(absent.clone());
+                self.missing.push(value_ref.clone());
                 None
             }
         }
@@ -175,10 +181,10 @@ impl<T> Read<T> {
     ///
     /// # Errors
     /// Fails if the storage cannot be read.
-    pub async fn whole(self) -> Result<T, StorageError> {
+    pub async fn resolve(self) -> Result<T, StorageError> {
         match self {
-            Self::Now(whole) => Ok(whole),
-            Self::Later(whole) => whole.await,
+            Self::Now(result) => Ok(result),
+            Self::Later(result) => result.await,
         }
     }
 }
@@ -186,7 +192,7 @@ impl<T> Read<T> {
 impl<T: std::fmt::Debug> std::fmt::Debug for Read<T> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Now(whole) => f.debug_tuple("Now").field(whole).finish(),
+            Self::Now(result) => f.debug_tuple("Now").field(result).finish(),
             Self::Later(_) => f.write_str("Later"),
         }
     }

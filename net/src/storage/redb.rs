@@ -52,7 +52,7 @@ impl RedbStorage {
         }
     }
 
-    fn read_behind(&self, after: Option<&[u8]>) -> Result<Vec<Record>, redb::Error> {
+    fn read_after(&self, after: Option<&[u8]>) -> Result<Vec<Record>, redb::Error> {
         let Some(table) = self.table()? else {
             return Ok(Vec::new());
         };
@@ -70,7 +70,7 @@ impl RedbStorage {
         Ok(records)
     }
 
-    fn last_before(&self, upto: &[u8]) -> Result<Option<Record>, redb::Error> {
+    fn last_upto(&self, upto: &[u8]) -> Result<Option<Record>, redb::Error> {
         let Some(table) = self.table()? else { return Ok(None) };
         let mut before = table.range::<&[u8]>((Bound::Unbounded, Bound::Included(upto)))?;
         let Some(last) = before.next_back() else {
@@ -81,7 +81,7 @@ impl RedbStorage {
     }
 
     /// Applies a transaction. Returns `false` if its guard key exists, and then changes nothing.
-    fn carry_out(&self, transaction: &Transaction) -> Result<bool, redb::Error> {
+    fn apply(&self, transaction: &Transaction) -> Result<bool, redb::Error> {
         let write = self.database.begin_write()?;
         {
             let mut table = write.open_table(RECORDS)?;
@@ -108,14 +108,14 @@ impl RedbStorage {
     ) -> Pending<Result<T, StorageError>> {
         let storage = self.clone();
         Box::pin(async move {
-            let done = tokio::task::spawn_blocking(move || work(&storage)).await;
+            let result = tokio::task::spawn_blocking(move || work(&storage)).await;
             let failed = |reason: String| StorageError::Failed { reason };
-            match done {
+            match result {
                 Ok(Err(redb::Error::Io(error))) if is_full(&error) => Err(StorageError::Full {
                     used: None,
                     quota: None,
                 }),
-                Ok(done) => done.map_err(|error| failed(error.to_string())),
+                Ok(result) => result.map_err(|error| failed(error.to_string())),
                 Err(error) => Err(failed(error.to_string())),
             }
         })
@@ -133,14 +133,14 @@ impl Storage for RedbStorage {
 
     fn read(&mut self, after: Option<&[u8]>) -> Pending<Result<Vec<Record>, StorageError>> {
         let after = after.map(<[u8]>::to_vec);
-        self.run(move |storage| storage.read_behind(after.as_deref()))
+        self.run(move |storage| storage.read_after(after.as_deref()))
     }
 
     fn write(&mut self, transaction: Arc<Transaction>) -> Pending<Result<(), StorageError>> {
-        let carried_out = self.run(move |storage| storage.carry_out(&transaction));
+        let applied = self.run(move |storage| storage.apply(&transaction));
         Box::pin(async move {
-            let is_carried_out = carried_out.await?;
-            is_carried_out.then_some(()).ok_or(StorageError::Superseded)
+            let is_applied = applied.await?;
+            is_applied.then_some(()).ok_or(StorageError::Superseded)
         })
     }
 
@@ -152,6 +152,6 @@ impl Storage for RedbStorage {
 impl StorageReader for RedbStorage {
     fn last(&self, upto: &[u8]) -> Pending<Result<Option<Record>, StorageError>> {
         let upto = upto.to_vec();
-        self.run(move |storage| storage.last_before(&upto))
+        self.run(move |storage| storage.last_upto(&upto))
     }
 }

@@ -18,17 +18,17 @@ const FENCE_ATTEMPTS_MAX: usize = 64;
 
 /// How often inconsistent records are read again during a takeover. The other process may have
 /// written while they were read, so that some are older than that write and some newer.
-const MISREADINGS_MAX: usize = 4;
+const TORN_READS_MAX: usize = 4;
 
 /// Takes over the storage from another process that may still have it open, by fencing that
 /// process off.
 pub(crate) async fn take_over(storage: &mut dyn Storage, store: StoreId) -> Result<(), OpenError> {
-    let mut misreadings = 0;
+    let mut torn_reads = 0;
     for _ in 0..FENCE_ATTEMPTS_MAX {
         let commits = match read_commits(storage, store).await {
             Ok(commits) => commits,
-            Err(OpenError::Unreadable { .. }) if misreadings < MISREADINGS_MAX => {
-                misreadings += 1;
+            Err(OpenError::Unreadable { .. }) if torn_reads < TORN_READS_MAX => {
+                torn_reads += 1;
                 continue;
             }
             Err(error) => return Err(error),
@@ -51,7 +51,7 @@ pub(crate) async fn take_over(storage: &mut dyn Storage, store: StoreId) -> Resu
 
 async fn read_commits(storage: &mut dyn Storage, store: StoreId) -> Result<Reading, OpenError> {
     let mut reading = Reading::new(store, Sizes::default());
-    let mut records = Records::of(storage);
+    let mut records = Records::new(storage);
     while !reading.is_past_commits()
         && let Some((key, record)) = records.next(storage).await?
     {
@@ -117,9 +117,9 @@ mod tests {
             current: Vec::new(),
             written: Arc::clone(&written),
         };
-        let taken = block_on(take_over(&mut storage, StoreId::from_name("list")));
+        let result = block_on(take_over(&mut storage, StoreId::from_name("list")));
         let written = std::mem::take(&mut *written.lock().unwrap());
-        (taken, written)
+        (result, written)
     }
 
     /// Returns the records that a transaction creates in an empty storage.
@@ -130,22 +130,22 @@ mod tests {
 
     #[test]
     fn repeats_an_inconsistent_read_when_taking_over_a_storage() {
-        let (taken, written) = take_over_changing(vec![Vec::new()]);
-        assert_eq!((taken, written.len()), (Ok(()), 1));
-        let whole = records(&written[0]);
+        let (result, written) = take_over_changing(vec![Vec::new()]);
+        assert_eq!((result, written.len()), (Ok(()), 1));
+        let complete = records(&written[0]);
         // Another process took over the empty storage between the reads of the first and the second
         // record. Its commit is visible, but not the record before it.
-        let torn = whole[1..].to_vec();
-        let (taken, written) = take_over_changing(vec![torn.clone(), whole.clone()]);
-        assert_eq!((taken, written.len()), (Ok(()), 1));
+        let torn = complete[1..].to_vec();
+        let (result, written) = take_over_changing(vec![torn.clone(), complete.clone()]);
+        assert_eq!((result, written.len()), (Ok(()), 1));
         assert_ne!(
             records(&written[0]),
-            whole,
+            complete,
             "the fence has the next number after the other process's"
         );
         // If the records stay inconsistent, they are damaged.
-        let (taken, written) = take_over_changing(vec![torn]);
-        assert!(matches!(taken, Err(OpenError::Unreadable { .. })), "{taken:?}");
+        let (result, written) = take_over_changing(vec![torn]);
+        assert!(matches!(result, Err(OpenError::Unreadable { .. })), "{result:?}");
         assert_eq!(written, []);
     }
 }

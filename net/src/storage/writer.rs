@@ -30,12 +30,12 @@ const IDLE_AFTER: Duration = Duration::from_secs(2);
 
 /// The backoff of retries: the first delay, and the longest. The longest is short because a person
 /// who has freed disk space should not have to wait for long.
-const RETRY_AFTER: Duration = Duration::from_millis(500);
-const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
 
 /// Returns the delay before the next retry, after `failures` earlier ones.
-fn retry_after(failures: u32) -> Duration {
-    RETRY_AFTER.saturating_mul(1 << failures.min(8)).min(RETRY_AFTER_MAX)
+fn retry_delay(failures: u32) -> Duration {
+    RETRY_DELAY.saturating_mul(1 << failures.min(8)).min(RETRY_DELAY_MAX)
 }
 
 /// Writes a replica's batches to the storage. [`Self::plan`] decides what to write, and
@@ -115,7 +115,7 @@ impl StorageWriter {
     }
 
     /// Replaces the planner by one that knows the records that were loaded.
-    pub(crate) fn continue_with(&mut self, planner: StoragePlanner) {
+    pub(crate) fn set_planner(&mut self, planner: StoragePlanner) {
         self.planner = planner;
     }
 
@@ -166,16 +166,16 @@ impl StorageWriter {
             }
             Some(_) => {}
         }
-        let wanted = self.planner.wants();
-        if !wanted.is_empty() {
-            self.reading = Some(Box::pin(read(self.storage.reader().into(), wanted)));
+        let needed = self.planner.wants();
+        if !needed.is_empty() {
+            self.reading = Some(Box::pin(read(self.storage.reader().into(), needed)));
         }
         true
     }
 
     /// Returns when [`Self::plan`] has to be called next if no batch comes before: to retry a
     /// transaction, or to write a checkpoint.
-    pub(crate) fn timeout(&self) -> Option<Timestamp> {
+    pub(crate) fn poll_timeout(&self) -> Option<Timestamp> {
         match &self.current {
             None => self.planner.needs_checkpoint().then(|| self.written_at + IDLE_AFTER),
             Some(current) => current.retry_at(),
@@ -206,7 +206,7 @@ impl StorageWriter {
         {
             self.reading = None;
             let missing = read.iter().filter(|(_, value)| value.is_none());
-            let missing = missing.map(|(absent, _)| absent.dot).collect();
+            let missing = missing.map(|(value_ref, _)| value_ref.dot).collect();
             self.planner.supply(read);
             return Poll::Ready(StorageEvent::Read { missing });
         }
@@ -274,8 +274,8 @@ impl CurrentTransaction {
     }
 
     fn fail(&mut self, error: StorageError, now: Timestamp) -> StorageEvent {
-        let is_lasting = matches!(error, StorageError::Gone { .. } | StorageError::Superseded);
-        self.step = Step::Failed((!is_lasting).then(|| now + retry_after(self.failures)));
+        let is_permanent = matches!(error, StorageError::Gone { .. } | StorageError::Superseded);
+        self.step = Step::Failed((!is_permanent).then(|| now + retry_delay(self.failures)));
         self.failures += 1;
         self.is_in_doubt |= matches!(error, StorageError::Disconnected { .. });
         StorageEvent::Failed(error)
@@ -291,14 +291,14 @@ impl CurrentTransaction {
 
 /// Reads the values that a checkpoint needs. Tries again until it succeeds; the journal grows until
 /// then.
-async fn read(reader: Arc<dyn StorageReader>, wanted: Vec<ValueRef>) -> Vec<Loaded> {
+async fn read(reader: Arc<dyn StorageReader>, needed: Vec<ValueRef>) -> Vec<Loaded> {
     let mut failures = 0;
     loop {
-        match reads::load(Some(Arc::clone(&reader)), wanted.clone()).await {
+        match reads::load(Some(Arc::clone(&reader)), needed.clone()).await {
             Ok(loaded) => return loaded,
             Err(error) => tracing::warn!(%error, "values for a checkpoint could not be read"),
         }
-        Delay::new(retry_after(failures)).await;
+        Delay::new(retry_delay(failures)).await;
         failures += 1;
     }
 }

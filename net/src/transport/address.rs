@@ -17,7 +17,7 @@ pub(crate) const RELAYS_MAX: usize = 16;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct RelayAddress {
     /// The address as it was given, for the status.
-    pub(crate) given: String,
+    pub(crate) text: String,
     /// The address to dial, without the peer id.
     pub(crate) address: Multiaddr,
     /// The relay's peer id, which the handshake verifies. A URL names none: whoever answers there
@@ -54,27 +54,27 @@ impl RelayAddress {
 }
 
 /// Parses the addresses of all relays. Repeated addresses are ignored.
-pub(crate) fn parse(given: &[String]) -> Result<Vec<RelayAddress>, OpenError> {
-    if given.len() > RELAYS_MAX {
+pub(crate) fn parse(texts: &[String]) -> Result<Vec<RelayAddress>, OpenError> {
+    if texts.len() > RELAYS_MAX {
         return Err(OpenError::TooManyRelays {
-            given: given.len(),
+            count: texts.len(),
             max: RELAYS_MAX,
         });
     }
     let mut relays = Vec::<RelayAddress>::new();
-    for text in given {
-        let refuse = |reason: String| OpenError::InvalidRelayAddress {
+    for text in texts {
+        let invalid = |reason: String| OpenError::InvalidRelayAddress {
             address: text.clone(),
             reason,
         };
-        let relay = parse_one(text).map_err(refuse)?;
+        let relay = parse_one(text).map_err(invalid)?;
         if relays.contains(&relay) {
             continue;
         }
         if let Some(other) = relays.iter().find(|other| other.is_same(&relay)) {
-            return Err(refuse(format!(
+            return Err(invalid(format!(
                 "it belongs to the same relay as `{}`; keep one address for each relay",
-                other.given
+                other.text
             )));
         }
         relays.push(relay);
@@ -127,7 +127,7 @@ pub(crate) fn parse_one(text: &str) -> Result<RelayAddress, String> {
         None => parse_multiaddress(text.trim()).map(|(address, peer)| (address, Some(peer)))?,
     };
     Ok(RelayAddress {
-        given: text.to_owned(),
+        text: text.to_owned(),
         address,
         peer,
     })
@@ -140,8 +140,8 @@ fn parse_multiaddress(text: &str) -> Result<(Multiaddr, PeerId), String> {
     if text.contains("/p2p-circuit") {
         return Err("it leads through another relay; give the address of the relay itself".into());
     }
-    let identified = text.rsplit_once("/p2p/");
-    let (location, peer) = identified
+    let split = text.rsplit_once("/p2p/");
+    let (location, peer) = split
         .and_then(|(location, peer)| Some((location, peer.parse().ok()?)))
         .ok_or(
             "it does not end in the relay's identity, /p2p/12D3KooW…; the relay prints its full address when it starts",
@@ -154,7 +154,7 @@ fn parse_multiaddress(text: &str) -> Result<(Multiaddr, PeerId), String> {
 fn parse_location(text: &str) -> Result<Multiaddr, &'static str> {
     const NO_HOST: &str = "it does not begin with a host and a port, such as /dns4/relay.example.org/tcp/443";
     let parts = text.split('/').collect::<Vec<_>>();
-    let ["", family, host, "tcp", port, ref carrier @ ..] = *parts else {
+    let ["", family, host, "tcp", port, ref transport @ ..] = *parts else {
         return Err(NO_HOST);
     };
     let host = match family {
@@ -174,7 +174,7 @@ fn parse_location(text: &str) -> Result<Multiaddr, &'static str> {
             .decode_utf8()
             .map_err(|_| "its path is not UTF-8")
     };
-    Ok(match *carrier {
+    Ok(match *transport {
         ["ws"] => socket.with(Protocol::Ws("/".into())),
         ["wss"] => socket.with(Protocol::Wss("/".into())),
         ["tls", "ws"] => socket.with(Protocol::Tls).with(Protocol::Ws("/".into())),
@@ -285,7 +285,7 @@ mod tests {
         assert_eq!(
             parse(&many),
             Err(OpenError::TooManyRelays {
-                given: RELAYS_MAX + 1,
+                count: RELAYS_MAX + 1,
                 max: RELAYS_MAX
             })
         );

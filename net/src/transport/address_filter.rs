@@ -16,15 +16,15 @@ use libp2p::{
     },
 };
 
-/// Wraps `B` so that it sees only the external addresses that `passes` accepts.
+/// Wraps `B` so that it sees only the external addresses that `filter` accepts.
 pub(crate) struct AddressFilter<B> {
     inner: B,
-    passes: fn(&Multiaddr) -> bool,
+    filter: fn(&Multiaddr) -> bool,
 }
 
 impl<B> AddressFilter<B> {
-    pub(crate) fn new(inner: B, passes: fn(&Multiaddr) -> bool) -> Self {
-        Self { inner, passes }
+    pub(crate) fn new(inner: B, filter: fn(&Multiaddr) -> bool) -> Self {
+        Self { inner, filter }
     }
 }
 
@@ -79,7 +79,7 @@ impl<B: NetworkBehaviour> NetworkBehaviour for AddressFilter<B> {
         match event {
             FromSwarm::ExternalAddrConfirmed(ExternalAddrConfirmed { addr })
             | FromSwarm::ExternalAddrExpired(ExternalAddrExpired { addr })
-                if !(self.passes)(addr) => {}
+                if !(self.filter)(addr) => {}
             other => self.inner.on_swarm_event(other),
         }
     }

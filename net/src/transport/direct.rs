@@ -17,10 +17,8 @@ use crate::options::IceServer;
     expect(dead_code, reason = "only browsers act as relays for other members")
 )]
 pub(crate) enum ReservationEvent {
-    /// A member has made a reservation.
-    Came(PeerId),
-    /// A reservation has ended.
-    Left(PeerId),
+    Added(PeerId),
+    Removed(PeerId),
 }
 
 type Transport = Boxed<(PeerId, StreamMuxerBox)>;
@@ -43,7 +41,7 @@ mod platform {
     const CIRCUIT_BYTES_MAX: u64 = 256 * 1024;
 
     /// How long a circuit may last: somewhat longer than the setup of a direct connection may take.
-    const CIRCUIT_PATIENCE: Duration = Duration::from_secs(30);
+    const CIRCUIT_DURATION_MAX: Duration = Duration::from_secs(30);
 
     /// The greatest number of simultaneous circuits, in total and for each member.
     const CIRCUITS_MAX: usize = 32;
@@ -53,14 +51,14 @@ mod platform {
     const RESERVATION_DURATION: Duration = Duration::from_secs(60 * 60);
 
     /// The rate limit for the requests of one member: `BURST` at once, and one more in each
-    /// `REFILL` interval. A node seeks twelve members at most.
+    /// `REFILL_INTERVAL` interval. A node seeks twelve members at most.
     const BURST: NonZeroU32 = NonZeroU32::new(64).unwrap();
-    const REFILL: Duration = Duration::from_secs(5);
+    const REFILL_INTERVAL: Duration = Duration::from_secs(5);
 
     #[derive(NetworkBehaviour)]
     pub(crate) struct Behaviour {
         /// Sets up direct connections over circuits.
-        arranging: webrtc::Behaviour,
+        signalling: webrtc::Behaviour,
         /// Grants reservations to members, and relays circuits between them.
         relaying: AddressFilter<relay::Behaviour>,
     }
@@ -73,15 +71,15 @@ mod platform {
             Event::ReservationReqAccepted {
                 src_peer_id,
                 renewed: false,
-            } => Some(ReservationEvent::Came(src_peer_id)),
+            } => Some(ReservationEvent::Added(src_peer_id)),
             Event::ReservationClosed { src_peer_id } | Event::ReservationTimedOut { src_peer_id } => {
-                Some(ReservationEvent::Left(src_peer_id))
+                Some(ReservationEvent::Removed(src_peer_id))
             }
             _ => None,
         }
     }
 
-    fn relaying() -> relay::Config {
+    fn relay_config() -> relay::Config {
         let config = relay::Config {
             max_reservations: LINKS_MAX,
             // One reservation, and a second while one connection replaces another.
@@ -90,13 +88,13 @@ mod platform {
             reservation_rate_limiters: Vec::new(),
             max_circuits: CIRCUITS_MAX,
             max_circuits_per_peer: CIRCUITS_PER_PEER_MAX,
-            max_circuit_duration: CIRCUIT_PATIENCE,
+            max_circuit_duration: CIRCUIT_DURATION_MAX,
             max_circuit_bytes: CIRCUIT_BYTES_MAX,
             circuit_src_rate_limiters: Vec::new(),
         };
         config
-            .reservation_rate_per_peer(BURST, REFILL)
-            .circuit_src_per_peer(BURST, REFILL)
+            .reservation_rate_per_peer(BURST, REFILL_INTERVAL)
+            .circuit_src_per_peer(BURST, REFILL_INTERVAL)
     }
 
     /// Sets the STUN and TURN servers for new connections.
@@ -106,22 +104,24 @@ mod platform {
             username: server.username,
             credential: server.credential,
         });
-        behaviour.arranging.set_ice_servers(servers.collect());
+        behaviour.signalling.set_ice_servers(servers.collect());
     }
 
     /// Returns whether a TURN server carries the connection to a member.
     pub(crate) fn uses_turn(behaviour: &Behaviour, member: &PeerId) -> bool {
-        behaviour.arranging.uses_turn(member)
+        behaviour.signalling.uses_turn(member)
     }
 
     /// Adds WebRTC to the other transports.
     pub(crate) fn with_webrtc(circuits: Transport, local: PeerId) -> (Transport, Behaviour) {
-        let (direct, arranging) = webrtc::new(local, webrtc::Config::default());
+        let (direct, signalling) = webrtc::new(local, webrtc::Config::default());
         let behaviour = Behaviour {
-            arranging,
+            signalling,
             // Members with a reservation here reach this node, and others through it, by WebRTC
             // only.
-            relaying: AddressFilter::new(relay::Behaviour::new(local, relaying()), |address| *address == here()),
+            relaying: AddressFilter::new(relay::Behaviour::new(local, relay_config()), |address| {
+                *address == webrtc_address()
+            }),
         };
         let direct = direct.map(|(peer, connection), _| (peer, StreamMuxerBox::new(connection)));
         // WebRTC comes first, because the transport for circuits would accept its addresses too.
@@ -132,14 +132,14 @@ mod platform {
     /// Accepts direct connections over all circuits, present and future. Fails with the reason if
     /// this browser cannot make direct connections.
     pub(crate) fn listen(swarm: &mut Swarm<impl NetworkBehaviour>) -> Result<(), String> {
-        swarm.listen_on(here()).map_err(|error| root_cause(&error))?;
+        swarm.listen_on(webrtc_address()).map_err(|error| root_cause(&error))?;
         // This address is sent to members that make a reservation here. Without an address they
         // could not use the reservation.
-        swarm.add_external_address(here());
+        swarm.add_external_address(webrtc_address());
         Ok(())
     }
 
-    fn here() -> Multiaddr {
+    fn webrtc_address() -> Multiaddr {
         Protocol::WebRTC.into()
     }
 }

@@ -24,11 +24,11 @@ use crate::{
 /// The difference from which a relay's clock is reported as wrong. Relays of other vendors may
 /// grant reservations for two hours instead of one, which looks like a clock that is one hour
 /// ahead.
-const FAR_OFF: Duration = Duration::from_secs(90 * 60);
+const SKEW_MIN: Duration = Duration::from_secs(90 * 60);
 
 /// How much a reported difference has to change before it is updated, so that rounding does not
 /// make the status flicker.
-const TOLD_STEP: Duration = Duration::from_secs(60);
+const SKEW_STEP: Duration = Duration::from_secs(60);
 
 /// The relays of a store, in the order of the options. Clones share them.
 #[derive(Clone, Default, Debug)]
@@ -50,7 +50,7 @@ struct Clock {
     /// The relay's time, and when it was read by the monotonic clock, which cannot be set.
     reading: Option<(Timestamp, Instant)>,
     /// By how many milliseconds the clock was last reported to be ahead of this device's clock.
-    told_ahead: i64,
+    reported_skew_ms: i64,
 }
 
 impl KnownRelays {
@@ -61,18 +61,18 @@ impl KnownRelays {
     }
 
     /// Appends a relay.
-    pub(crate) fn push(&self, given: &RelayAddress) {
+    pub(crate) fn push(&self, relay: &RelayAddress) {
         self.lock().push(Relay {
-            address: given.address.clone(),
-            peer: given.peer,
+            address: relay.address.clone(),
+            peer: relay.peer,
             clock: Clock::default(),
             services: None,
         });
     }
 
     /// Removes the relay at this position.
-    pub(crate) fn remove(&self, at: usize) {
-        self.lock().remove(at);
+    pub(crate) fn remove(&self, index: usize) {
+        self.lock().remove(index);
     }
 
     /// Stores the services that a relay has announced.
@@ -84,8 +84,8 @@ impl KnownRelays {
     }
 
     /// Returns the services of the relay at this position, if they are known.
-    pub(crate) fn services(&self, at: usize) -> Option<Services> {
-        self.lock().get(at)?.services
+    pub(crate) fn services(&self, index: usize) -> Option<Services> {
+        self.lock().get(index)?.services
     }
 
     /// Returns whether a peer is one of the relays.
@@ -99,13 +99,13 @@ impl KnownRelays {
     }
 
     /// Returns the identity of the relay at this position in the options, if it is known.
-    pub(crate) fn peer(&self, at: usize) -> Option<PeerId> {
-        self.lock().get(at)?.peer
+    pub(crate) fn peer(&self, index: usize) -> Option<PeerId> {
+        self.lock().get(index)?.peer
     }
 
     /// Stores who has answered at an address. Only relays are dialled without an identity, so the
     /// answer belongs to a relay.
-    pub(crate) fn answered(&self, address: &Multiaddr, peer: PeerId) {
+    pub(crate) fn set_identity(&self, address: &Multiaddr, peer: PeerId) {
         let mut relays = self.lock();
         if let Some(relay) = relays.iter_mut().find(|relay| relay.address == *address)
             && relay.peer != Some(peer)
@@ -115,7 +115,7 @@ impl KnownRelays {
     }
 
     /// Returns the relay or member that carries a connection. `None` if it is no circuit.
-    pub(crate) fn carrier(&self, endpoint: &ConnectedPoint) -> Option<PeerId> {
+    pub(crate) fn circuit_relay(&self, endpoint: &ConnectedPoint) -> Option<PeerId> {
         let circuit = address_of(endpoint);
         // An incoming circuit has the address at which the relay was dialled, and a URL names no
         // identity.
@@ -130,30 +130,30 @@ impl KnownRelays {
 
     /// Stores the time that a relay has reported.
     pub(crate) fn note(&self, relay: &PeerId, time: Timestamp, at: Instant) {
-        self.with(relay, |clock| clock.reading = Some((time, at)));
+        self.with_clock(relay, |clock| clock.reading = Some((time, at)));
     }
 
     /// Returns the current time at a relay, or `None` if it has not reported any.
     pub(crate) fn time(&self, relay: &PeerId, at: Instant) -> Option<Timestamp> {
-        self.with(relay, |clock| clock.time(at))?
+        self.with_clock(relay, |clock| clock.time(at))?
     }
 
     /// Returns by how many milliseconds a relay's clock is ahead of this device's clock (negative:
     /// behind). `None` if the difference is below 90 minutes.
-    pub(crate) fn far_ahead(&self, relay: &PeerId, wall: Timestamp, at: Instant) -> Option<i64> {
-        self.with(relay, |clock| {
+    pub(crate) fn clock_skew_ms(&self, relay: &PeerId, wall: Timestamp, at: Instant) -> Option<i64> {
+        self.with_clock(relay, |clock| {
             let ahead = clock.time(at)?.0.cast_signed().saturating_sub(wall.0.cast_signed());
-            if is_longer(ahead.saturating_sub(clock.told_ahead), TOLD_STEP) {
-                clock.told_ahead = ahead;
+            if exceeds(ahead.saturating_sub(clock.reported_skew_ms), SKEW_STEP) {
+                clock.reported_skew_ms = ahead;
             }
-            Some(clock.told_ahead).filter(|ahead| is_longer(*ahead, FAR_OFF))
+            Some(clock.reported_skew_ms).filter(|ahead| exceeds(*ahead, SKEW_MIN))
         })?
     }
 
-    fn with<T>(&self, peer: &PeerId, then: impl FnOnce(&mut Clock) -> T) -> Option<T> {
+    fn with_clock<T>(&self, peer: &PeerId, update: impl FnOnce(&mut Clock) -> T) -> Option<T> {
         let mut relays = self.lock();
         let relay = relays.iter_mut().find(|relay| relay.peer == Some(*peer))?;
-        Some(then(&mut relay.clock))
+        Some(update(&mut relay.clock))
     }
 
     /// Returns a single relay with this identity.
@@ -161,7 +161,7 @@ impl KnownRelays {
     pub(crate) fn of(peer: PeerId) -> Self {
         let address = Multiaddr::empty();
         Self::new(&[RelayAddress {
-            given: String::new(),
+            text: String::new(),
             address,
             peer: Some(peer),
         }])
@@ -180,8 +180,8 @@ impl Clock {
     }
 }
 
-fn is_longer(difference_ms: i64, than: Duration) -> bool {
-    u128::from(difference_ms.unsigned_abs()) > than.as_millis()
+fn exceeds(difference_ms: i64, limit: Duration) -> bool {
+    u128::from(difference_ms.unsigned_abs()) > limit.as_millis()
 }
 
 #[cfg(test)]
@@ -219,7 +219,7 @@ mod tests {
         for (ahead, expected) in [(0, false), (1, false), (-1, false), (2, true), (-2, true), (72, true)] {
             let ahead = ahead * HOUR.cast_signed();
             relays.note(&relay, Timestamp(NOW.0.saturating_add_signed(ahead)), at);
-            assert_eq!(relays.far_ahead(&relay, NOW, at), expected.then_some(ahead));
+            assert_eq!(relays.clock_skew_ms(&relay, NOW, at), expected.then_some(ahead));
         }
     }
 
@@ -227,22 +227,22 @@ mod tests {
     fn does_not_update_a_reported_difference_for_small_changes() {
         let (relays, relay, at) = relays();
         relays.note(&relay, NOW + Duration::from_secs(3 * 60 * 60), at);
-        let told = relays.far_ahead(&relay, NOW, at);
-        assert_eq!(relays.far_ahead(&relay, Timestamp(NOW.0 + 1), at), told);
-        assert_ne!(relays.far_ahead(&relay, Timestamp(NOW.0 + HOUR), at), told);
+        let reported = relays.clock_skew_ms(&relay, NOW, at);
+        assert_eq!(relays.clock_skew_ms(&relay, Timestamp(NOW.0 + 1), at), reported);
+        assert_ne!(relays.clock_skew_ms(&relay, Timestamp(NOW.0 + HOUR), at), reported);
     }
 
     #[test]
     fn learns_the_identity_of_a_relay_that_was_given_by_a_url() {
-        let given = address::parse(&["ws://127.0.0.1:1".to_owned(), "ws://127.0.0.1:2".to_owned()]).unwrap();
-        let (relays, [first, second]) = (KnownRelays::new(&given), [PeerId::random(), PeerId::random()]);
-        relays.answered(&given[1].address, first);
+        let addresses = address::parse(&["ws://127.0.0.1:1".to_owned(), "ws://127.0.0.1:2".to_owned()]).unwrap();
+        let (relays, [first, second]) = (KnownRelays::new(&addresses), [PeerId::random(), PeerId::random()]);
+        relays.set_identity(&addresses[1].address, first);
         assert_eq!((relays.peer(0), relays.position(&first)), (None, Some(1)));
         relays.note(&first, NOW, Instant::now());
-        relays.answered(&given[1].address, second);
+        relays.set_identity(&addresses[1].address, second);
         assert!(!relays.contains(&first), "another relay has taken its place");
         assert_eq!(relays.time(&second, Instant::now()), None);
-        relays.answered(&Multiaddr::empty(), first);
+        relays.set_identity(&Multiaddr::empty(), first);
         assert!(!relays.contains(&first), "no relay has this address");
     }
 }

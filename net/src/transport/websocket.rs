@@ -35,11 +35,11 @@ const UNSENT_BYTES_MAX: u32 = 1024 * 1024;
 
 /// The interval for checking whether there is space to write again. Browsers send no event for
 /// this. It is checked only while the buffer is full.
-const ROOM_EVERY: Duration = Duration::from_millis(10);
+const CAPACITY_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// How long to wait for a WebSocket's close event after its error event. Browsers fire both at
 /// almost the same time.
-const CLOSED_AFTER: Duration = Duration::from_millis(200);
+const CLOSE_EVENT_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// How many received bytes may wait to be read. A page may be busy while a session delivers data,
 /// and a WebSocket has no backpressure. The streams above it have, so a correct relay stays far
@@ -95,7 +95,7 @@ struct Socket {
     socket: WebSocket,
     state: Rc<RefCell<State>>,
     /// A timer that runs while the send buffer is full.
-    room: Option<Delay>,
+    capacity_timer: Option<Delay>,
     _on_open: Closure<dyn FnMut()>,
     _on_error: Closure<dyn FnMut()>,
     _on_message: Closure<dyn FnMut(MessageEvent)>,
@@ -104,20 +104,19 @@ struct Socket {
 
 #[derive(Default)]
 struct State {
-    opened: bool,
+    is_open: bool,
     /// Why the socket is closed. `None` while it is not.
-    closed: Option<Closed>,
+    closed: Option<CloseReason>,
     /// A timer that runs from the error event until the close event.
-    failed: Option<Delay>,
+    error_timer: Option<Delay>,
     unread: VecDeque<u8>,
     reader: Option<Waker>,
     writer: Option<Waker>,
 }
 
 #[derive(Clone, Copy)]
-enum Closed {
-    /// Both ends have closed it properly.
-    Cleanly,
+enum CloseReason {
+    Clean,
     /// With this close code. Browsers hide the cause from pages: 1006 stands for all of them.
     Code(u16),
     /// This end closed it, because too many bytes were waiting to be read.
@@ -133,16 +132,16 @@ impl State {
             .for_each(Waker::wake);
     }
 
-    fn close(&mut self, why: Closed) {
-        self.closed.get_or_insert(why);
+    fn close(&mut self, reason: CloseReason) {
+        self.closed.get_or_insert(reason);
         self.wake();
     }
 }
 
-impl Closed {
+impl CloseReason {
     fn error(self) -> io::Error {
         match self {
-            Self::Cleanly => io::Error::new(io::ErrorKind::BrokenPipe, "the WebSocket was closed"),
+            Self::Clean => io::Error::new(io::ErrorKind::BrokenPipe, "the WebSocket was closed"),
             Self::Code(code) => io::Error::new(
                 io::ErrorKind::ConnectionReset,
                 format!("the WebSocket failed with code {code}"),
@@ -161,7 +160,7 @@ impl Socket {
             // Firefox throws a value that is not an `Error` if the page's Content-Security-Policy
             // forbids the connection.
             if thrown.has_type::<js_sys::Error>() {
-                io::Error::other(words(&thrown))
+                io::Error::other(error_message(&thrown))
             } else {
                 forbidden(url)
             }
@@ -169,14 +168,14 @@ impl Socket {
         socket.set_binary_type(BinaryType::Arraybuffer);
         let state = Rc::new(RefCell::new(State {
             // The npm package may hand over a socket that it opened while the wasm was loading.
-            opened: socket.ready_state() == WebSocket::OPEN,
+            is_open: socket.ready_state() == WebSocket::OPEN,
             ..State::default()
         }));
         let on_open = Closure::<dyn FnMut()>::new({
             let state = state.clone();
             move || {
                 let mut state = state.borrow_mut();
-                state.opened = true;
+                state.is_open = true;
                 state.wake();
             }
         });
@@ -184,13 +183,13 @@ impl Socket {
             let state = state.clone();
             move |message: MessageEvent| {
                 let Ok(buffer) = message.data().dyn_into::<js_sys::ArrayBuffer>() else {
-                    state.borrow_mut().close(Closed::Code(UNSUPPORTED_DATA));
+                    state.borrow_mut().close(CloseReason::Code(UNSUPPORTED_DATA));
                     return;
                 };
                 let bytes = js_sys::Uint8Array::new(&buffer).to_vec();
                 let mut state = state.borrow_mut();
                 if state.unread.len() + bytes.len() > UNREAD_BYTES_MAX {
-                    state.close(Closed::Overrun);
+                    state.close(CloseReason::Overrun);
                 } else if state.closed.is_none() {
                     state.unread.extend(bytes);
                     state.reader.take().into_iter().for_each(Waker::wake);
@@ -204,19 +203,19 @@ impl Socket {
             let state = state.clone();
             move || {
                 let mut state = state.borrow_mut();
-                state.failed = Some(Delay::new(CLOSED_AFTER));
+                state.error_timer = Some(Delay::new(CLOSE_EVENT_TIMEOUT));
                 state.wake();
             }
         });
         let on_close = Closure::<dyn FnMut(CloseEvent)>::new({
             let state = state.clone();
             move |close: CloseEvent| {
-                let why = if close.was_clean() {
-                    Closed::Cleanly
+                let reason = if close.was_clean() {
+                    CloseReason::Clean
                 } else {
-                    Closed::Code(close.code())
+                    CloseReason::Code(close.code())
                 };
-                state.borrow_mut().close(why);
+                state.borrow_mut().close(reason);
             }
         });
         socket.set_onopen(Some(on_open.as_ref().unchecked_ref()));
@@ -226,7 +225,7 @@ impl Socket {
         Ok(Self {
             socket,
             state,
-            room: None,
+            capacity_timer: None,
             _on_open: on_open,
             _on_error: on_error,
             _on_message: on_message,
@@ -237,17 +236,17 @@ impl Socket {
     fn poll_open(&self, cx: &mut Context<'_>, url: &str) -> Poll<io::Result<()>> {
         let mut state = self.state.borrow_mut();
         let is_forbidden = state
-            .failed
+            .error_timer
             .as_mut()
-            .is_some_and(|failed| failed.poll_unpin(cx).is_ready());
+            .is_some_and(|error_timer| error_timer.poll_unpin(cx).is_ready());
         match state.closed {
-            Some(Closed::Code(code)) => Poll::Ready(Err(io::Error::new(
+            Some(CloseReason::Code(code)) => Poll::Ready(Err(io::Error::new(
                 io::ErrorKind::ConnectionRefused,
                 format!("the WebSocket could not be opened (code {code}); the browser's console may show the reason"),
             ))),
-            Some(why) => Poll::Ready(Err(why.error())),
+            Some(reason) => Poll::Ready(Err(reason.error())),
             None if is_forbidden => Poll::Ready(Err(forbidden(url))),
-            None if state.opened => Poll::Ready(Ok(())),
+            None if state.is_open => Poll::Ready(Ok(())),
             None => {
                 state.writer = Some(cx.waker().clone());
                 Poll::Pending
@@ -255,20 +254,22 @@ impl Socket {
         }
     }
 
-    fn poll_room(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<u32>> {
+    fn poll_capacity(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<u32>> {
         loop {
-            if let Some(why) = self.state.borrow().closed {
-                return Poll::Ready(Err(why.error()));
+            if let Some(reason) = self.state.borrow().closed {
+                return Poll::Ready(Err(reason.error()));
             }
-            let room = UNSENT_BYTES_MAX.saturating_sub(self.socket.buffered_amount());
-            if room > 0 {
-                self.room = None;
-                return Poll::Ready(Ok(room));
+            let capacity = UNSENT_BYTES_MAX.saturating_sub(self.socket.buffered_amount());
+            if capacity > 0 {
+                self.capacity_timer = None;
+                return Poll::Ready(Ok(capacity));
             }
             self.state.borrow_mut().writer = Some(cx.waker().clone());
-            let timer = self.room.get_or_insert_with(|| Delay::new(ROOM_EVERY));
+            let timer = self
+                .capacity_timer
+                .get_or_insert_with(|| Delay::new(CAPACITY_POLL_INTERVAL));
             std::task::ready!(timer.poll_unpin(cx));
-            self.room = None;
+            self.capacity_timer = None;
         }
     }
 }
@@ -291,8 +292,8 @@ impl AsyncRead for Connection {
             return Poll::Ready(io::Read::read(&mut state.unread, buffer));
         }
         match state.closed {
-            Some(Closed::Cleanly) => Poll::Ready(Ok(0)),
-            Some(why) => Poll::Ready(Err(why.error())),
+            Some(CloseReason::Clean) => Poll::Ready(Ok(0)),
+            Some(reason) => Poll::Ready(Err(reason.error())),
             None => {
                 state.reader = Some(cx.waker().clone());
                 Poll::Pending
@@ -303,13 +304,13 @@ impl AsyncRead for Connection {
 
 impl AsyncWrite for Connection {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let room = std::task::ready!(self.socket.poll_room(cx))?;
-        let some = &bytes[..bytes.len().min(room as usize)];
+        let capacity = std::task::ready!(self.socket.poll_capacity(cx))?;
+        let chunk = &bytes[..bytes.len().min(capacity as usize)];
         self.socket
             .socket
-            .send_with_u8_array(some)
-            .map_err(|error| io::Error::other(words(&error)))?;
-        Poll::Ready(Ok(some.len()))
+            .send_with_u8_array(chunk)
+            .map_err(|error| io::Error::other(error_message(&error)))?;
+        Poll::Ready(Ok(chunk.len()))
     }
 
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -331,7 +332,6 @@ fn forbidden(url: &str) -> io::Error {
     )
 }
 
-/// Returns the message of an exception of the browser.
-fn words(thrown: &JsValue) -> String {
+fn error_message(thrown: &JsValue) -> String {
     thrown.unchecked_ref::<js_sys::Error>().message().into()
 }

@@ -8,13 +8,13 @@ use std::{
 
 use futures::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-use crate::token_bucket::Bucket;
+use crate::token_bucket::TokenBucket;
 
 /// Size of the read buffer for each direction, in bytes.
 const BUFFER_BYTES: usize = 8 * 1024;
 
 /// The token buckets from which a sender's bytes are taken. Several circuits may share a bucket.
-pub(super) type Buckets = Vec<Arc<Mutex<Bucket>>>;
+pub(super) type Buckets = Vec<Arc<Mutex<TokenBucket>>>;
 
 /// One end of a circuit, with the rate limits of the bytes that come from it.
 pub(super) struct End<S> {
@@ -24,13 +24,13 @@ pub(super) struct End<S> {
 
 /// Forwards bytes until both ends have closed, one has failed, or `bytes_max` is reached, counting
 /// both directions.
-pub(super) async fn carry<S: AsyncRead + AsyncWrite>(one: End<S>, other: End<S>, bytes_max: u64) -> io::Result<()> {
+pub(super) async fn forward<S: AsyncRead + AsyncWrite>(one: End<S>, other: End<S>, bytes_max: u64) -> io::Result<()> {
     let (from_one, to_one) = one.stream.split();
     let (from_other, to_other) = other.stream.split();
-    let left = Mutex::new(bytes_max);
+    let remaining = Mutex::new(bytes_max);
     futures::try_join!(
-        copy(from_one, to_other, &one.buckets, &left),
-        copy(from_other, to_one, &other.buckets, &left),
+        copy(from_one, to_other, &one.buckets, &remaining),
+        copy(from_other, to_one, &other.buckets, &remaining),
     )?;
     Ok(())
 }
@@ -39,7 +39,7 @@ async fn copy(
     mut from: impl AsyncRead + Unpin,
     mut to: impl AsyncWrite + Unpin,
     buckets: &Buckets,
-    left: &Mutex<u64>,
+    remaining: &Mutex<u64>,
 ) -> io::Result<()> {
     let mut buffer = vec![0; BUFFER_BYTES];
     loop {
@@ -49,8 +49,8 @@ async fn copy(
         }
         let bytes = count as u64;
         {
-            let mut left = left.lock().unwrap_or_else(PoisonError::into_inner);
-            *left = left
+            let mut remaining = remaining.lock().unwrap_or_else(PoisonError::into_inner);
+            *remaining = remaining
                 .checked_sub(bytes)
                 .ok_or_else(|| io::Error::other("the circuit has reached its limit of bytes"))?;
         }
@@ -106,7 +106,7 @@ mod tests {
             let _ = receiver.close().await;
             received.len()
         };
-        let (_, (), received) = futures::join!(carry(one, other, bytes_max), sending, receiving);
+        let (_, (), received) = futures::join!(forward(one, other, bytes_max), sending, receiving);
         received
     }
 
@@ -122,10 +122,10 @@ mod tests {
             burst: 50_000,
             per_second: 100_000,
         };
-        let bucket = Arc::new(Mutex::new(Bucket::new(rate, Instant::now())));
-        let began = tokio::time::Instant::now();
+        let bucket = Arc::new(Mutex::new(TokenBucket::new(rate, Instant::now())));
+        let start = tokio::time::Instant::now();
         assert_eq!(send(250_000, u64::MAX, vec![bucket]).await, 250_000);
-        let took = began.elapsed().as_secs_f64();
-        assert!(took > 1.0, "{took} s");
+        let elapsed = start.elapsed().as_secs_f64();
+        assert!(elapsed > 1.0, "{elapsed} s");
     }
 }

@@ -18,33 +18,33 @@ use libp2p::{
 };
 use tokio::time::Sleep;
 
-use super::wire::{self, HOP, Request, STOP};
+use super::wire::{self, HOP, HopRequest, STOP};
 use crate::{
-    limits::{ASKED_PER_CONNECTION, RESERVATION_DURATION},
-    token_bucket::Bucket,
+    limits::{REQUEST_RATE_PER_CONNECTION, RESERVATION_DURATION},
+    token_bucket::TokenBucket,
 };
 
 /// Maximum number of requests of one connection that are read at the same time. The streams of
 /// further requests are reset.
-const REQUESTS_AT_ONCE: usize = 16;
+const CONCURRENT_REQUESTS_MAX: usize = 16;
 
 /// Time for which a reservation keeps its connection open: until its renewal is due, plus a minute
 /// for slow clocks. Without this limit, a member that disappeared and answers no pings would occupy
 /// its reservation forever.
-const KEPT: Duration = Duration::from_secs(RESERVATION_DURATION.as_secs() + 60);
+const KEEP_ALIVE_DURATION: Duration = Duration::from_secs(RESERVATION_DURATION.as_secs() + 60);
 
 /// Time in which a request must arrive after its stream was opened.
-const REQUEST_PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 type Upgrade = ReadyUpgrade<StreamProtocol>;
 
 /// A request, and the stream for its response.
-pub(crate) struct Asked {
-    pub(super) request: Request,
+pub(crate) struct InboundRequest {
+    pub(super) request: HopRequest,
     pub(super) stream: Stream,
 }
 
-impl fmt::Debug for Asked {
+impl fmt::Debug for InboundRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.request.fmt(f)
     }
@@ -54,16 +54,16 @@ impl fmt::Debug for Asked {
 #[derive(Debug)]
 pub(crate) enum ToHandler {
     /// Keep the connection open for the lifetime of a reservation, even if it is idle.
-    Keep,
+    KeepAlive,
     /// Open a stream for a circuit. The handler drops the sender if that fails.
     Open(oneshot::Sender<Stream>),
 }
 
 pub(crate) struct Handler {
     /// Ends the time for which an idle connection is kept open.
-    keeps: Option<Pin<Box<Sleep>>>,
-    asked: Bucket,
-    requests: FuturesUnordered<BoxFuture<'static, Option<Asked>>>,
+    keep_alive: Option<Pin<Box<Sleep>>>,
+    request_limit: TokenBucket,
+    requests: FuturesUnordered<BoxFuture<'static, Option<InboundRequest>>>,
     to_open: VecDeque<oneshot::Sender<Stream>>,
     /// Requests for streams that are being opened. All streams are alike, so any of them may serve
     /// any request.
@@ -73,8 +73,8 @@ pub(crate) struct Handler {
 impl Handler {
     pub(super) fn new() -> Self {
         Self {
-            keeps: None,
-            asked: Bucket::new(ASKED_PER_CONNECTION, Instant::now()),
+            keep_alive: None,
+            request_limit: TokenBucket::new(REQUEST_RATE_PER_CONNECTION, Instant::now()),
             requests: FuturesUnordered::new(),
             to_open: VecDeque::new(),
             opening: VecDeque::new(),
@@ -84,7 +84,7 @@ impl Handler {
 
 impl ConnectionHandler for Handler {
     type FromBehaviour = ToHandler;
-    type ToBehaviour = Asked;
+    type ToBehaviour = InboundRequest;
     type InboundProtocol = Upgrade;
     type OutboundProtocol = Upgrade;
     type InboundOpenInfo = ();
@@ -95,18 +95,18 @@ impl ConnectionHandler for Handler {
     }
 
     fn connection_keep_alive(&self) -> bool {
-        self.keeps.is_some()
+        self.keep_alive.is_some()
     }
 
-    fn poll(&mut self, context: &mut Context<'_>) -> Poll<ConnectionHandlerEvent<Upgrade, (), Asked>> {
-        self.keeps.take_if(|ends| ends.poll_unpin(context).is_ready());
-        while let Poll::Ready(Some(asked)) = self.requests.poll_next_unpin(context) {
-            if let Some(asked) = asked {
-                return Poll::Ready(ConnectionHandlerEvent::NotifyBehaviour(asked));
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ConnectionHandlerEvent<Upgrade, (), InboundRequest>> {
+        self.keep_alive.take_if(|timer| timer.poll_unpin(cx).is_ready());
+        while let Poll::Ready(Some(inbound)) = self.requests.poll_next_unpin(cx) {
+            if let Some(inbound) = inbound {
+                return Poll::Ready(ConnectionHandlerEvent::NotifyBehaviour(inbound));
             }
         }
-        if let Some(waiting) = self.to_open.pop_front() {
-            self.opening.push_back(waiting);
+        if let Some(sender) = self.to_open.pop_front() {
+            self.opening.push_back(sender);
             return Poll::Ready(ConnectionHandlerEvent::OutboundSubstreamRequest {
                 protocol: SubstreamProtocol::new(ReadyUpgrade::new(STOP), ()),
             });
@@ -116,8 +116,8 @@ impl ConnectionHandler for Handler {
 
     fn on_behaviour_event(&mut self, event: ToHandler) {
         match event {
-            ToHandler::Keep => self.keeps = Some(Box::pin(tokio::time::sleep(KEPT))),
-            ToHandler::Open(waiting) => self.to_open.push_back(waiting),
+            ToHandler::KeepAlive => self.keep_alive = Some(Box::pin(tokio::time::sleep(KEEP_ALIVE_DURATION))),
+            ToHandler::Open(sender) => self.to_open.push_back(sender),
         }
     }
 
@@ -125,18 +125,18 @@ impl ConnectionHandler for Handler {
         match event {
             ConnectionEvent::FullyNegotiatedInbound(FullyNegotiatedInbound {
                 protocol: mut stream, ..
-            }) if self.requests.len() < REQUESTS_AT_ONCE && self.asked.try_take(Instant::now()) => {
+            }) if self.requests.len() < CONCURRENT_REQUESTS_MAX && self.request_limit.try_take(Instant::now()) => {
                 let request = async move {
-                    let read = tokio::time::timeout(REQUEST_PATIENCE, wire::read_request(&mut stream));
+                    let read = tokio::time::timeout(REQUEST_TIMEOUT, wire::read_request(&mut stream));
                     let request = read.await.ok()?.ok()?;
-                    Some(Asked { request, stream })
+                    Some(InboundRequest { request, stream })
                 };
                 self.requests.push(request.boxed());
             }
             ConnectionEvent::FullyNegotiatedOutbound(FullyNegotiatedOutbound { protocol: stream, .. }) => {
-                if let Some(waiting) = self.opening.pop_front() {
+                if let Some(sender) = self.opening.pop_front() {
                     // This fails if the request has timed out and the stream is no longer needed.
-                    let _ = waiting.send(stream);
+                    let _ = sender.send(stream);
                 }
             }
             ConnectionEvent::DialUpgradeError(_) => drop(self.opening.pop_front()),

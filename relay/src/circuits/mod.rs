@@ -4,7 +4,7 @@
 //! replaces the server of libp2p-relay 0.22, which has no limit for bytes per second, does not let
 //! its user decide who may reach whom, and counts a renewal as a second reservation.
 //!
-//! The behaviour reports each request of a member as an [`Asked`]. The relay knows who is
+//! The behaviour reports each request of a member as a [`Request`]. The relay knows who is
 //! registered under which namespace. It responds with [`Circuits::reserve`], [`Circuits::connect`]
 //! or [`Circuits::refuse`].
 
@@ -33,38 +33,38 @@ use tokio::sync::watch;
 
 pub(crate) use self::wire::{Services, Status};
 use self::{
-    forward::{End, carry},
+    forward::{End, forward},
     handler::{Handler, ToHandler},
-    wire::{HopMessage, Limit, Request, Reservation},
+    wire::{HopMessage, HopRequest, Limit, Reservation},
 };
 use crate::{
     limits::{self, Limits},
     shares::Shares,
     source::{Site, Source},
     tasks::Tasks,
-    token_bucket::Bucket,
+    token_bucket::TokenBucket,
 };
 
 /// Time in which a member must read a response, or accept a circuit.
-const ANSWER_PATIENCE: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Number of sites with token buckets from which on the full buckets are removed.
-const SITES_KEPT: usize = 1_024;
+const SITES_PRUNE_THRESHOLD: usize = 1_024;
 
 /// A request of a member that has no response yet.
 #[derive(Debug)]
-pub(crate) struct Asked {
+pub(crate) struct Request {
     pub(crate) member: PeerId,
     connection: ConnectionId,
-    asked: handler::Asked,
+    inbound: handler::InboundRequest,
 }
 
-impl Asked {
+impl Request {
     /// Returns the peer to connect to, or `None` if the member asks for a reservation.
-    pub(crate) fn to(&self) -> Option<PeerId> {
-        match self.asked.request {
-            Request::Reserve => None,
-            Request::Connect(to) => Some(to),
+    pub(crate) fn destination(&self) -> Option<PeerId> {
+        match self.inbound.request {
+            HopRequest::Reserve => None,
+            HopRequest::Connect(to) => Some(to),
         }
     }
 }
@@ -76,12 +76,12 @@ pub(crate) struct Circuits {
     connections: HashMap<ConnectionId, Source>,
     /// Tells the circuits of a connection when the relay has closed it. yamux does not wake their
     /// readers then.
-    closings: HashMap<ConnectionId, watch::Sender<()>>,
+    close_signals: HashMap<ConnectionId, watch::Sender<()>>,
     members: HashMap<PeerId, Member>,
-    places: Shares<PeerId>,
-    sites: HashMap<Site, Traffic>,
+    reservations: Shares<PeerId>,
+    sites: HashMap<Site, SiteBuckets>,
     running: Tasks<()>,
-    events: VecDeque<ToSwarm<Asked, ToHandler>>,
+    events: VecDeque<ToSwarm<Request, ToHandler>>,
 }
 
 /// A connected member.
@@ -89,22 +89,22 @@ struct Member {
     connections: Vec<ConnectionId>,
     /// The connection on which the member last requested its reservation.
     reserved: Option<ConnectionId>,
-    asked: Bucket,
+    request_limit: TokenBucket,
     /// Counts the member's circuits: each of them holds a clone.
     circuits: Arc<()>,
 }
 
 /// The token buckets of one site.
-struct Traffic {
-    asked: Bucket,
-    bytes: Arc<Mutex<Bucket>>,
+struct SiteBuckets {
+    request_limit: TokenBucket,
+    bytes: Arc<Mutex<TokenBucket>>,
 }
 
-impl Traffic {
-    fn is_forgotten(&self, now: Instant) -> bool {
+impl SiteBuckets {
+    fn is_prunable(&self, now: Instant) -> bool {
         // With a count of 1, no circuit holds the bucket, so the lock is free.
         let is_idle = Arc::strong_count(&self.bytes) == 1 && self.bytes.lock().is_ok_and(|bytes| bytes.is_full(now));
-        is_idle && self.asked.is_full(now)
+        is_idle && self.request_limit.is_full(now)
     }
 }
 
@@ -112,9 +112,9 @@ impl Circuits {
     pub(crate) fn new(limits: Limits, services: Services) -> Self {
         Self {
             connections: HashMap::new(),
-            closings: HashMap::new(),
+            close_signals: HashMap::new(),
             members: HashMap::new(),
-            places: Shares::new(limits.reservations, limits.connections_per_address),
+            reservations: Shares::new(limits.reservations, limits.connections_per_address),
             sites: HashMap::new(),
             running: Tasks::new(limits.circuits, limits.circuits_per_address()),
             events: VecDeque::new(),
@@ -125,7 +125,7 @@ impl Circuits {
 
     /// Returns the number of reservations.
     pub(crate) fn reservations(&self) -> usize {
-        self.places.len()
+        self.reservations.len()
     }
 
     /// Returns the number of circuits.
@@ -135,30 +135,30 @@ impl Circuits {
 
     /// Gives a member a reservation, or renews the one that it has, and tells it the `addresses` at
     /// which others reach it. Returns false if the request was refused.
-    pub(crate) fn reserve(&mut self, asked: Asked, addresses: Vec<Multiaddr>, now: Instant) -> bool {
-        let place = self
-            .allows(&asked, now)
-            .and_then(|source| self.places.take(asked.member, source).ok());
-        let (Some(given_up), Some(member)) = (place, self.members.get_mut(&asked.member)) else {
-            self.refuse(asked, Status::ResourceLimitExceeded);
+    pub(crate) fn reserve(&mut self, request: Request, addresses: Vec<Multiaddr>, now: Instant) -> bool {
+        let slot = self
+            .try_charge(&request, now)
+            .and_then(|source| self.reservations.take(request.member, source).ok());
+        let (Some(evicted), Some(member)) = (slot, self.members.get_mut(&request.member)) else {
+            self.refuse(request, Status::ResourceLimitExceeded);
             return false;
         };
         // The member has moved to another network. Closing the old connection ends its circuits,
         // so the other members need not wait for a timeout.
         let old = member
             .reserved
-            .replace(asked.connection)
-            .filter(|old| *old != asked.connection);
+            .replace(request.connection)
+            .filter(|old| *old != request.connection);
         self.events.extend(old.map(|old| ToSwarm::CloseConnection {
-            peer_id: asked.member,
+            peer_id: request.member,
             connection: CloseConnection::One(old),
         }));
         self.events.push_back(ToSwarm::NotifyHandler {
-            peer_id: asked.member,
-            handler: NotifyHandler::One(asked.connection),
-            event: ToHandler::Keep,
+            peer_id: request.member,
+            handler: NotifyHandler::One(request.connection),
+            event: ToHandler::KeepAlive,
         });
-        self.events.extend(given_up.map(|peer_id| ToSwarm::CloseConnection {
+        self.events.extend(evicted.map(|peer_id| ToSwarm::CloseConnection {
             peer_id,
             connection: CloseConnection::All,
         }));
@@ -170,65 +170,65 @@ impl Circuits {
                 .as_secs(),
             addresses: addresses.iter().map(|address| address.to_vec()).collect(),
         };
-        answer(
-            asked,
+        respond(
+            request,
             HopMessage {
                 reservation: Some(reservation),
                 services: Some(self.services),
                 limit: Some(self.limit()),
-                ..HopMessage::answer(Status::Ok)
+                ..HopMessage::response(Status::Ok)
             },
         );
         true
     }
 
-    /// Connects a member to the peer that it asked for, if `may_meet` allows the pair. Returns
-    /// false if `may_meet` or a limit forbids the circuit.
+    /// Connects a member to the peer that it asked for, if `may_connect` allows the pair. Returns
+    /// false if `may_connect` or a limit forbids the circuit.
     pub(crate) fn connect(
         &mut self,
-        asked: Asked,
+        request: Request,
         now: Instant,
-        may_meet: impl FnOnce(&PeerId, &PeerId) -> bool,
+        may_connect: impl FnOnce(&PeerId, &PeerId) -> bool,
     ) -> bool {
-        let (Some(source), Some(to)) = (self.allows(&asked, now), asked.to()) else {
-            self.refuse(asked, Status::ResourceLimitExceeded);
+        let (Some(source), Some(to)) = (self.try_charge(&request, now), request.destination()) else {
+            self.refuse(request, Status::ResourceLimitExceeded);
             return false;
         };
-        if !may_meet(&asked.member, &to) {
+        if !may_connect(&request.member, &to) {
             // The same status as for a peer without a reservation: a stranger must not learn who is
             // connected to the relay.
-            self.refuse(asked, Status::NoReservation);
+            self.refuse(request, Status::NoReservation);
             return false;
         }
         let reserved = self
             .members
             .get(&to)
             .and_then(|member| Some((member, member.reserved?)));
-        let (Some((other, connection)), Some(member)) = (reserved, self.members.get(&asked.member)) else {
-            self.refuse(asked, Status::NoReservation);
+        let (Some((other, connection)), Some(member)) = (reserved, self.members.get(&request.member)) else {
+            self.refuse(request, Status::NoReservation);
             // No limit was reached, so this does not count as a refusal.
             return true;
         };
         let is_full = |member: &Member| Arc::strong_count(&member.circuits) > self.limits.circuits_per_peer;
         if is_full(member) || is_full(other) || !self.running.has_room_for(source) {
-            self.refuse(asked, Status::ResourceLimitExceeded);
+            self.refuse(request, Status::ResourceLimitExceeded);
             return false;
         }
         // The clones count as one circuit of each member until the circuit ends.
-        let counted = [member, other].map(|member| Arc::clone(&member.circuits));
+        let counters = [member, other].map(|member| Arc::clone(&member.circuits));
         let buckets = [source, self.connections.get(&connection).copied().unwrap_or(source)]
             .map(|source| self.buckets(source, now));
         let [mut one, mut other] =
-            [asked.connection, connection].map(|end| self.closings.entry(end).or_default().subscribe());
+            [request.connection, connection].map(|end| self.close_signals.entry(end).or_default().subscribe());
         let (opened, stream) = oneshot::channel();
-        let circuit = circuit(asked, stream, buckets, self.limit(), self.limits.clone());
+        let circuit = run_circuit(request, stream, buckets, self.limit(), self.limits.clone());
         let spawned = self.running.spawn(source, |_| async move {
             tokio::select! {
                 () = circuit => {}
                 Ok(()) = one.changed() => {}
                 Ok(()) = other.changed() => {}
             }
-            drop(counted);
+            drop(counters);
         });
         self.events.extend(spawned.is_ok().then_some(ToSwarm::NotifyHandler {
             peer_id: to,
@@ -239,28 +239,29 @@ impl Circuits {
     }
 
     /// Responds with a refusal.
-    pub(crate) fn refuse(&self, asked: Asked, status: Status) {
-        tracing::debug!(member = %asked.member, request = ?asked.asked, ?status, "refused");
-        answer(asked, HopMessage::answer(status));
+    pub(crate) fn refuse(&self, request: Request, status: Status) {
+        tracing::debug!(member = %request.member, request = ?request.inbound, ?status, "refused");
+        respond(request, HopMessage::response(status));
     }
 
     /// Applies the rate limits of the member and its address. Returns the source of the connection,
     /// or `None` if the request exceeds a limit. The member's own bucket comes first, so that a
     /// request refused there takes no token from its address.
-    fn allows(&mut self, asked: &Asked, now: Instant) -> Option<Source> {
-        let source = *self.connections.get(&asked.connection)?;
-        let may_ask = self.members.get_mut(&asked.member)?.asked.try_take(now);
-        (may_ask && (source.is_local() || self.traffic(source, now).asked.try_take(now))).then_some(source)
+    fn try_charge(&mut self, request: &Request, now: Instant) -> Option<Source> {
+        let source = *self.connections.get(&request.connection)?;
+        let is_allowed = self.members.get_mut(&request.member)?.request_limit.try_take(now);
+        (is_allowed && (source.is_local() || self.site_buckets(source, now).request_limit.try_take(now)))
+            .then_some(source)
     }
 
-    fn traffic(&mut self, source: Source, now: Instant) -> &mut Traffic {
-        if self.sites.len() >= SITES_KEPT.max(2 * self.connections.len()) {
-            self.sites.retain(|_, traffic| !traffic.is_forgotten(now));
+    fn site_buckets(&mut self, source: Source, now: Instant) -> &mut SiteBuckets {
+        if self.sites.len() >= SITES_PRUNE_THRESHOLD.max(2 * self.connections.len()) {
+            self.sites.retain(|_, site_buckets| !site_buckets.is_prunable(now));
         }
         let site = source.site();
-        self.sites.entry(site).or_insert_with(|| Traffic {
-            asked: Bucket::new(limits::ASKED_PER_ADDRESS.times(site.shares()), now),
-            bytes: Arc::new(Mutex::new(Bucket::new(
+        self.sites.entry(site).or_insert_with(|| SiteBuckets {
+            request_limit: TokenBucket::new(limits::REQUEST_RATE_PER_ADDRESS.times(site.shares()), now),
+            bytes: Arc::new(Mutex::new(TokenBucket::new(
                 self.limits.address_rate().times(site.shares()),
                 now,
             ))),
@@ -270,9 +271,9 @@ impl Circuits {
     /// Returns the token buckets for the bytes that one end of a circuit sends: its own, and the
     /// one that it shares with the other circuits of its site.
     fn buckets(&mut self, source: Source, now: Instant) -> forward::Buckets {
-        let mut buckets = vec![Arc::new(Mutex::new(Bucket::new(self.limits.circuit_rate(), now)))];
+        let mut buckets = vec![Arc::new(Mutex::new(TokenBucket::new(self.limits.circuit_rate(), now)))];
         if !source.is_local() {
-            buckets.push(Arc::clone(&self.traffic(source, now).bytes));
+            buckets.push(Arc::clone(&self.site_buckets(source, now).bytes));
         }
         buckets
     }
@@ -285,7 +286,7 @@ impl Circuits {
         }
     }
 
-    fn ended(&mut self, peer: &PeerId, connection: ConnectionId) {
+    fn remove_connection(&mut self, peer: &PeerId, connection: ConnectionId) {
         self.connections.remove(&connection);
         let Some(member) = self.members.get_mut(peer) else {
             return;
@@ -296,15 +297,15 @@ impl Circuits {
             self.members.remove(peer);
         }
         if self.members.get(peer).is_none_or(|member| member.reserved.is_none()) {
-            self.places.free(peer);
+            self.reservations.free(peer);
         }
     }
 }
 
 /// Sends a response in a task of its own, because the member may read it slowly.
-fn answer(asked: Asked, message: HopMessage) {
-    let mut stream = asked.asked.stream;
-    tokio::spawn(tokio::time::timeout(ANSWER_PATIENCE, async move {
+fn respond(request: Request, message: HopMessage) {
+    let mut stream = request.inbound.stream;
+    tokio::spawn(tokio::time::timeout(RESPONSE_TIMEOUT, async move {
         wire::write(&mut stream, &message).await?;
         futures::AsyncWriteExt::close(&mut stream).await
     }));
@@ -312,33 +313,33 @@ fn answer(asked: Asked, message: HopMessage) {
 
 /// Runs a circuit: offers it to the other member, accepts the request, and forwards bytes until a
 /// limit is reached or an end closes.
-async fn circuit(
-    asked: Asked,
+async fn run_circuit(
+    request: Request,
     to: oneshot::Receiver<Stream>,
     [from_member, from_other]: [forward::Buckets; 2],
     limit: Limit,
     limits: Limits,
 ) {
-    let member = asked.member;
+    let member = request.member;
     // The requesting member gets its response only after the other one has accepted the circuit.
-    let offered = tokio::time::timeout(ANSWER_PATIENCE, async {
+    let offered = tokio::time::timeout(RESPONSE_TIMEOUT, async {
         let mut other = to.await.map_err(io::Error::other)?;
         wire::offer(&mut other, member, limit).await?;
         io::Result::Ok(other)
     });
-    let other = match offered.await.unwrap_or_else(|late| Err(late.into())) {
+    let other = match offered.await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
         Ok(other) => other,
         Err(error) => {
             tracing::debug!(%member, %error, "a circuit was not accepted");
-            return answer(asked, HopMessage::answer(Status::ConnectionFailed));
+            return respond(request, HopMessage::response(Status::ConnectionFailed));
         }
     };
-    let mut stream = asked.asked.stream;
+    let mut stream = request.inbound.stream;
     let accepted = HopMessage {
         limit: Some(limit),
-        ..HopMessage::answer(Status::Ok)
+        ..HopMessage::response(Status::Ok)
     };
-    let carried = tokio::time::timeout(limits.circuit_duration, async {
+    let forwarded = tokio::time::timeout(limits.circuit_duration, async {
         wire::write(&mut stream, &accepted).await?;
         let one = End {
             stream,
@@ -348,15 +349,15 @@ async fn circuit(
             stream: other,
             buckets: from_other,
         };
-        carry(one, other, limits.circuit_bytes).await
+        forward(one, other, limits.circuit_bytes).await
     });
-    let ended = carried.await;
-    tracing::debug!(%member, ?ended, "a circuit has ended");
+    let result = forwarded.await;
+    tracing::debug!(%member, ?result, "a circuit has ended");
 }
 
 impl NetworkBehaviour for Circuits {
     type ConnectionHandler = Handler;
-    type ToSwarm = Asked;
+    type ToSwarm = Request;
 
     fn handle_established_inbound_connection(
         &mut self,
@@ -386,35 +387,40 @@ impl NetworkBehaviour for Circuits {
                 let member = self.members.entry(established.peer_id).or_insert_with(|| Member {
                     connections: Vec::new(),
                     reserved: None,
-                    asked: Bucket::new(limits::ASKED_PER_PEER, Instant::now()),
+                    request_limit: TokenBucket::new(limits::REQUEST_RATE_PER_PEER, Instant::now()),
                     circuits: Arc::default(),
                 });
                 member.connections.push(established.connection_id);
             }
             FromSwarm::ConnectionClosed(closed) => {
                 // If the member has closed it, its last data is still forwarded.
-                if let Some(closing) = self.closings.remove(&closed.connection_id)
+                if let Some(signal) = self.close_signals.remove(&closed.connection_id)
                     && closed.cause.is_none()
                 {
-                    closing.send_replace(());
+                    signal.send_replace(());
                 }
-                self.ended(&closed.peer_id, closed.connection_id);
+                self.remove_connection(&closed.peer_id, closed.connection_id);
             }
             FromSwarm::ListenFailure(failure) => drop(self.connections.remove(&failure.connection_id)),
             _ => {}
         }
     }
 
-    fn on_connection_handler_event(&mut self, member: PeerId, connection: ConnectionId, asked: THandlerOutEvent<Self>) {
-        self.events.push_back(ToSwarm::GenerateEvent(Asked {
+    fn on_connection_handler_event(
+        &mut self,
+        member: PeerId,
+        connection: ConnectionId,
+        inbound: THandlerOutEvent<Self>,
+    ) {
+        self.events.push_back(ToSwarm::GenerateEvent(Request {
             member,
             connection,
-            asked,
+            inbound,
         }));
     }
 
-    fn poll(&mut self, context: &mut Context<'_>) -> Poll<ToSwarm<Self::ToSwarm, THandlerInEvent<Self>>> {
-        while self.running.poll_ended(context).is_ready() {}
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ToSwarm<Self::ToSwarm, THandlerInEvent<Self>>> {
+        while self.running.poll_join_next(cx).is_ready() {}
         self.events.pop_front().map_or(Poll::Pending, Poll::Ready)
     }
 }

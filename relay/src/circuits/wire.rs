@@ -18,7 +18,7 @@ const MESSAGE_BYTES_MAX: usize = 4 * 1024;
 
 /// A request from a member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Request {
+pub(super) enum HopRequest {
     /// Asks for a reservation, so that others can reach the member through the relay.
     Reserve,
     /// Asks for a circuit to another member.
@@ -105,8 +105,7 @@ const STOP_CONNECT: i32 = 0;
 const STOP_STATUS: i32 = 1;
 
 impl HopMessage {
-    /// Returns a response with this status.
-    pub(super) fn answer(status: Status) -> Self {
+    pub(super) fn response(status: Status) -> Self {
         Self {
             kind: HOP_STATUS,
             status: Some(status as i32),
@@ -116,12 +115,12 @@ impl HopMessage {
 }
 
 /// Reads a request from a member.
-pub(super) async fn read_request(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Request> {
+pub(super) async fn read_request(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<HopRequest> {
     let message: HopMessage = read(stream).await?;
     match (message.kind, message.peer) {
-        (HOP_RESERVE, _) => Ok(Request::Reserve),
+        (HOP_RESERVE, _) => Ok(HopRequest::Reserve),
         (HOP_CONNECT, Some(peer)) => PeerId::from_bytes(&peer.id)
-            .map(Request::Connect)
+            .map(HopRequest::Connect)
             .map_err(io::Error::other),
         _ => Err(io::ErrorKind::InvalidData.into()),
     }
@@ -140,8 +139,8 @@ pub(super) async fn offer(
         status: None,
     };
     write(stream, &connect).await?;
-    let answer: StopMessage = read(stream).await?;
-    if answer.kind == STOP_STATUS && answer.status == Some(Status::Ok as i32) {
+    let response: StopMessage = read(stream).await?;
+    if response.kind == STOP_STATUS && response.status == Some(Status::Ok as i32) {
         Ok(())
     } else {
         Err(io::ErrorKind::ConnectionRefused.into())

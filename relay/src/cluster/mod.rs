@@ -82,20 +82,20 @@ impl Cluster {
         let _ = self.commands.send(Command::Announce(locator));
     }
 
-    /// Returns the addresses of the other running relays for a store. `serves` is whether this
+    /// Returns the addresses of the other running relays for a store. `is_provider` is whether this
     /// relay keeps its mailbox. Returns `None` after a timeout.
-    pub(crate) async fn locate(&self, locator: Locator, serves: bool) -> Option<Vec<Multiaddr>> {
+    pub(crate) async fn locate(&self, locator: Locator, is_provider: bool) -> Option<Vec<Multiaddr>> {
         let lookup = async {
             let _permit = self.lookups.acquire().await.ok()?;
-            if serves {
+            if is_provider {
                 self.announce(locator);
             }
-            let providers = self.ask(|reply| Command::Providers(locator, reply)).await?;
+            let providers = self.request(|reply| Command::Providers(locator, reply)).await?;
             let mut relays = self.nearest_running(locator, providers.clone(), PROVIDERS_MAX).await;
-            let missing = COPIES.saturating_sub(relays.len() + usize::from(serves));
+            let missing = COPIES.saturating_sub(relays.len() + usize::from(is_provider));
             if missing > 0 {
                 // Two first members that ask different relays at once get the same nearest one.
-                let mut others = self.ask(|reply| Command::Nearest(locator.0.into(), reply)).await?;
+                let mut others = self.request(|reply| Command::Nearest(locator.0.into(), reply)).await?;
                 others.retain(|peer| !providers.contains(peer));
                 relays.extend(self.nearest_running(locator, others, missing).await);
             }
@@ -116,17 +116,17 @@ impl Cluster {
 
     /// Returns the address at which members reach a relay, or `None` if it does not run.
     async fn address(&self, peer: PeerId) -> Option<Multiaddr> {
-        if let Some(address) = self.ask(|reply| Command::Address(peer, reply)).await {
+        if let Some(address) = self.request(|reply| Command::Address(peer, reply)).await {
             return Some(address);
         }
         // The search for a peer ends with a connection to it.
-        self.ask(|reply| Command::Nearest(peer.to_bytes(), reply)).await?;
-        self.ask(|reply| Command::Address(peer, reply)).await
+        self.request(|reply| Command::Nearest(peer.to_bytes(), reply)).await?;
+        self.request(|reply| Command::Address(peer, reply)).await
     }
 
-    async fn ask<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Option<T> {
-        let (reply, answer) = oneshot::channel();
+    async fn request<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Option<T> {
+        let (reply, response) = oneshot::channel();
         self.commands.send(command(reply)).ok()?;
-        answer.await.ok()
+        response.await.ok()
     }
 }

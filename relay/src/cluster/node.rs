@@ -18,8 +18,8 @@ use libp2p::{
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::sync::{mpsc, oneshot};
 
-use super::providers::{self, Providers, RECORD_COPIES};
-use crate::metrics::gauged;
+use super::providers::{self, Providers, REPLICATION_FACTOR};
+use crate::metrics::gauge_value;
 
 const PROTOCOL: StreamProtocol = StreamProtocol::new("/gossipstore/kad/1");
 
@@ -28,10 +28,10 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Interval at which the routing table is refreshed (Maymounkov and Mazières 2002, section 2.3).
 /// Each refresh connects to a large part of the cluster, and lookups keep the table fresh, too.
-const REFRESH_EVERY: Duration = Duration::from_secs(60 * 60);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
 /// Interval and timeout of pings. A relay that answers none is no longer named to members.
-const PING_EVERY: Duration = Duration::from_secs(5);
+const PING_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Announcements wait while so many queries are in progress. Kademlia allows 32 for a connection.
 const QUERIES_MAX: usize = 12;
@@ -65,7 +65,7 @@ pub(super) struct Behaviour {
 
 pub(super) struct Node {
     pub(super) swarm: Swarm<Behaviour>,
-    connected: HashMap<PeerId, Connected>,
+    connected: HashMap<PeerId, ConnectedRelay>,
     /// The peers that each query has found so far, and the receiver of its result.
     queries: HashMap<QueryId, (Vec<PeerId>, oneshot::Sender<Vec<PeerId>>)>,
     /// The newest are announced first, so that a new store does not wait for the hourly round.
@@ -73,7 +73,7 @@ pub(super) struct Node {
 }
 
 /// A connected relay.
-struct Connected {
+struct ConnectedRelay {
     endpoint: ConnectedPoint,
     /// Its address for members, once it has identified itself.
     address: Option<Multiaddr>,
@@ -86,10 +86,10 @@ impl Node {
         let local = key.to_peer_id();
         let mut config = kad::Config::new(PROTOCOL);
         config
-            .set_replication_factor(RECORD_COPIES)
-            .set_periodic_bootstrap_interval(Some(REFRESH_EVERY))
+            .set_replication_factor(REPLICATION_FACTOR)
+            .set_periodic_bootstrap_interval(Some(REFRESH_INTERVAL))
             .set_query_timeout(QUERY_TIMEOUT)
-            .set_provider_record_ttl(Some(providers::LIFETIME))
+            .set_provider_record_ttl(Some(providers::RECORD_TTL))
             .set_provider_publication_interval(None);
         let mut kad = kad::Behaviour::with_config(local, Providers::default(), config);
         kad.set_mode(Some(kad::Mode::Server));
@@ -99,7 +99,11 @@ impl Node {
             ),
             kad,
             identify: identify::Behaviour::new(identify::Config::new(PROTOCOL.to_string(), key).with_cache_size(0)),
-            ping: ping::Behaviour::new(ping::Config::new().with_interval(PING_EVERY).with_timeout(PING_EVERY)),
+            ping: ping::Behaviour::new(
+                ping::Config::new()
+                    .with_interval(PING_INTERVAL)
+                    .with_timeout(PING_INTERVAL),
+            ),
         };
         let mut swarm = Swarm::new(transport, behaviour, local, Config::with_tokio_executor());
         swarm.add_external_address(address);
@@ -146,12 +150,12 @@ impl Node {
             }
             Command::Nearest(key, reply) => {
                 self.queries
-                    .insert(kad.get_n_closest_peers(key, RECORD_COPIES), (Vec::new(), reply));
+                    .insert(kad.get_n_closest_peers(key, REPLICATION_FACTOR), (Vec::new(), reply));
             }
             Command::Address(peer, reply) => {
                 if let Some(relay) = self.connected.get_mut(&peer) {
                     relay.waiting.push(reply);
-                    relay.answer();
+                    relay.reply_to_waiters();
                 }
             }
         }
@@ -160,7 +164,7 @@ impl Node {
     fn on_event(&mut self, event: SwarmEvent<BehaviourEvent>, peers: &Gauge) {
         match event {
             SwarmEvent::ConnectionEstablished { peer_id, endpoint, .. } => {
-                self.connected.entry(peer_id).or_insert(Connected {
+                self.connected.entry(peer_id).or_insert(ConnectedRelay {
                     endpoint,
                     address: None,
                     waiting: Vec::new(),
@@ -176,7 +180,7 @@ impl Node {
                 // Each query would wait for it. It is added again when it is back.
                 if let Some(peer) = peer_id.filter(|peer| !self.connected.contains_key(peer)) {
                     self.swarm.behaviour_mut().kad.remove_peer(&peer);
-                    self.count(peers);
+                    self.update_peer_gauge(peers);
                 }
             }
             SwarmEvent::Behaviour(BehaviourEvent::Identify(identify::Event::Received { peer_id, info, .. })) => {
@@ -189,7 +193,9 @@ impl Node {
             })) => {
                 self.swarm.close_connection(connection);
             }
-            SwarmEvent::Behaviour(BehaviourEvent::Kad(kad::Event::RoutingUpdated { .. })) => self.count(peers),
+            SwarmEvent::Behaviour(BehaviourEvent::Kad(kad::Event::RoutingUpdated { .. })) => {
+                self.update_peer_gauge(peers)
+            }
             SwarmEvent::Behaviour(BehaviourEvent::Kad(kad::Event::OutboundQueryProgressed {
                 id,
                 result,
@@ -220,27 +226,27 @@ impl Node {
                 relay.address = address.with_p2p(peer).ok();
             } else if let ConnectedPoint::Listener { send_back_addr, .. } = &relay.endpoint {
                 // A rented server often does not know its public address, but this side sees it.
-                let seen = send_back_addr
+                let observed = send_back_addr
                     .iter()
                     .find(|part| matches!(part, Protocol::Ip4(_) | Protocol::Ip6(_)));
-                let address = address.replace(0, |_| seen).unwrap_or(address);
+                let address = address.replace(0, |_| observed).unwrap_or(address);
                 self.swarm.behaviour_mut().kad.add_address(&peer, address);
             }
         }
-        relay.answer();
+        relay.reply_to_waiters();
     }
 
-    fn count(&mut self, peers: &Gauge) {
+    fn update_peer_gauge(&mut self, peers: &Gauge) {
         let buckets = self.swarm.behaviour_mut().kad.kbuckets();
-        let count = gauged(buckets.map(|bucket| bucket.num_entries()).sum());
+        let count = gauge_value(buckets.map(|bucket| bucket.num_entries()).sum());
         if peers.set(count) == 0 && count > 0 {
             tracing::info!("joined the cluster");
         }
     }
 }
 
-impl Connected {
-    fn answer(&mut self) {
+impl ConnectedRelay {
+    fn reply_to_waiters(&mut self) {
         self.waiting.retain(|reply| !reply.is_closed());
         if let Some(address) = &self.address {
             self.waiting

@@ -21,13 +21,13 @@ use libp2p::{
 
 /// The number of relays that store each provider record. Kademlia's usual 20 are for networks whose
 /// nodes come and go all the time.
-pub(super) const RECORD_COPIES: NonZeroUsize = NonZeroUsize::new(8).unwrap();
+pub(super) const REPLICATION_FACTOR: NonZeroUsize = NonZeroUsize::new(8).unwrap();
 
 /// Lifetime of a record. Its relay renews it every hour.
-pub(super) const LIFETIME: Duration = Duration::from_secs(3 * 60 * 60);
+pub(super) const RECORD_TTL: Duration = Duration::from_secs(3 * 60 * 60);
 
 /// Interval at which expired records are removed.
-const PURGE_EVERY: Duration = Duration::from_secs(10 * 60);
+const PURGE_INTERVAL: Duration = Duration::from_secs(10 * 60);
 
 /// Maximum number of stores. Each takes less than 1 KB.
 const KEYS_MAX: usize = 250_000;
@@ -45,7 +45,7 @@ impl RecordStore for Providers {
     fn add_provider(&mut self, mut record: ProviderRecord) -> Result<()> {
         let now = Instant::now();
         if self.purge_at.is_none_or(|at| at <= now) {
-            self.purge_at = Some(now + PURGE_EVERY);
+            self.purge_at = Some(now + PURGE_INTERVAL);
             self.records
                 .retain(|_, records| records.iter().any(|record| !record.is_expired(now)));
         }
@@ -53,7 +53,7 @@ impl RecordStore for Providers {
             return Err(Error::MaxProvidedKeys);
         }
         // The relay's own records expire, too, so a deleted mailbox needs no message.
-        record.expires = Some(now + LIFETIME);
+        record.expires = Some(now + RECORD_TTL);
         let key = KBucketKey::new(record.key.clone());
         let records = self.records.entry(record.key.clone()).or_default();
         records.retain(|other| other.provider != record.provider && !other.is_expired(now));
@@ -61,7 +61,7 @@ impl RecordStore for Providers {
         records.push(record);
         // An answer has room for this many, and members need the nearest.
         records.sort_by_cached_key(|record| key.distance(&KBucketKey::from(record.provider)));
-        records.truncate(RECORD_COPIES.get());
+        records.truncate(REPLICATION_FACTOR.get());
         Ok(())
     }
 

@@ -13,7 +13,7 @@ use libp2p::{
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::task::JoinHandle;
 
-use super::{node::Node, providers::RECORD_COPIES, *};
+use super::{node::Node, providers::REPLICATION_FACTOR, *};
 
 /// The number of tasks above which the simulation pauses. Each end of a connection is a task.
 const TASKS_MAX: usize = 5_000;
@@ -30,7 +30,7 @@ fn keypair(relay: usize) -> Keypair {
     Keypair::ed25519_from_bytes(hash("relay", relay)).unwrap()
 }
 
-struct Simulated {
+struct SimulatedRelay {
     cluster: Cluster,
     task: JoinHandle<()>,
 }
@@ -39,18 +39,18 @@ struct Simulated {
 /// pings of too many connections would delay queries until they time out.
 async fn throttle() {
     let runtime = tokio::runtime::Handle::current().metrics();
-    let relieved = async {
+    let drained = async {
         while runtime.num_alive_tasks() > TASKS_MAX {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(120), relieved)
+    tokio::time::timeout(Duration::from_secs(120), drained)
         .await
         .expect("idle connections are closed");
 }
 
 /// Starts a relay that knows only one earlier relay. The port of its address is its number.
-async fn join(number: usize) -> Simulated {
+async fn join(number: usize) -> SimulatedRelay {
     throttle().await;
     let keypair = keypair(number);
     let transport = MemoryTransport::default()
@@ -70,29 +70,29 @@ async fn join(number: usize) -> Simulated {
             tokio::task::yield_now().await;
         }
         cluster
-            .ask(|reply| Command::Nearest(cluster.local.to_bytes(), reply))
+            .request(|reply| Command::Nearest(cluster.local.to_bytes(), reply))
             .await
             .unwrap();
     }
-    Simulated { cluster, task }
+    SimulatedRelay { cluster, task }
 }
 
 /// Returns the relays that a member uses if its options name `first`. It asks each of them.
-async fn visit(relays: &[Simulated], first: usize, store: usize) -> HashSet<usize> {
+async fn visit(relays: &[SimulatedRelay], first: usize, store: usize) -> HashSet<usize> {
     throttle().await;
     let mut used = HashSet::from([first]);
-    let mut unasked = vec![first];
-    while let Some(relay) = unasked.pop() {
+    let mut unvisited = vec![first];
+    while let Some(relay) = unvisited.pop() {
         for address in relays[relay]
             .cluster
             .locate(Locator(hash("store", store)), true)
             .await
             .unwrap()
         {
-            let Some(Protocol::Tcp(named)) = address.iter().nth(1) else {
+            let Some(Protocol::Tcp(port)) = address.iter().nth(1) else {
                 panic!("{address}")
             };
-            unasked.extend(used.insert(named.into()).then_some(usize::from(named)));
+            unvisited.extend(used.insert(port.into()).then_some(usize::from(port)));
         }
     }
     used
@@ -101,19 +101,19 @@ async fn visit(relays: &[Simulated], first: usize, store: usize) -> HashSet<usiz
 #[tokio::test]
 async fn members_find_their_store_after_relays_have_joined_and_died() {
     let (count, stores) = if is_long() { (1_000, 300) } else { (40, 40) };
-    let early = count * 9 / 10;
+    let initial = count * 9 / 10;
     let mut relays = Vec::new();
-    for number in 0..early {
+    for number in 0..initial {
         relays.push(join(number).await);
     }
-    println!("{early} relays have joined");
+    println!("{initial} relays have joined");
     let mut copies = Vec::new();
     for store in 0..stores {
-        let used = visit(&relays, store * 7 % early, store).await;
+        let used = visit(&relays, store * 7 % initial, store).await;
         assert!(used.len() >= COPIES, "store {store}");
         copies.push(used);
     }
-    for number in early..count {
+    for number in initial..count {
         relays.push(join(number).await);
     }
     let is_dead = |relay: &usize| relay.is_multiple_of(10);
@@ -147,16 +147,16 @@ fn stores_and_records_are_spread_over_all_relays() {
     for store in 0..stores {
         let key = KBucketKey::new(hash("store", store).to_vec());
         let mut distances: Vec<_> = keys.iter().map(|relay| key.distance(relay)).zip(0..).collect();
-        let (nearest, ..) = distances.select_nth_unstable(RECORD_COPIES.get());
+        let (nearest, ..) = distances.select_nth_unstable(REPLICATION_FACTOR.get());
         nearest.iter().for_each(|(_, relay)| records[*relay] += 1);
         let first = store % count;
         mailboxes[first] += 1;
         mailboxes[nearest.iter().filter(|(_, relay)| *relay != first).min().unwrap().1] += 1;
     }
-    for (what, counts) in [("mailboxes", mailboxes), ("records", records)] {
+    for (label, counts) in [("mailboxes", mailboxes), ("records", records)] {
         let mean = counts.iter().sum::<usize>() / count;
-        let most = counts.into_iter().max().unwrap();
-        println!("{count} relays, {stores} stores: {mean} {what} on average, {most} at most");
-        assert!(most <= 5 * mean);
+        let max = counts.into_iter().max().unwrap();
+        println!("{count} relays, {stores} stores: {mean} {label} on average, {max} at most");
+        assert!(max <= 5 * mean);
     }
 }

@@ -23,7 +23,7 @@ use super::{
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Interval at which the relays of the options are dialled. That heals a cluster that was split.
-const DIAL_EVERY: Duration = Duration::from_secs(15);
+const DIAL_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Joins the cluster, with tasks that are added to `tasks`. `address` is where members reach this
 /// relay. Returns the port for other relays.
@@ -63,7 +63,7 @@ async fn keep_dialling(cluster: Cluster, names: Vec<String>, peers: Gauge) {
                 Err(error) => tracing::warn!("cannot find the address of --peer {name}: {error}"),
             }
         }
-        tokio::time::sleep(DIAL_EVERY).await;
+        tokio::time::sleep(DIAL_INTERVAL).await;
         if peers.get() == 0 && !names.is_empty() {
             tracing::warn!(
                 "no relay of the cluster answers; check --peer, the firewall, and that all have the same secret"

@@ -254,7 +254,7 @@ pub(crate) struct Arguments {
     #[arg(
         long,
         value_name = "DAYS",
-        default_value_t = (mailboxes().kept.as_secs() / (24 * 60 * 60)) as u32,
+        default_value_t = (mailboxes().retention.as_secs() / (24 * 60 * 60)) as u32,
         value_parser = clap::value_parser!(u32).range(2..=36_500),
         help_heading = "Mailboxes"
     )]

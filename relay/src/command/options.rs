@@ -40,8 +40,8 @@ pub(crate) fn options(arguments: &Arguments) -> Result<Options, String> {
         cluster: cluster(arguments)?,
         identity: identity(arguments, data.as_deref())?,
         stun: match arguments.listen_stun {
-            None if !arguments.no_stun && !is_private => usual_stun(),
-            given => given,
+            None if !arguments.no_stun && !is_private => default_stun(),
+            explicit => explicit,
         },
         listen_ws,
         external,
@@ -61,7 +61,7 @@ pub(crate) fn options(arguments: &Arguments) -> Result<Options, String> {
             data,
             mailbox_bytes: u64::from(arguments.max_mailbox_mib) * MIB,
             total_bytes: u64::from(arguments.max_mailboxes_mib) * MIB,
-            kept: Duration::from_secs(u64::from(arguments.mailbox_days) * 24 * 60 * 60),
+            retention: Duration::from_secs(u64::from(arguments.mailbox_days) * 24 * 60 * 60),
         }),
         public_metrics: arguments.public_metrics,
         drain: Duration::from_secs(arguments.drain_seconds.into()),
@@ -85,7 +85,7 @@ fn listen_ws(arguments: &Arguments) -> Vec<SocketAddr> {
 }
 
 /// Returns the default address for STUN, or `None` if it is taken: the relay works without.
-fn usual_stun() -> Option<SocketAddr> {
+fn default_stun() -> Option<SocketAddr> {
     // Except on Windows, an IPv6 socket serves IPv4, too.
     let any: IpAddr = if has_ipv6() && !cfg!(windows) {
         Ipv6Addr::UNSPECIFIED.into()
@@ -180,12 +180,13 @@ fn identity(arguments: &Arguments, data: Option<&Path>) -> Result<Identity, Stri
                 "there is no home folder for the relay's data; choose a folder with --data, or use a temporary \
                  identity with --ephemeral-identity",
             )?;
-            // If this fails, `Identity::at` fails as well, and its error names the file.
+            // If this fails, `Identity::load_or_create` fails as well, and its error names the
+            // file.
             let _ = fs::create_dir_all(data);
             data.join(IDENTITY_FILE)
         }
     };
-    let identity = Identity::at(&path).map_err(|error| error.to_string())?;
+    let identity = Identity::load_or_create(&path).map_err(|error| error.to_string())?;
     tracing::info!("the identity is stored in {}", path.display());
     Ok(identity)
 }

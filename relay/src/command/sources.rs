@@ -16,10 +16,11 @@ pub(crate) fn read() -> Result<Arguments, String> {
     let command = Arguments::command().mut_args(with_variable);
     let mut flags: Vec<_> = std::env::args_os().collect();
     // An option may need another one that only the file has.
-    let given = command.clone().ignore_errors(true).get_matches_from(&flags);
-    if let Some(path) = given.get_one::<PathBuf>("config") {
+    let explicit = command.clone().ignore_errors(true).get_matches_from(&flags);
+    if let Some(path) = explicit.get_one::<PathBuf>("config") {
         flags.extend(
-            flags_in(path, &command, &given).map_err(|error| format!("cannot use {}: {error}", path.display()))?,
+            read_config_flags(path, &command, &explicit)
+                .map_err(|error| format!("cannot use {}: {error}", path.display()))?,
         );
     }
     Arguments::from_arg_matches(&command.get_matches_from(flags)).map_err(|error| error.to_string())
@@ -31,8 +32,8 @@ fn with_variable(option: Arg) -> Arg {
     option.env(variable).hide_env(true).value_delimiter(delimiter)
 }
 
-/// Returns the options of a TOML file as flags, except for those that are `given` in another way.
-fn flags_in(path: &Path, command: &Command, given: &ArgMatches) -> Result<Vec<OsString>, String> {
+/// Returns the options of a TOML file as flags, except for those that are set in `explicit`.
+fn read_config_flags(path: &Path, command: &Command, explicit: &ArgMatches) -> Result<Vec<OsString>, String> {
     let text = fs::read_to_string(path).map_err(|error| error.to_string())?;
     let table: Table = text.parse().map_err(|error: toml::de::Error| {
         // The usual message quotes the line, which may contain the secret.
@@ -47,7 +48,7 @@ fn flags_in(path: &Path, command: &Command, given: &ArgMatches) -> Result<Vec<Os
     for (name, value) in &table {
         let option = command.get_arguments().find(|option| option.get_long() == Some(name));
         let option = option.ok_or_else(|| format!("there is no option `{name}`; --help lists all"))?;
-        if given.value_source(option.get_id().as_str()) > Some(ValueSource::DefaultValue) {
+        if explicit.value_source(option.get_id().as_str()) > Some(ValueSource::DefaultValue) {
             continue;
         }
         for value in value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice) {

@@ -15,10 +15,10 @@ use hyper::{Method, Request, Response, StatusCode, body::Incoming};
 
 pub(crate) use self::response::{Body, invalid_websocket};
 use crate::{
-    mailboxes::{Answer, Mailboxes, Refusal},
+    mailboxes::{Mailboxes, Refusal, Reply},
     metrics::Metrics,
     source::Source,
-    tasks::{Places, Seat},
+    tasks::{Permit, SlotPool},
 };
 
 /// Maximum number of large request bodies in memory at the same time, in total and per address.
@@ -41,7 +41,7 @@ pub(crate) struct Http {
     metrics: Arc<Metrics>,
     has_public_metrics: bool,
     is_stopping: AtomicBool,
-    large_bodies: Places,
+    large_bodies: SlotPool,
 }
 
 /// The client that sent a request.
@@ -49,8 +49,8 @@ pub(crate) struct Http {
 pub(crate) struct Client<'a> {
     pub(crate) source: Source,
     /// Whether the client runs on the relay's machine. False for clients of a proxy there.
-    pub(crate) is_here: bool,
-    pub(crate) seat: &'a Seat,
+    pub(crate) is_local: bool,
+    pub(crate) permit: &'a Permit,
 }
 
 impl Http {
@@ -60,7 +60,7 @@ impl Http {
             metrics,
             has_public_metrics,
             is_stopping: AtomicBool::new(false),
-            large_bodies: Places::new(LARGE_BODIES_MAX, LARGE_BODIES_PER_ADDRESS),
+            large_bodies: SlotPool::new(LARGE_BODIES_MAX, LARGE_BODIES_PER_ADDRESS),
         }
     }
 
@@ -76,7 +76,7 @@ impl Http {
         }
     }
 
-    pub(crate) async fn answer(&self, request: Request<Incoming>, client: Client<'_>) -> Response<Body> {
+    pub(crate) async fn respond(&self, request: Request<Incoming>, client: Client<'_>) -> Response<Body> {
         let path = request.uri().path();
         let is_get = matches!(*request.method(), Method::GET | Method::HEAD);
         match path.rsplit('/').next().unwrap_or_default() {
@@ -85,7 +85,7 @@ impl Http {
             "mailbox" => response::text(StatusCode::METHOD_NOT_ALLOWED, "send requests to mailboxes with POST"),
             "healthz" if is_get => response::text(StatusCode::OK, "ok"),
             "readyz" if is_get => self.readiness(),
-            "metrics" if is_get && (client.is_here || self.has_public_metrics) => response::metrics(&self.metrics),
+            "metrics" if is_get && (client.is_local || self.has_public_metrics) => response::metrics(&self.metrics),
             "metrics" if is_get => response::text(
                 StatusCode::FORBIDDEN,
                 "metrics are only for the relay's machine; start the relay with --public-metrics to change that",
@@ -107,9 +107,9 @@ impl Http {
             return response::text(StatusCode::NOT_FOUND, "this relay keeps no mailboxes");
         };
         let mut kind = "unknown";
-        let answered = self.answer_mailbox(mailboxes, request, client, &mut kind).await;
-        let response = match answered {
-            Ok(answer) => response::stream(answer),
+        let result = self.handle_mailbox(mailboxes, request, client, &mut kind).await;
+        let response = match result {
+            Ok(reply) => response::stream(reply),
             Err(refusal) if refusal.status().is_success() => {
                 tracing::debug!(%refusal, "a member has an outdated list");
                 response::empty(refusal.status())
@@ -125,16 +125,16 @@ impl Http {
         response
     }
 
-    async fn answer_mailbox(
+    async fn handle_mailbox(
         &self,
         mailboxes: &Mailboxes,
         request: Request<Incoming>,
         client: Client<'_>,
         kind: &mut &'static str,
-    ) -> Result<Answer, Refusal> {
+    ) -> Result<Reply, Refusal> {
         // A proxy sends the requests of many clients through one connection.
-        client.seat.try_move_to(client.source).map_err(|_| Refusal::Busy)?;
-        let (bytes, _place) = body::read(request.into_body(), &self.large_bodies, client).await?;
+        client.permit.try_move_to(client.source).map_err(|_| Refusal::Busy)?;
+        let (bytes, _slot) = body::read(request.into_body(), &self.large_bodies, client).await?;
         *kind = match MailboxRequest::decode(&bytes)?.action {
             Action::List => "list",
             Action::Get { .. } => "get",
@@ -142,7 +142,7 @@ impl Http {
             Action::Erase => "erase",
             Action::Locate(_) => "locate",
         };
-        mailboxes.answer(bytes, client.source).await
+        mailboxes.respond(bytes, client.source).await
     }
 }
 

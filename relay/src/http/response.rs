@@ -16,7 +16,7 @@ use hyper::{
 };
 
 use crate::{
-    mailboxes::{Answer, Rest},
+    mailboxes::{Remainder, Reply},
     metrics::Metrics,
 };
 
@@ -29,7 +29,7 @@ const TEXT: &str = "text/plain; charset=utf-8";
 
 /// Returns a short text.
 pub(super) fn text(status: StatusCode, text: &str) -> Response<Body> {
-    respond(status, TEXT, whole(format!("{}\n", text.trim_end()).into()))
+    respond(status, TEXT, full_body(format!("{}\n", text.trim_end()).into()))
 }
 
 pub(super) fn empty(status: StatusCode) -> Response<Body> {
@@ -65,26 +65,26 @@ pub(super) fn preflight() -> Response<Body> {
 
 pub(super) fn metrics(metrics: &Metrics) -> Response<Body> {
     let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    respond(StatusCode::OK, kind, whole(metrics.text().into()))
+    respond(StatusCode::OK, kind, full_body(metrics.text().into()))
 }
 
-/// Returns an answer from a mailbox, which is read while it is sent.
-pub(super) fn stream(answer: Answer) -> Response<Body> {
-    let body = match answer.rest {
-        None => whole(answer.first),
+/// Returns a reply from a mailbox, which is read while it is sent.
+pub(super) fn stream(reply: Reply) -> Response<Body> {
+    let body = match reply.rest {
+        None => full_body(reply.first),
         Some(rest) => {
-            let first = stream::once(async { Ok(Frame::data(answer.first)) });
+            let first = stream::once(async { Ok(Frame::data(reply.first)) });
             StreamBody::new(stream::StreamExt::chain(first, stream::try_unfold(rest, next))).boxed_unsync()
         }
     };
     let mut response = respond(StatusCode::OK, "application/octet-stream", body);
-    if let Some(length) = answer.length {
+    if let Some(length) = reply.length {
         response.headers_mut().insert(CONTENT_LENGTH, length.into());
     }
     response
 }
 
-async fn next(mut rest: Rest) -> io::Result<Option<(Frame<Bytes>, Rest)>> {
+async fn next(mut rest: Remainder) -> io::Result<Option<(Frame<Bytes>, Remainder)>> {
     if rest.is_empty() {
         return Ok(None);
     }
@@ -92,7 +92,7 @@ async fn next(mut rest: Rest) -> io::Result<Option<(Frame<Bytes>, Rest)>> {
     read.await.map_err(io::Error::other)?.map(Some)
 }
 
-fn whole(bytes: Bytes) -> Body {
+fn full_body(bytes: Bytes) -> Body {
     Full::new(bytes).map_err(|never| match never {}).boxed_unsync()
 }
 

@@ -16,7 +16,7 @@ const WARNED_MAX: usize = 16;
 
 /// The trusted proxies, and warnings about proxies that are set up wrongly.
 #[derive(Debug)]
-pub(super) struct Clients {
+pub(super) struct ClientAddresses {
     trusted: TrustedProxies,
     /// The addresses for which a warning has been logged.
     warned: Mutex<HashSet<IpAddr>>,
@@ -28,10 +28,10 @@ pub(super) struct Remote {
     /// The address of the socket.
     pub(super) socket: IpAddr,
     /// The address in the PROXY protocol header. Without such a header, the same as `socket`.
-    pub(super) named: IpAddr,
+    pub(super) claimed: IpAddr,
 }
 
-impl Clients {
+impl ClientAddresses {
     pub(super) fn new(trusted: TrustedProxies) -> Self {
         Self {
             trusted,
@@ -45,7 +45,7 @@ impl Clients {
 
     /// Returns the source to which a connection is counted until the client's address is known. A
     /// trusted proxy counts as the relay's own machine, which has no limits per address.
-    pub(super) fn first_source(&self, address: IpAddr) -> Source {
+    pub(super) fn initial_source(&self, address: IpAddr) -> Source {
         if self.trusts(address) {
             Source::LOCAL
         } else {
@@ -56,25 +56,25 @@ impl Clients {
     /// Returns the address of the client that sent a request. Only a trusted proxy may name the
     /// client. From any other address, the header is ignored.
     pub(super) fn address<B>(&self, remote: Remote, request: &Request<B>) -> IpAddr {
-        let is_direct = remote.named == remote.socket;
+        let is_direct = remote.claimed == remote.socket;
         match forwarded_for(request.headers()) {
-            Some(forwarded_for) if self.trusts(remote.named) => {
-                return self.trusted.client(remote.named, &forwarded_for);
+            Some(forwarded_for) if self.trusts(remote.claimed) => {
+                return self.trusted.client(remote.claimed, &forwarded_for);
             }
-            Some(_) if is_direct => self.warn_of_stranger(remote.socket, "an X-Forwarded-For header"),
+            Some(_) if is_direct => self.warn_untrusted_proxy(remote.socket, "an X-Forwarded-For header"),
             // Health checks and requests for metrics are often the proxy's own, or come from the
             // machine of the proxy.
-            None if is_direct && self.trusts(remote.socket) && is_of_member(request) => {
-                self.warn_of_silence(remote.socket);
+            None if is_direct && self.trusts(remote.socket) && is_member_request(request) => {
+                self.warn_missing_client_address(remote.socket);
             }
             _ => {}
         }
-        remote.named
+        remote.claimed
     }
 
     /// Warns about a proxy that is not trusted: all its clients share the limits of one address.
-    pub(super) fn warn_of_stranger(&self, from: IpAddr, header: &str) {
-        if self.is_first_warning(from) {
+    pub(super) fn warn_untrusted_proxy(&self, from: IpAddr, header: &str) {
+        if self.try_mark_warned(from) {
             tracing::warn!(
                 "{from} sent {header} but is not a trusted proxy: all clients behind it count as one. If it is your \
                  proxy, start the relay with --trusted-proxy {from}"
@@ -84,8 +84,8 @@ impl Clients {
 
     /// Warns about a trusted proxy that does not send the client's address: all its clients count
     /// as one.
-    fn warn_of_silence(&self, from: IpAddr) {
-        if self.is_first_warning(from) {
+    fn warn_missing_client_address(&self, from: IpAddr) {
+        if self.try_mark_warned(from) {
             tracing::warn!(
                 "the trusted proxy {from} did not send its client's address: all clients behind it count as one. \
                  Make it send X-Forwarded-For or the PROXY protocol"
@@ -93,7 +93,7 @@ impl Clients {
         }
     }
 
-    fn is_first_warning(&self, from: IpAddr) -> bool {
+    fn try_mark_warned(&self, from: IpAddr) -> bool {
         let Ok(mut warned) = self.warned.lock() else {
             return false;
         };
@@ -108,7 +108,7 @@ pub(super) fn is_forwarded(headers: &HeaderMap) -> bool {
         .any(|name| headers.contains_key(*name))
 }
 
-fn is_of_member<B>(request: &Request<B>) -> bool {
+fn is_member_request<B>(request: &Request<B>) -> bool {
     request.method() == Method::POST || is_upgrade_request(request)
 }
 
@@ -145,8 +145,8 @@ mod tests {
 
     #[test]
     fn invalid_text_does_not_hide_the_address_from_the_proxy() {
-        let said = forwarded_for(&headers(&[b"\xff, 192.0.2.1"])).unwrap();
-        assert!(said.ends_with(", 192.0.2.1"), "{said}");
+        let joined = forwarded_for(&headers(&[b"\xff, 192.0.2.1"])).unwrap();
+        assert!(joined.ends_with(", 192.0.2.1"), "{joined}");
     }
 
     #[test]
@@ -156,13 +156,13 @@ mod tests {
         *request.headers_mut() = headers(&[b"203.0.113.9"]);
         let remote = Remote {
             socket: proxy,
-            named: proxy,
+            claimed: proxy,
         };
         for (trusted, client) in [
             (vec!["192.0.2.1".parse().unwrap()], "203.0.113.9"),
             (vec![], "192.0.2.1"),
         ] {
-            let clients = Clients::new(TrustedProxies::new(trusted));
+            let clients = ClientAddresses::new(TrustedProxies::new(trusted));
             assert_eq!(clients.address(remote, &request), client.parse::<IpAddr>().unwrap());
         }
     }

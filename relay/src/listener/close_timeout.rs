@@ -11,45 +11,47 @@ use libp2p::core::muxing::{StreamMuxer, StreamMuxerEvent};
 use tokio::time::Sleep;
 
 /// Time in which a peer must read the remaining data when its connection is closed.
-const PATIENCE: Duration = Duration::from_secs(5);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A multiplexed connection that is dropped if it does not close in time. Closing a connection
 /// sends the data that is still queued. A peer that does not read would keep its connection, and
 /// its share of the limits, until TCP gives up.
 #[derive(Debug)]
-pub(super) struct Closing<M> {
+pub(super) struct CloseTimeout<M> {
     muxer: M,
-    late: Option<Pin<Box<Sleep>>>,
+    timer: Option<Pin<Box<Sleep>>>,
 }
 
-impl<M> Closing<M> {
+impl<M> CloseTimeout<M> {
     pub(super) fn new(muxer: M) -> Self {
-        Self { muxer, late: None }
+        Self { muxer, timer: None }
     }
 }
 
-impl<M: StreamMuxer + Unpin> StreamMuxer for Closing<M> {
+impl<M: StreamMuxer + Unpin> StreamMuxer for CloseTimeout<M> {
     type Substream = M::Substream;
     type Error = M::Error;
 
-    fn poll_inbound(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Result<M::Substream, M::Error>> {
-        Pin::new(&mut self.muxer).poll_inbound(context)
+    fn poll_inbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<M::Substream, M::Error>> {
+        Pin::new(&mut self.muxer).poll_inbound(cx)
     }
 
-    fn poll_outbound(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Result<M::Substream, M::Error>> {
-        Pin::new(&mut self.muxer).poll_outbound(context)
+    fn poll_outbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<M::Substream, M::Error>> {
+        Pin::new(&mut self.muxer).poll_outbound(cx)
     }
 
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Result<StreamMuxerEvent, M::Error>> {
-        Pin::new(&mut self.muxer).poll(context)
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<StreamMuxerEvent, M::Error>> {
+        Pin::new(&mut self.muxer).poll(cx)
     }
 
-    fn poll_close(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Result<(), M::Error>> {
-        let late = self.late.get_or_insert_with(|| Box::pin(tokio::time::sleep(PATIENCE)));
-        if late.poll_unpin(context).is_ready() {
+    fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), M::Error>> {
+        let timer = self
+            .timer
+            .get_or_insert_with(|| Box::pin(tokio::time::sleep(CLOSE_TIMEOUT)));
+        if timer.poll_unpin(cx).is_ready() {
             return Poll::Ready(Ok(()));
         }
-        Pin::new(&mut self.muxer).poll_close(context)
+        Pin::new(&mut self.muxer).poll_close(cx)
     }
 }
 
@@ -85,9 +87,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn closes_the_connection_of_a_peer_that_does_not_read() {
-        let mut muxer = Closing::new(Stuck);
-        poll_fn(|context| Pin::new(&mut muxer).poll_close(context))
-            .await
-            .unwrap();
+        let mut muxer = CloseTimeout::new(Stuck);
+        poll_fn(|cx| Pin::new(&mut muxer).poll_close(cx)).await.unwrap();
     }
 }

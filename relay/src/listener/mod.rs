@@ -8,7 +8,7 @@
 //!
 //! Here, each new connection is a task until its handshakes are complete, and only then reported to
 //! the swarm. [`Tasks`] limits the number of these tasks. A connection whose first request does not
-//! ask for a WebSocket moves to tasks of its own, so that long HTTP requests take no places from
+//! ask for a WebSocket moves to tasks of its own, so that long HTTP requests take no slots from
 //! handshakes.
 
 mod client_addresses;
@@ -44,10 +44,10 @@ use tokio_rustls::TlsAcceptor;
 
 pub use self::proxies::{AddressRange, InvalidRange};
 use self::{
-    client_addresses::Clients,
+    client_addresses::ClientAddresses,
     proxies::TrustedProxies,
-    requests::{Asked, Connection},
-    upgrade::{Arrival, Greeted, Upgrade},
+    requests::{Connection, UpgradedSocket},
+    upgrade::{Accepted, Authenticated, Upgrade},
 };
 use crate::{
     http::Http,
@@ -58,14 +58,14 @@ use crate::{
 };
 
 /// The libp2p transport. It listens and does not dial.
-pub(crate) struct Entrance {
+pub(crate) struct Listener {
     sockets: tcp::tokio::Transport,
     upgrade: Arc<Upgrade>,
     /// The connections whose handshakes are in progress.
-    handshakes: Tasks<(Origin, io::Result<Greeted>)>,
+    handshakes: Tasks<(Origin, io::Result<Accepted>)>,
     /// The connections that serve HTTP requests. A task ends with a request for a WebSocket, or
     /// with its connection.
-    requests: Tasks<Option<(Origin, Asked)>>,
+    requests: Tasks<Option<(Origin, UpgradedSocket)>>,
 }
 
 /// The listener that accepted a connection, and both addresses of the connection.
@@ -78,7 +78,7 @@ struct Origin {
 
 type Event = TransportEvent<Ready<io::Result<(PeerId, StreamMuxerBox)>>, io::Error>;
 
-impl Entrance {
+impl Listener {
     pub(crate) fn new(
         noise: noise::Config,
         tls: Option<TlsAcceptor>,
@@ -86,7 +86,7 @@ impl Entrance {
         limits: &Limits,
         http: Arc<Http>,
     ) -> Self {
-        let clients = Clients::new(TrustedProxies::new(trusted));
+        let clients = ClientAddresses::new(TrustedProxies::new(trusted));
         Self {
             sockets: tcp::tokio::Transport::new(tcp::Config::default().nodelay(true)),
             upgrade: Arc::new(Upgrade::new(noise, tls, clients, http)),
@@ -96,57 +96,57 @@ impl Entrance {
     }
 
     /// Starts the handshakes of a connection. Returns an event only if the connection is refused.
-    fn welcome(&mut self, origin: Origin, socket: io::Result<tcp::tokio::TcpStream>) -> Option<Event> {
+    fn accept(&mut self, origin: Origin, socket: io::Result<tcp::tokio::TcpStream>) -> Option<Event> {
         let (Ok(socket), Some(address)) = (socket, ip_of(&origin.remote)) else {
             return None;
         };
         let upgrade = Arc::clone(&self.upgrade);
-        let source = upgrade.first_source(address);
-        let of_task = origin.clone();
-        let seated = self.handshakes.spawn(source, |seat| async move {
-            let greeted = upgrade.greet(socket.0, address, seat).await;
-            (of_task, greeted)
+        let source = upgrade.initial_source(address);
+        let task_origin = origin.clone();
+        let spawned = self.handshakes.spawn(source, |permit| async move {
+            let outcome = upgrade.handshake(socket.0, address, permit).await;
+            (task_origin, outcome)
         });
-        refused(origin, seated)
+        refusal_event(origin, spawned)
     }
 
     /// Continues the handshakes of a connection that served HTTP requests before. Returns an event
     /// only if the connection is refused.
-    fn welcome_again(&mut self, origin: Origin, asked: Asked) -> Option<Event> {
+    fn accept_upgrade(&mut self, origin: Origin, upgraded: UpgradedSocket) -> Option<Event> {
         let upgrade = Arc::clone(&self.upgrade);
-        let of_task = origin.clone();
-        let seated = self.handshakes.spawn(Source::from(asked.client), |_| async move {
-            let arrival = upgrade.secure(asked).await;
-            (of_task, arrival.map(Greeted::Member))
+        let task_origin = origin.clone();
+        let spawned = self.handshakes.spawn(Source::from(upgraded.client), |_| async move {
+            let result = upgrade.secure(upgraded).await;
+            (task_origin, result.map(Accepted::Member))
         });
-        refused(origin, seated)
+        refusal_event(origin, spawned)
     }
 
     /// Serves the HTTP requests of a connection. Returns an event only if the connection is
     /// refused.
     fn serve(&mut self, origin: Origin, connection: Connection) -> Option<Event> {
-        let of_task = origin.clone();
-        let seated = self.requests.spawn(connection.source, |seat| async move {
-            let asked = connection.serve(seat).await.unwrap_or_else(|error| {
+        let task_origin = origin.clone();
+        let spawned = self.requests.spawn(connection.source, |permit| async move {
+            let upgraded = connection.serve(permit).await.unwrap_or_else(|error| {
                 tracing::debug!(%error, "an HTTP connection failed");
                 None
             });
-            Some((of_task, asked?))
+            Some((task_origin, upgraded?))
         });
-        refused(origin, seated)
+        refusal_event(origin, spawned)
     }
 }
 
-fn refused(origin: Origin, seated: Result<(), Full>) -> Option<Event> {
-    let full = seated.err()?;
-    Some(arrived(origin, Err(io::Error::other(full))))
+fn refusal_event(origin: Origin, spawned: Result<(), Full>) -> Option<Event> {
+    let full = spawned.err()?;
+    Some(incoming_event(origin, Err(io::Error::other(full))))
 }
 
 /// Returns the event that reports a connection to the swarm, with the client's address from the
 /// proxy, if there is one.
-fn arrived(origin: Origin, arrival: io::Result<Arrival>) -> Event {
-    let (send_back_addr, upgrade) = match arrival {
-        Ok(Arrival { peer, address, muxer }) => (behind(&origin.remote, address), Ok((peer, muxer))),
+fn incoming_event(origin: Origin, result: io::Result<Authenticated>) -> Event {
+    let (send_back_addr, upgrade) = match result {
+        Ok(Authenticated { peer, address, muxer }) => (client_address(&origin.remote, address), Ok((peer, muxer))),
         Err(error) => (origin.remote, Err(error)),
     };
     TransportEvent::Incoming {
@@ -158,7 +158,7 @@ fn arrived(origin: Origin, arrival: io::Result<Arrival>) -> Event {
 }
 
 /// Returns the address of a client. Its port is known only if there is no proxy in between.
-fn behind(remote: &Multiaddr, client: IpAddr) -> Multiaddr {
+fn client_address(remote: &Multiaddr, client: IpAddr) -> Multiaddr {
     if ip_of(remote) == Some(client) {
         remote.clone()
     } else {
@@ -170,7 +170,7 @@ fn with_websocket(address: Multiaddr) -> Multiaddr {
     address.with(Protocol::Ws("/".into()))
 }
 
-impl Transport for Entrance {
+impl Transport for Listener {
     type Output = (PeerId, StreamMuxerBox);
     type Error = io::Error;
     type ListenerUpgrade = Ready<io::Result<Self::Output>>;
@@ -192,26 +192,26 @@ impl Transport for Entrance {
         Err(TransportError::MultiaddrNotSupported(address))
     }
 
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Event> {
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Event> {
         loop {
-            if let Poll::Ready((origin, greeted)) = self.handshakes.poll_ended(context) {
-                let event = match greeted {
-                    Ok(Greeted::Member(arrival)) => Some(arrived(origin, Ok(arrival))),
-                    Ok(Greeted::Http(connection)) => self.serve(origin, connection),
-                    Err(error) => Some(arrived(origin, Err(error))),
+            if let Poll::Ready((origin, outcome)) = self.handshakes.poll_join_next(cx) {
+                let event = match outcome {
+                    Ok(Accepted::Member(result)) => Some(incoming_event(origin, Ok(result))),
+                    Ok(Accepted::Http(connection)) => self.serve(origin, connection),
+                    Err(error) => Some(incoming_event(origin, Err(error))),
                 };
                 match event {
                     Some(event) => return Poll::Ready(event),
                     None => continue,
                 }
             }
-            if let Poll::Ready(ended) = self.requests.poll_ended(context) {
-                match ended.and_then(|(origin, asked)| self.welcome_again(origin, asked)) {
+            if let Poll::Ready(joined) = self.requests.poll_join_next(cx) {
+                match joined.and_then(|(origin, upgraded)| self.accept_upgrade(origin, upgraded)) {
                     Some(refused) => return Poll::Ready(refused),
                     None => continue,
                 }
             }
-            let event = match std::task::ready!(Pin::new(&mut self.sockets).poll(context)) {
+            let event = match std::task::ready!(Pin::new(&mut self.sockets).poll(cx)) {
                 TransportEvent::Incoming {
                     listener_id,
                     upgrade,
@@ -227,7 +227,7 @@ impl Transport for Entrance {
                     let socket = upgrade
                         .now_or_never()
                         .unwrap_or(Err(io::ErrorKind::NotConnected.into()));
-                    match self.welcome(origin, socket) {
+                    match self.accept(origin, socket) {
                         Some(refused) => refused,
                         None => continue,
                     }

@@ -26,11 +26,11 @@ impl AddressRange {
     /// IPv4 address.
     pub fn contains(&self, ip: IpAddr) -> bool {
         let ip = ip.to_canonical();
-        bits(ip).1 == bits(self.network).1 && self.leading(ip) == self.leading(self.network)
+        bits(ip).1 == bits(self.network).1 && self.network_bits(ip) == self.network_bits(self.network)
     }
 
     /// Returns the network part of an address: its first `prefix` bits.
-    fn leading(&self, ip: IpAddr) -> u128 {
+    fn network_bits(&self, ip: IpAddr) -> u128 {
         let (value, length) = bits(ip);
         value.checked_shr(length - self.prefix).unwrap_or(0)
     }

@@ -90,8 +90,8 @@ mod tests {
     fn read_all(bytes: &[u8]) -> io::Result<(Option<IpAddr>, Vec<u8>)> {
         let mut socket = Cursor::new(bytes);
         let client = read(&mut socket).now_or_never().expect("the data is complete")?;
-        let at = usize::try_from(socket.position()).unwrap();
-        Ok((client, bytes[at..].to_vec()))
+        let position = usize::try_from(socket.position()).unwrap();
+        Ok((client, bytes[position..].to_vec()))
     }
 
     fn v2(command: u8, family: u8, rest: &[u8]) -> Vec<u8> {
@@ -128,14 +128,14 @@ mod tests {
 
     #[test]
     fn rejects_malformed_headers() {
-        let endless = [PREFIX_V1, &[b' '; 500]].concat();
+        let unterminated = [PREFIX_V1, &[b' '; 500]].concat();
         let cases = [
             b"P".to_vec(),
             b"POST / HTTP/1.1\r\n".to_vec(),
             b"PROXY TCP4 2001:db8::1 ::1 1 2\r\n".to_vec(),
             b"PROXY TCP4\r\n".to_vec(),
             b"PROXY TCP4 203.0.113.9 127.0.0.1 5000 443\n".to_vec(),
-            endless,
+            unterminated,
             b"\r\n\r\n\0\r\nQUIT".to_vec(),
             v2(0x21, 0x11, &[1, 2, 3]),
             v2(0x21, 0x21, &[0; 12]),

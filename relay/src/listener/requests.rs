@@ -28,22 +28,22 @@ use tokio::{
 };
 
 use super::{
-    client_addresses::{Clients, Remote, is_forwarded},
-    write_timeout::Patient,
+    client_addresses::{ClientAddresses, Remote, is_forwarded},
+    write_timeout::WriteTimeout,
 };
 use crate::{
     http::{Body, Client, Http},
     source::Source,
-    tasks::Seat,
+    tasks::Permit,
 };
 
 /// Time in which the next request must arrive with all its headers. Members read their mailbox once
 /// a minute, and a new TLS connection would cost three times as many bytes as that request.
-const NEXT_PATIENCE: Duration = Duration::from_secs(75);
+const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(75);
 
 /// The same for proxies. They keep connections open for up to two minutes (Caddy's default), and
 /// lose a request if the relay closes such a connection first.
-const PROXY_PATIENCE: Duration = Duration::from_secs(150);
+const PROXY_KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(150);
 
 /// Maximum size of a request without its body, and of the buffers of a connection, in bytes.
 const HEAD_BYTES_MAX: usize = 8 * 1024;
@@ -52,34 +52,34 @@ const HEAD_BYTES_MAX: usize = 8 * 1024;
 pub(super) type Socket = tokio_util::either::Either<Plain, Box<tokio_rustls::server::TlsStream<Plain>>>;
 
 /// The buffer serves to read a PROXY protocol header, and to recognise TLS.
-type Plain = Patient<BufReader<TcpStream>>;
+type Plain = WriteTimeout<BufReader<TcpStream>>;
 
 /// A connection that serves HTTP requests.
 pub(super) struct Connection {
-    requests: Box<UpgradeableConnection<TokioIo<Socket>, Requests>>,
+    requests: Box<UpgradeableConnection<TokioIo<Socket>, RequestService>>,
     shared: Arc<Shared>,
     /// The source to which the connection counts between requests.
     pub(super) source: Source,
 }
 
 /// A connection that has just become a WebSocket.
-pub(super) struct Asked {
+pub(super) struct UpgradedSocket {
     pub(super) socket: Upgraded,
     /// The client's own address, behind all proxies.
     pub(super) client: IpAddr,
 }
 
 /// The result of the first request of a connection.
-pub(super) enum First {
-    WebSocket(Asked),
+pub(super) enum FirstRequest {
+    WebSocket(UpgradedSocket),
     /// The request is not answered yet.
     Http(Connection),
 }
 
 /// Answers the requests of one connection.
-struct Requests {
+struct RequestService {
     http: Arc<Http>,
-    clients: Arc<Clients>,
+    clients: Arc<ClientAddresses>,
     remote: Remote,
     shared: Arc<Shared>,
 }
@@ -89,22 +89,22 @@ struct Requests {
 struct Shared {
     /// Notified when a request does not ask for a WebSocket.
     is_http: Notify,
-    /// The connection's seat among those that serve HTTP requests. Requests wait for it.
-    seat: SetOnce<Seat>,
+    /// The connection's permit among those that serve HTTP requests. Requests wait for it.
+    permit: SetOnce<Permit>,
     /// The request for a WebSocket, and the client that sent it.
     upgrade: Mutex<Option<(OnUpgrade, IpAddr)>>,
 }
 
 impl Connection {
-    pub(super) fn new(socket: Socket, remote: Remote, clients: Arc<Clients>, http: Arc<Http>) -> Self {
-        let source = clients.first_source(remote.named);
-        let patience = if source.is_local() {
-            PROXY_PATIENCE
+    pub(super) fn new(socket: Socket, remote: Remote, clients: Arc<ClientAddresses>, http: Arc<Http>) -> Self {
+        let source = clients.initial_source(remote.claimed);
+        let idle_timeout = if source.is_local() {
+            PROXY_KEEP_ALIVE_TIMEOUT
         } else {
-            NEXT_PATIENCE
+            KEEP_ALIVE_TIMEOUT
         };
         let shared = Arc::<Shared>::default();
-        let requests = Requests {
+        let requests = RequestService {
             http,
             clients,
             remote,
@@ -112,7 +112,7 @@ impl Connection {
         };
         let connection = Builder::new()
             .timer(TokioTimer::new())
-            .header_read_timeout(patience)
+            .header_read_timeout(idle_timeout)
             .max_buf_size(HEAD_BYTES_MAX)
             // A browser that closes a tab may close the connection right after a request. The
             // request still counts.
@@ -126,25 +126,27 @@ impl Connection {
     }
 
     /// Reads the first request, and accepts it if it asks for a WebSocket.
-    pub(super) async fn first(mut self) -> io::Result<First> {
+    pub(super) async fn read_first(mut self) -> io::Result<FirstRequest> {
         tokio::select! {
-            ended = &mut self.requests => ended.map_err(io::Error::other)?,
-            () = self.shared.is_http.notified() => return Ok(First::Http(self)),
+            joined = &mut self.requests => joined.map_err(io::Error::other)?,
+            () = self.shared.is_http.notified() => return Ok(FirstRequest::Http(self)),
         }
-        let asked = self.upgraded().await?;
-        asked.map(First::WebSocket).ok_or(io::ErrorKind::UnexpectedEof.into())
+        let upgraded = self.upgraded().await?;
+        upgraded
+            .map(FirstRequest::WebSocket)
+            .ok_or(io::ErrorKind::UnexpectedEof.into())
     }
 
     /// Serves requests until the connection ends or becomes a WebSocket.
-    pub(super) async fn serve(mut self, seat: Seat) -> io::Result<Option<Asked>> {
+    pub(super) async fn serve(mut self, permit: Permit) -> io::Result<Option<UpgradedSocket>> {
         // This succeeds: a connection is served once.
-        let _ = self.shared.seat.set(seat);
+        let _ = self.shared.permit.set(permit);
         (&mut self.requests).await.map_err(io::Error::other)?;
         self.upgraded().await
     }
 
     /// Returns the WebSocket after HTTP has ended, if a request asked for one.
-    async fn upgraded(self) -> io::Result<Option<Asked>> {
+    async fn upgraded(self) -> io::Result<Option<UpgradedSocket>> {
         let upgrade = self
             .shared
             .upgrade
@@ -155,11 +157,11 @@ impl Connection {
             return Ok(None);
         };
         let socket = upgrade.await.map_err(io::Error::other)?;
-        Ok(Some(Asked { socket, client }))
+        Ok(Some(UpgradedSocket { socket, client }))
     }
 }
 
-impl Requests {
+impl RequestService {
     /// Accepts a request for a WebSocket, unless its headers are invalid.
     fn upgrade(&self, request: Request<Incoming>, client: IpAddr) -> Response<Body> {
         match Server::new().receive_request(&request) {
@@ -173,12 +175,12 @@ impl Requests {
     }
 }
 
-type Answer = Result<Response<Body>, Infallible>;
+type ServiceResult = Result<Response<Body>, Infallible>;
 
-impl Service<Request<Incoming>> for Requests {
+impl Service<Request<Incoming>> for RequestService {
     type Response = Response<Body>;
     type Error = Infallible;
-    type Future = Either<Ready<Answer>, Pin<Box<dyn Future<Output = Answer> + Send>>>;
+    type Future = Either<Ready<ServiceResult>, Pin<Box<dyn Future<Output = ServiceResult> + Send>>>;
 
     fn call(&self, request: Request<Incoming>) -> Self::Future {
         let address = self.clients.address(self.remote, &request);
@@ -187,13 +189,17 @@ impl Service<Request<Incoming>> for Requests {
         }
         self.shared.is_http.notify_one();
         let source = Source::from(address);
-        let is_here = source.is_local() && !is_forwarded(request.headers());
+        let is_local = source.is_local() && !is_forwarded(request.headers());
         let http = Arc::clone(&self.http);
         let shared = Arc::clone(&self.shared);
         Either::Right(Box::pin(async move {
-            let seat = shared.seat.wait().await;
-            let client = Client { source, is_here, seat };
-            Ok(http.answer(request, client).await)
+            let permit = shared.permit.wait().await;
+            let client = Client {
+                source,
+                is_local,
+                permit,
+            };
+            Ok(http.respond(request, client).await)
         }))
     }
 }

@@ -19,24 +19,24 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::compat::TokioAsyncReadCompatExt as _;
 
 use super::{
-    client_addresses::{Clients, Remote},
-    close_timeout::Closing,
-    pre_auth_limit::Unproven,
+    client_addresses::{ClientAddresses, Remote},
+    close_timeout::CloseTimeout,
+    pre_auth_limit::PreAuthLimit,
     proxy_protocol,
-    requests::{Asked, Connection, First, Socket},
+    requests::{Connection, FirstRequest, Socket, UpgradedSocket},
     websocket::WebSocket,
-    write_timeout::Patient,
+    write_timeout::WriteTimeout,
 };
-use crate::{http::Http, source::Source, tasks::Seat};
+use crate::{http::Http, source::Source, tasks::Permit};
 
 /// Time in which a client must send its first request. Browsers and proxies send it at once.
-const REQUEST_PATIENCE: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The first byte of a TLS connection (RFC 8446, section 5.1).
 const TLS_HANDSHAKE: u8 = 22;
 
 /// Time for the handshake of TLS, and for those of Noise and yamux.
-const HANDSHAKE_PATIENCE: Duration = Duration::from_secs(12);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// Size of the read buffer of a WebSocket, in bytes.
 const BUFFER_BYTES: usize = 4 * 1024;
@@ -54,19 +54,19 @@ const STREAMS_MAX: usize = 4_096 - 8;
 pub(super) struct Upgrade {
     noise: noise::Config,
     tls: Option<TlsAcceptor>,
-    clients: Arc<Clients>,
+    clients: Arc<ClientAddresses>,
     http: Arc<Http>,
 }
 
 /// The result of the handshakes of a connection.
-pub(super) enum Greeted {
-    Member(Arrival),
+pub(super) enum Accepted {
+    Member(Authenticated),
     /// The first request does not ask for a WebSocket.
     Http(Connection),
 }
 
 /// An authenticated peer and its connection.
-pub(super) struct Arrival {
+pub(super) struct Authenticated {
     pub(super) peer: PeerId,
     /// The client's own address, behind all proxies.
     pub(super) address: IpAddr,
@@ -74,7 +74,12 @@ pub(super) struct Arrival {
 }
 
 impl Upgrade {
-    pub(super) fn new(noise: noise::Config, tls: Option<TlsAcceptor>, clients: Clients, http: Arc<Http>) -> Self {
+    pub(super) fn new(
+        noise: noise::Config,
+        tls: Option<TlsAcceptor>,
+        clients: ClientAddresses,
+        http: Arc<Http>,
+    ) -> Self {
         Self {
             noise,
             tls,
@@ -84,34 +89,36 @@ impl Upgrade {
     }
 
     /// Returns the source to which a connection is counted until the client's address is known.
-    pub(super) fn first_source(&self, address: IpAddr) -> Source {
-        self.clients.first_source(address)
+    pub(super) fn initial_source(&self, address: IpAddr) -> Source {
+        self.clients.initial_source(address)
     }
 
     /// Reads the first request. If it asks for a WebSocket, runs all further steps of the upgrade.
-    pub(super) async fn greet(&self, socket: TcpStream, from: IpAddr, seat: Seat) -> io::Result<Greeted> {
+    pub(super) async fn handshake(&self, socket: TcpStream, from: IpAddr, permit: Permit) -> io::Result<Accepted> {
         let mut socket = tokio::io::BufReader::with_capacity(HEADER_BUFFER_BYTES, socket);
-        let named = timeout(REQUEST_PATIENCE, self.named(&mut socket, from, &seat)).await??;
-        let socket = timeout(HANDSHAKE_PATIENCE, self.accept_tls(socket, named)).await??;
-        let remote = Remote { socket: from, named };
+        let claimed = timeout(REQUEST_TIMEOUT, self.read_proxy_header(&mut socket, from, &permit)).await??;
+        let socket = timeout(HANDSHAKE_TIMEOUT, self.accept_tls(socket, claimed)).await??;
+        let remote = Remote { socket: from, claimed };
         let connection = Connection::new(socket, remote, Arc::clone(&self.clients), Arc::clone(&self.http));
-        match timeout(REQUEST_PATIENCE, connection.first()).await?? {
-            First::Http(connection) => Ok(Greeted::Http(connection)),
-            First::WebSocket(asked) => {
-                if asked.client != from {
-                    seat.move_to(Source::from(asked.client)).map_err(io::Error::other)?;
+        match timeout(REQUEST_TIMEOUT, connection.read_first()).await?? {
+            FirstRequest::Http(connection) => Ok(Accepted::Http(connection)),
+            FirstRequest::WebSocket(upgraded) => {
+                if upgraded.client != from {
+                    permit
+                        .move_to(Source::from(upgraded.client))
+                        .map_err(io::Error::other)?;
                 }
-                self.secure(asked).await.map(Greeted::Member)
+                self.secure(upgraded).await.map(Accepted::Member)
             }
         }
     }
 
     /// Authenticates the peer at the other end of a WebSocket, and multiplexes the connection.
-    pub(super) async fn secure(&self, Asked { socket, client }: Asked) -> io::Result<Arrival> {
+    pub(super) async fn secure(&self, UpgradedSocket { socket, client }: UpgradedSocket) -> io::Result<Authenticated> {
         let socket = BufReader::with_capacity(BUFFER_BYTES, TokioIo::new(socket).compat());
         let secured = self.multiplex(WebSocket::new(socket));
-        let (peer, muxer) = timeout(HANDSHAKE_PATIENCE, secured).await??;
-        Ok(Arrival {
+        let (peer, muxer) = timeout(HANDSHAKE_TIMEOUT, secured).await??;
+        Ok(Authenticated {
             peer,
             address: client,
             muxer,
@@ -123,26 +130,26 @@ impl Upgrade {
     async fn accept_tls(&self, mut socket: tokio::io::BufReader<TcpStream>, client: IpAddr) -> io::Result<Socket> {
         match &self.tls {
             Some(tls) if !client.is_loopback() || socket.fill_buf().await?.starts_with(&[TLS_HANDSHAKE]) => {
-                Ok(Socket::Right(Box::new(tls.accept(Patient::new(socket)).await?)))
+                Ok(Socket::Right(Box::new(tls.accept(WriteTimeout::new(socket)).await?)))
             }
-            _ => Ok(Socket::Left(Patient::new(socket))),
+            _ => Ok(Socket::Left(WriteTimeout::new(socket))),
         }
     }
 
     /// Returns the client's address from the PROXY protocol header, or `from` if there is none. As
     /// soon as the address is known, the connection counts to it.
-    async fn named(
+    async fn read_proxy_header(
         &self,
         socket: &mut tokio::io::BufReader<TcpStream>,
         from: IpAddr,
-        seat: &Seat,
+        permit: &Permit,
     ) -> io::Result<IpAddr> {
         let mut socket = socket.compat();
         if !proxy_protocol::is_next(&mut socket).await? {
             return Ok(from);
         }
         if !self.clients.trusts(from) {
-            self.clients.warn_of_stranger(from, "a PROXY protocol header");
+            self.clients.warn_untrusted_proxy(from, "a PROXY protocol header");
             return Err(io::Error::other(
                 "PROXY protocol header from an address that is not a trusted proxy",
             ));
@@ -152,7 +159,7 @@ impl Upgrade {
         };
         // The header may name another trusted proxy, which then sends its client's address in the
         // request.
-        seat.move_to(self.first_source(client)).map_err(io::Error::other)?;
+        permit.move_to(self.initial_source(client)).map_err(io::Error::other)?;
         Ok(client)
     }
 
@@ -160,13 +167,13 @@ impl Upgrade {
         &self,
         socket: WebSocket<impl AsyncBufRead + AsyncWrite + Send + Unpin + 'static>,
     ) -> io::Result<(PeerId, StreamMuxerBox)> {
-        let (socket, proof) = Unproven::new(socket);
+        let (socket, token) = PreAuthLimit::new(socket);
         let noise = self.noise.clone();
         let (name, socket) = listener_select_proto(socket, noise.protocol_info())
             .await
             .map_err(io::Error::other)?;
         let (peer, socket) = noise.upgrade_inbound(socket, name).await.map_err(io::Error::other)?;
-        proof.accept();
+        token.accept();
         let mut yamux = yamux::Config::default();
         // Otherwise a client could make the windows grow to 1 GiB by responding late.
         yamux.set_max_num_streams(STREAMS_MAX);
@@ -174,6 +181,6 @@ impl Upgrade {
             .await
             .map_err(io::Error::other)?;
         let muxer = yamux.upgrade_inbound(socket, name).await?;
-        Ok((peer, StreamMuxerBox::new(Closing::new(muxer))))
+        Ok((peer, StreamMuxerBox::new(CloseTimeout::new(muxer))))
     }
 }

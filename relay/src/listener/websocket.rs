@@ -23,10 +23,10 @@ use soketto::{
 const MESSAGE_BYTES_MAX: usize = 512 * 1024;
 
 /// Maximum size of a message to a client, in bytes: a whole Noise frame.
-const WRITTEN_BYTES_MAX: usize = 64 * 1024;
+const OUTGOING_BYTES_MAX: usize = 64 * 1024;
 
 /// Maximum size of the write buffer that an idle connection keeps, in bytes.
-const KEPT_BYTES_MAX: usize = 4 * 1024;
+const IDLE_BUFFER_BYTES_MAX: usize = 4 * 1024;
 
 /// Maximum size of a header, in bytes: 2, plus 8 for the length and 4 for the mask.
 const HEADER_BYTES_MAX: usize = 14;
@@ -39,15 +39,15 @@ const CONTROL_BYTES_MAX: usize = 125;
 pub(super) struct WebSocket<S> {
     socket: S,
     codec: Codec,
-    reading: Reading,
+    read_state: ReadState,
     /// The write buffer: encoded messages that the socket has not accepted yet.
-    written: BytesMut,
+    write_buffer: BytesMut,
     /// Whether a close message has been written. No other message may follow it.
-    closed: bool,
+    is_closed: bool,
 }
 
 #[derive(Debug)]
-enum Reading {
+enum ReadState {
     Header {
         bytes: [u8; HEADER_BYTES_MAX],
         count: usize,
@@ -62,7 +62,7 @@ enum Reading {
     Closed,
 }
 
-const NEXT: Reading = Reading::Header {
+const NEXT_HEADER: ReadState = ReadState::Header {
     bytes: [0; HEADER_BYTES_MAX],
     count: 0,
 };
@@ -74,95 +74,99 @@ impl<S: AsyncBufRead + AsyncWrite + Unpin> WebSocket<S> {
         Self {
             socket,
             codec,
-            reading: NEXT,
-            written: BytesMut::new(),
-            closed: false,
+            read_state: NEXT_HEADER,
+            write_buffer: BytesMut::new(),
+            is_closed: false,
         }
     }
 
     /// Reads until data is available or the client has closed the WebSocket. Handles control
     /// messages on the way.
-    fn poll_data(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+    fn poll_data(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         loop {
-            match &mut self.reading {
-                Reading::Data(header) if header.payload_len() > 0 => return Poll::Ready(Ok(())),
-                Reading::Data(_) => self.reading = NEXT,
-                Reading::Closed => return Poll::Ready(Ok(())),
-                Reading::Header { bytes, count } => {
-                    let wanted = match self.codec.decode_header(&bytes[..*count]).map_err(invalid)? {
+            match &mut self.read_state {
+                ReadState::Data(header) if header.payload_len() > 0 => return Poll::Ready(Ok(())),
+                ReadState::Data(_) => self.read_state = NEXT_HEADER,
+                ReadState::Closed => return Poll::Ready(Ok(())),
+                ReadState::Header { bytes, count } => {
+                    let needed = match self.codec.decode_header(&bytes[..*count]).map_err(invalid)? {
                         Parsing::Done { value, .. } => {
-                            self.reading = begin(value)?;
+                            self.read_state = payload_state(value)?;
                             continue;
                         }
-                        Parsing::NeedMore(wanted) => wanted,
+                        Parsing::NeedMore(needed) => needed,
                     };
-                    let rest = &mut bytes[*count..*count + wanted];
-                    *count += ready!(poll_some(&mut self.socket, context, rest))?;
+                    let rest = &mut bytes[*count..*count + needed];
+                    *count += ready!(poll_read_some(&mut self.socket, cx, rest))?;
                 }
-                Reading::Control { header, payload } if payload.len() < header.payload_len() => {
+                ReadState::Control { header, payload } if payload.len() < header.payload_len() => {
                     let mut rest = [0; CONTROL_BYTES_MAX];
                     let rest = &mut rest[..header.payload_len() - payload.len()];
-                    let count = ready!(poll_some(&mut self.socket, context, rest))?;
+                    let count = ready!(poll_read_some(&mut self.socket, cx, rest))?;
                     payload.extend_from_slice(&rest[..count]);
                 }
-                Reading::Control { header, payload } => {
+                ReadState::Control { header, payload } => {
                     Codec::apply_mask(header, payload);
                     let (opcode, payload) = (header.opcode(), std::mem::take(payload));
-                    self.reading = if opcode == OpCode::Close { Reading::Closed } else { NEXT };
-                    self.answer(opcode, &payload);
+                    self.read_state = if opcode == OpCode::Close {
+                        ReadState::Closed
+                    } else {
+                        NEXT_HEADER
+                    };
+                    self.on_control(opcode, &payload);
                     // Data that the socket does not accept at once is sent with the next message.
-                    let _ = self.poll_written(context)?;
+                    let _ = self.poll_write_buffer(cx)?;
                 }
             }
         }
     }
 
-    fn answer(&mut self, opcode: OpCode, payload: &[u8]) {
+    fn on_control(&mut self, opcode: OpCode, payload: &[u8]) {
         match opcode {
             // Only one pong is buffered: a client that sends pings and does not read must not make
             // the buffer grow.
-            OpCode::Ping if self.written.is_empty() => self.write(OpCode::Pong, payload),
+            OpCode::Ping if self.write_buffer.is_empty() => self.write(OpCode::Pong, payload),
             OpCode::Close => self.write_close(),
             _ => {}
         }
     }
 
     fn write_close(&mut self) {
-        if !self.closed {
+        if !self.is_closed {
             self.write(OpCode::Close, &[]);
-            self.closed = true;
+            self.is_closed = true;
         }
     }
 
     fn write(&mut self, opcode: OpCode, payload: &[u8]) {
         let mut header = Header::new(opcode);
         header.set_fin(true).set_payload_len(payload.len());
-        self.written.extend_from_slice(self.codec.encode_header(&header));
-        self.written.extend_from_slice(payload);
+        self.write_buffer.extend_from_slice(self.codec.encode_header(&header));
+        self.write_buffer.extend_from_slice(payload);
     }
 
-    fn poll_written(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        while !self.written.is_empty() {
-            match ready!(Pin::new(&mut self.socket).poll_write(context, &self.written))? {
+    fn poll_write_buffer(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while !self.write_buffer.is_empty() {
+            match ready!(Pin::new(&mut self.socket).poll_write(cx, &self.write_buffer))? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
-                count => self.written.advance(count),
+                count => self.write_buffer.advance(count),
             }
         }
-        if self.written.capacity() > KEPT_BYTES_MAX {
-            self.written = BytesMut::new();
+        if self.write_buffer.capacity() > IDLE_BUFFER_BYTES_MAX {
+            self.write_buffer = BytesMut::new();
         }
         Poll::Ready(Ok(()))
     }
 }
 
 /// Validates a header and returns the state for reading its payload.
-fn begin(header: Header) -> io::Result<Reading> {
+fn payload_state(header: Header) -> io::Result<ReadState> {
     if !header.is_masked() {
         return Err(invalid("message from a client without a mask"));
     }
     match header.opcode() {
-        OpCode::Binary | OpCode::Continue => Ok(Reading::Data(header)),
-        OpCode::Ping | OpCode::Pong | OpCode::Close => Ok(Reading::Control {
+        OpCode::Binary | OpCode::Continue => Ok(ReadState::Data(header)),
+        OpCode::Ping | OpCode::Pong | OpCode::Close => Ok(ReadState::Control {
             header,
             payload: Vec::new(),
         }),
@@ -171,12 +175,12 @@ fn begin(header: Header) -> io::Result<Reading> {
 }
 
 /// Reads at least one byte. The end of the stream is an error.
-fn poll_some<S: AsyncRead + Unpin>(
+fn poll_read_some<S: AsyncRead + Unpin>(
     socket: &mut S,
-    context: &mut Context<'_>,
-    into: &mut [u8],
+    cx: &mut Context<'_>,
+    buffer: &mut [u8],
 ) -> Poll<io::Result<usize>> {
-    match ready!(Pin::new(socket).poll_read(context, into))? {
+    match ready!(Pin::new(socket).poll_read(cx, buffer))? {
         0 => Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into())),
         count => Poll::Ready(Ok(count)),
     }
@@ -187,52 +191,52 @@ fn invalid(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Er
 }
 
 impl<S: AsyncBufRead + AsyncWrite + Unpin> AsyncRead for WebSocket<S> {
-    fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut [u8]) -> Poll<io::Result<usize>> {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
-        ready!(this.poll_data(context))?;
-        let Reading::Data(header) = &mut this.reading else {
+        ready!(this.poll_data(cx))?;
+        let ReadState::Data(header) = &mut this.read_state else {
             return Poll::Ready(Ok(0));
         };
-        let most = into.len().min(header.payload_len());
-        if most == 0 {
+        let max = buffer.len().min(header.payload_len());
+        if max == 0 {
             return Poll::Ready(Ok(0));
         }
-        let count = ready!(poll_some(&mut this.socket, context, &mut into[..most]))?;
-        Codec::apply_mask(header, &mut into[..count]);
+        let count = ready!(poll_read_some(&mut this.socket, cx, &mut buffer[..max]))?;
+        Codec::apply_mask(header, &mut buffer[..count]);
         // The mask consists of four bytes that repeat. Rotate it, so that it starts with the byte
         // for the next unread position.
-        let turned = u32::try_from(count % 4).unwrap_or_default() * 8;
-        header.set_mask(header.mask().rotate_left(turned));
+        let rotation = u32::try_from(count % 4).unwrap_or_default() * 8;
+        header.set_mask(header.mask().rotate_left(rotation));
         header.set_payload_len(header.payload_len() - count);
         Poll::Ready(Ok(count))
     }
 }
 
 impl<S: AsyncBufRead + AsyncWrite + Unpin> AsyncWrite for WebSocket<S> {
-    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
-        ready!(this.poll_written(context))?;
-        if this.closed {
+        ready!(this.poll_write_buffer(cx))?;
+        if this.is_closed {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         }
-        let count = bytes.len().min(WRITTEN_BYTES_MAX);
+        let count = bytes.len().min(OUTGOING_BYTES_MAX);
         this.write(OpCode::Binary, &bytes[..count]);
         // If the socket is busy, the message stays in the write buffer and still counts as written.
-        let _ = this.poll_written(context)?;
+        let _ = this.poll_write_buffer(cx)?;
         Poll::Ready(Ok(count))
     }
 
-    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        ready!(this.poll_written(context))?;
-        Pin::new(&mut this.socket).poll_flush(context)
+        ready!(this.poll_write_buffer(cx))?;
+        Pin::new(&mut this.socket).poll_flush(cx)
     }
 
-    fn poll_close(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+    fn poll_close(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         this.write_close();
-        ready!(this.poll_written(context))?;
-        Pin::new(&mut this.socket).poll_close(context)
+        ready!(this.poll_write_buffer(cx))?;
+        Pin::new(&mut this.socket).poll_close(cx)
     }
 }
 
@@ -285,28 +289,28 @@ mod tests {
         assert_eq!(received, [b"one", &long[..]].concat());
         assert!(server.write_all(b"late").await.is_err());
         server.close().await.unwrap();
-        let mut answered = Vec::new();
-        client.read_to_end(&mut answered).await.unwrap();
-        assert_eq!(answered, [&[0x8a, 4][..], b"ping", &[0x88, 0]].concat());
+        let mut response = Vec::new();
+        client.read_to_end(&mut response).await.unwrap();
+        assert_eq!(response, [&[0x8a, 4][..], b"ping", &[0x88, 0]].concat());
     }
 
     #[tokio::test]
     async fn rejects_invalid_messages() {
         let unmasked = vec![0x82, 1, 7];
         let too_long = [&[0x82, 0xff][..], &(200_u64 << 20).to_be_bytes(), &[0; 4]].concat();
-        for wrong in [
+        for invalid in [
             unmasked,
             too_long,
             message(OpCode::Text, b"text"),
             vec![0x82, 0x85, 0, 0],
         ] {
             let (mut client, mut server) = pair().await;
-            client.write_all(&wrong).await.unwrap();
+            client.write_all(&invalid).await.unwrap();
             client.close().await.unwrap();
             assert!(
                 server.read_to_end(&mut Vec::new()).await.is_err(),
                 "{}",
-                wrong.escape_ascii()
+                invalid.escape_ascii()
             );
         }
     }
@@ -315,23 +319,23 @@ mod tests {
         #![proptest_config(ProptestConfig { failure_persistence: None, cases: 32, ..ProptestConfig::default() })]
 
         #[test]
-        fn messages_of_any_size_arrive_complete(pieces in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..300), 1..20), at_once in 1_usize..50) {
+        fn messages_of_any_size_arrive_complete(chunks in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..300), 1..20), read_size in 1_usize..50) {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().unwrap();
             let received = runtime.block_on(async {
                 let (mut client, mut server) = pair().await;
-                for piece in &pieces {
-                    client.write_all(&message(OpCode::Binary, piece)).await.unwrap();
+                for chunk in &chunks {
+                    client.write_all(&message(OpCode::Binary, chunk)).await.unwrap();
                 }
                 client.write_all(&message(OpCode::Close, b"")).await.unwrap();
-                let (mut received, mut some) = (Vec::new(), vec![0; at_once]);
+                let (mut received, mut buffer) = (Vec::new(), vec![0; read_size]);
                 loop {
-                    match server.read(&mut some).await.unwrap() {
+                    match server.read(&mut buffer).await.unwrap() {
                         0 => break received,
-                        count => received.extend_from_slice(&some[..count]),
+                        count => received.extend_from_slice(&buffer[..count]),
                     }
                 }
             });
-            prop_assert_eq!(received, pieces.concat());
+            prop_assert_eq!(received, chunks.concat());
         }
     }
 }

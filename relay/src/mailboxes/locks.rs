@@ -10,7 +10,7 @@ use tokio::sync::OwnedMutexGuard;
 use super::name::Name;
 
 /// Number of entries from which on the unused ones are removed.
-const KEPT: usize = 1_024;
+const PRUNE_THRESHOLD: usize = 1_024;
 
 /// The locks in use.
 #[derive(Debug, Default)]
@@ -33,7 +33,7 @@ impl Locks {
             return lock;
         }
         // The table grows only while more locks are in use, so this is rare.
-        if locks.len() >= KEPT && locks.len() == locks.capacity() {
+        if locks.len() >= PRUNE_THRESHOLD && locks.len() == locks.capacity() {
             locks.retain(|_, lock| lock.strong_count() > 0);
         }
         let lock = Arc::default();
@@ -56,13 +56,13 @@ mod tests {
             key[..8].copy_from_slice(&n.to_le_bytes());
             Name::of(&AccessKey(key))
         };
-        let held = locks.lock(name(0)).await;
+        let guard = locks.lock(name(0)).await;
         for n in 1..100_000 {
             assert!(locks.try_lock(name(n)).is_some());
         }
         assert!(locks.try_lock(name(0)).is_none());
-        assert!(locks.0.lock().unwrap().len() < 4 * KEPT);
-        drop(held);
+        assert!(locks.0.lock().unwrap().len() < 4 * PRUNE_THRESHOLD);
+        drop(guard);
         assert!(locks.try_lock(name(0)).is_some());
     }
 }

@@ -15,27 +15,27 @@ use std::{
 use gossipstore_core::mailbox::{Listing, Locator, PACKS_MAX, PackId, Part};
 
 use super::{
-    pack::{self, Opened, Pack},
+    pack::{self, Pack, PackFile},
     refusal::Refusal,
-    sizes::{BLOCK_BYTES, on_disk},
+    sizes::{BLOCK_BYTES, size_on_disk},
 };
 use crate::folder;
 
 /// Time for which a replaced pack can still be read, by members that have just read the list.
-const REPLACED_KEPT: Duration = Duration::from_secs(10 * 60);
+const REPLACED_RETENTION: Duration = Duration::from_secs(10 * 60);
 
 /// Time after which an upload without new parts is deleted.
-const UPLOAD_KEPT: Duration = Duration::from_secs(60 * 60);
+const UPLOAD_RETENTION: Duration = Duration::from_secs(60 * 60);
 
 /// Maximum number of unfinished uploads. The oldest one makes room for a new one. Members upload
 /// one pack at a time, and most packs in a single request.
 const UPLOADS_MAX: usize = 16;
 
 /// Ends the name of a file that contains the first parts of a pack.
-const UPLOAD: &str = ".upload";
+const UPLOAD_SUFFIX: &str = ".upload";
 
 /// The file with the name of the store in the cluster.
-const LOCATOR: &str = "locator";
+const LOCATOR_FILE: &str = "locator";
 
 /// A new locator counts as so many bytes of its address's quota: about 2,000 stores a day. It takes
 /// memory at several relays.
@@ -44,13 +44,13 @@ const LOCATOR_COST: u64 = 1024 * 1024;
 /// Identifies the process that began an upload. After a crash of the machine, such a file may have
 /// lost data, so the next process does not continue it.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Run(pub(super) u64);
+pub(super) struct RunId(pub(super) u64);
 
 /// The content of a mailbox's folder.
 #[derive(Debug)]
 pub(super) struct Mailbox {
     folder: PathBuf,
-    run: Run,
+    run_id: RunId,
     /// The listed packs, oldest first.
     packs: Vec<Pack>,
     /// The replaced packs that can still be read, oldest first.
@@ -70,10 +70,10 @@ struct Upload {
 impl Mailbox {
     /// Reads a folder. A missing folder is an empty mailbox. Deletes files that nobody needs any
     /// more.
-    pub(super) fn open(folder: PathBuf, run: Run, now: SystemTime) -> io::Result<Self> {
+    pub(super) fn open(folder: PathBuf, run_id: RunId, now: SystemTime) -> io::Result<Self> {
         let mut mailbox = Self {
             folder,
-            run,
+            run_id,
             packs: Vec::new(),
             replaced: Vec::new(),
             uploads: Vec::new(),
@@ -93,14 +93,14 @@ impl Mailbox {
             if let Some(pack) = Pack::from_file(name, metadata.len(), modified) {
                 match pack.is_replaced {
                     false => mailbox.packs.push(pack),
-                    true if age < REPLACED_KEPT => mailbox.replaced.push(pack),
+                    true if age < REPLACED_RETENTION => mailbox.replaced.push(pack),
                     true => fs::remove_file(file.path())?,
                 }
-            } else if name == LOCATOR {
+            } else if name == LOCATOR_FILE {
                 mailbox.locator = fs::read(file.path())?.try_into().ok().map(Locator);
-            } else if name.ends_with(UPLOAD) {
-                match upload_id(name, run) {
-                    Some(id) if age < UPLOAD_KEPT => mailbox.uploads.push(Upload {
+            } else if name.ends_with(UPLOAD_SUFFIX) {
+                match upload_id(name, run_id) {
+                    Some(id) if age < UPLOAD_RETENTION => mailbox.uploads.push(Upload {
                         id,
                         length: metadata.len(),
                         modified,
@@ -133,7 +133,7 @@ impl Mailbox {
         if self.locator != Some(locator) {
             admit(BLOCK_BYTES, LOCATOR_COST)?;
             folder::create(&self.folder)?;
-            fs::write(self.folder.join(LOCATOR), locator.0)?;
+            fs::write(self.folder.join(LOCATOR_FILE), locator.0)?;
             self.locator = Some(locator);
         }
         Ok(())
@@ -151,7 +151,7 @@ impl Mailbox {
         match packs
             .chain(uploads)
             .chain(self.locator.map(|_| BLOCK_BYTES))
-            .map(on_disk)
+            .map(size_on_disk)
             .sum()
         {
             0_u64 => 0,
@@ -160,7 +160,7 @@ impl Mailbox {
     }
 
     /// Opens a pack that is listed, or was until a few minutes ago.
-    pub(super) fn read(&self, id: PackId) -> Result<Opened, Refusal> {
+    pub(super) fn read(&self, id: PackId) -> Result<PackFile, Refusal> {
         let pack = self.find(id).ok_or(Refusal::NoSuchPack)?;
         Ok(pack.open(&self.folder)?)
     }
@@ -193,25 +193,25 @@ impl Mailbox {
             Some(listing) => pack::file_length(end, listing.summary.len()),
             None => end,
         };
-        let added = on_disk(length) - on_disk(stored);
+        let added = size_on_disk(length) - size_on_disk(stored);
         // Uploads and listed packs are limited separately, so that a full mailbox can be merged.
         let others: u64 = if part.listing.is_some() {
             self.packs
                 .iter()
                 .filter(|pack| !replaced.contains(&pack.id))
-                .map(|pack| on_disk(pack.length))
+                .map(|pack| size_on_disk(pack.length))
                 .sum()
         } else {
             self.uploads
                 .iter()
                 .filter(|upload| upload.id != part.id)
-                .map(|upload| on_disk(upload.length))
+                .map(|upload| size_on_disk(upload.length))
                 .sum()
         };
-        if let Err(refusal) = admit(others + on_disk(length), added) {
+        if let Err(refusal) = admit(others + size_on_disk(length), added) {
             // Members start again under a new id.
-            if let Some(at) = self.uploads.iter().position(|upload| upload.id == part.id) {
-                self.remove_upload(at)?;
+            if let Some(index) = self.uploads.iter().position(|upload| upload.id == part.id) {
+                self.remove_upload(index)?;
             }
             return Err(refusal);
         }
@@ -223,7 +223,7 @@ impl Mailbox {
     /// Deletes the mailbox. Renames the folder first, so that a part of the packs never looks like
     /// the whole mailbox.
     pub(super) fn erase(self) -> io::Result<()> {
-        let erased = self.folder.with_extension(ERASED);
+        let erased = self.folder.with_extension(ERASED_EXTENSION);
         match fs::rename(&self.folder, &erased) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             renamed => renamed?,
@@ -246,14 +246,14 @@ impl Mailbox {
         let is_listed = |id: &PackId| self.packs.iter().any(|pack| pack.id == *id);
         let replaced = listing.replaces.iter().copied().filter(is_listed);
         let replaced = replaced.collect::<HashSet<_>>();
-        let mut staying = self.packs.iter().filter(|pack| !replaced.contains(&pack.id));
+        let mut remaining = self.packs.iter().filter(|pack| !replaced.contains(&pack.id));
         if listing.parent.is_some_and(|parent| !is_listed(&parent)) {
             return Err(Refusal::Conflict("the new pack's parent is not listed"));
         }
         if listing.parent.is_some_and(|parent| replaced.contains(&parent)) {
             return Err(Refusal::Conflict("the new pack replaces its own parent"));
         }
-        if staying.any(|pack| pack.parent.is_some_and(|parent| replaced.contains(&parent))) {
+        if remaining.any(|pack| pack.parent.is_some_and(|parent| replaced.contains(&parent))) {
             return Err(Refusal::Conflict("another pack builds on a replaced one"));
         }
         if self.packs.len() - replaced.len() >= PACKS_MAX {
@@ -265,7 +265,7 @@ impl Mailbox {
     /// Appends bytes to the upload of a pack. If it is the last part, lists the pack: afterwards it
     /// is on the disk. If anything fails, deletes the upload, whose end may be damaged.
     fn append(&mut self, part: &Part<'_>, new: &[u8], length: u64) -> io::Result<()> {
-        let upload = self.folder.join(upload_name(part.id, self.run));
+        let upload = self.folder.join(upload_name(part.id, self.run_id));
         let last = self.packs.iter().chain(&self.replaced).map(|pack| pack.position).max();
         let pack = part.listing.as_ref().map(|listing| Pack {
             position: last.map_or(0, |last| last + 1),
@@ -315,8 +315,11 @@ impl Mailbox {
         Ok(())
     }
 
-    fn remove_upload(&mut self, at: usize) -> io::Result<()> {
-        fs::remove_file(self.folder.join(upload_name(self.uploads.remove(at).id, self.run)))
+    fn remove_upload(&mut self, index: usize) -> io::Result<()> {
+        fs::remove_file(
+            self.folder
+                .join(upload_name(self.uploads.remove(index).id, self.run_id)),
+        )
     }
 
     /// Makes a new file survive a crash of the machine. Its folder may be new as well, and so may
@@ -362,15 +365,15 @@ impl Mailbox {
 }
 
 /// Extension of the folder of a mailbox that is being deleted.
-pub(super) const ERASED: &str = "erased";
+pub(super) const ERASED_EXTENSION: &str = "erased";
 
-fn upload_name(id: PackId, Run(run): Run) -> String {
-    format!("{id}.{run:016x}{UPLOAD}")
+fn upload_name(id: PackId, RunId(run_id): RunId) -> String {
+    format!("{id}.{run_id:016x}{UPLOAD_SUFFIX}")
 }
 
 /// Returns the pack of an upload, or `None` if another process began it.
-fn upload_id(name: &str, run: Run) -> Option<PackId> {
+fn upload_id(name: &str, run_id: RunId) -> Option<PackId> {
     let id = u128::from_str_radix(name.get(..32)?, 16).ok()?;
     let id = PackId(id.to_be_bytes());
-    (upload_name(id, run) == name).then_some(id)
+    (upload_name(id, run_id) == name).then_some(id)
 }

@@ -31,14 +31,14 @@ use tokio::sync::Semaphore;
 
 use self::{
     locks::Locks,
-    mailbox::{Mailbox, Run},
+    mailbox::{Mailbox, RunId},
     name::Name,
     quota::Quota,
     sizes::Sizes,
 };
 pub(crate) use self::{
     refusal::Refusal,
-    reply::{Answer, Rest},
+    reply::{Remainder, Reply},
 };
 use crate::{cluster::Cluster, folder, metrics::Metrics, source::Source};
 
@@ -48,10 +48,10 @@ const DISK_TASKS_MAX: u32 = 64;
 
 /// Interval at which the last visit of a mailbox is recorded, at most. So reading the list seldom
 /// writes to the disk.
-const VISITS_RECORDED_EVERY: Duration = Duration::from_secs(24 * 60 * 60);
+const VISIT_RECORD_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The part of the disk that stays free for other programs, and the most that this can be.
-const FREE_SHARE: u64 = 10;
+const FREE_SPACE_DIVISOR: u64 = 10;
 const FREE_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 
 /// The options for the mailboxes of a relay.
@@ -65,7 +65,7 @@ pub struct MailboxOptions {
     /// Maximum size of all mailboxes, in bytes.
     pub total_bytes: u64,
     /// Time after which a mailbox that nobody has read is deleted.
-    pub kept: Duration,
+    pub retention: Duration,
 }
 
 impl MailboxOptions {
@@ -77,22 +77,22 @@ impl MailboxOptions {
             // Enough for a store of half this size whose entries are all overwritten.
             mailbox_bytes: 512 * MIB,
             total_bytes: 16 * 1024 * MIB,
-            kept: Duration::from_secs(90 * 24 * 60 * 60),
+            retention: Duration::from_secs(90 * 24 * 60 * 60),
         }
     }
 }
 
 /// All mailboxes of a relay.
 #[derive(Clone, Debug)]
-pub(crate) struct Mailboxes(Arc<Shelf>);
+pub(crate) struct Mailboxes(Arc<Shared>);
 
 /// The state that all requests share.
 #[derive(Debug)]
-struct Shelf {
+struct Shared {
     root: PathBuf,
     options: MailboxOptions,
     cluster: Option<Cluster>,
-    run: Run,
+    run_id: RunId,
     locks: Locks,
     sizes: Sizes,
     quota: Quota,
@@ -123,11 +123,11 @@ impl Mailboxes {
                 "another relay uses this folder",
             ));
         }
-        let shelf = Arc::new(Shelf {
+        let shared = Arc::new(Shared {
             root,
             cluster,
             options,
-            run: Run(RandomState::new().build_hasher().finish()),
+            run_id: RunId(RandomState::new().build_hasher().finish()),
             locks: Locks::default(),
             sizes: Sizes::default(),
             quota: Quota::default(),
@@ -135,22 +135,22 @@ impl Mailboxes {
             disk: Arc::new(Semaphore::new(DISK_TASKS_MAX as usize)),
             lock,
         });
-        tokio::spawn(sweep::run(Arc::downgrade(&shelf)));
-        Ok(Self(shelf))
+        tokio::spawn(sweep::run(Arc::downgrade(&shared)));
+        Ok(Self(shared))
     }
 
     /// Answers a request. Requests to one mailbox run one after the other.
-    pub(crate) async fn answer(&self, request: Vec<u8>, source: Source) -> Result<Answer, Refusal> {
+    pub(crate) async fn respond(&self, request: Vec<u8>, source: Source) -> Result<Reply, Refusal> {
         let Request { access, action } = Request::decode(&request)?;
         let name = Name::of(&access);
         let Action::Locate(locator) = action else {
-            return self.answer_from_disk(name, request, source).await;
+            return self.respond_from_disk(name, request, source).await;
         };
         let cluster = self.0.cluster.as_ref().ok_or(Refusal::NoCluster)?;
         // A full relay takes no further store, but still tells members where to go.
-        let serves = self.answer_from_disk(name, request, source).await.is_ok();
-        let relays = cluster.locate(locator, serves).await.ok_or(Refusal::ClusterBusy)?;
-        Ok(Answer::short(
+        let is_provider = self.respond_from_disk(name, request, source).await.is_ok();
+        let relays = cluster.locate(locator, is_provider).await.ok_or(Refusal::ClusterBusy)?;
+        Ok(Reply::short(
             relays
                 .iter()
                 .flat_map(|relay| format!("{relay}\n").into_bytes())
@@ -158,19 +158,19 @@ impl Mailboxes {
         ))
     }
 
-    async fn answer_from_disk(&self, name: Name, request: Vec<u8>, source: Source) -> Result<Answer, Refusal> {
-        let shelf = Arc::clone(&self.0);
-        let lock = shelf.locks.lock(name).await;
-        let permit = Arc::clone(&shelf.disk).acquire_owned().await;
+    async fn respond_from_disk(&self, name: Name, request: Vec<u8>, source: Source) -> Result<Reply, Refusal> {
+        let shared = Arc::clone(&self.0);
+        let lock = shared.locks.lock(name).await;
+        let permit = Arc::clone(&shared.disk).acquire_owned().await;
         let permit = permit.map_err(|_| Refusal::Stopping)?;
         // The task runs to its end even if the client disconnects, and so it owns both.
-        let answered = tokio::task::spawn_blocking(move || {
-            let _held = (lock, permit);
+        let result = tokio::task::spawn_blocking(move || {
+            let _guards = (lock, permit);
             // The request borrows from its bytes, so it cannot be passed from outside.
             let action = Request::decode(&request)?.action;
-            shelf.act(name, &action, source)
+            shared.execute(name, &action, source)
         });
-        answered.await.map_err(io::Error::other)?
+        result.await.map_err(io::Error::other)?
     }
 
     /// Waits until the last write has ended, and gives up the folder. Later requests are refused.
@@ -183,40 +183,40 @@ impl Mailboxes {
     }
 }
 
-impl Shelf {
-    /// Carries out a request. The caller holds the mailbox's lock.
-    fn act(&self, name: Name, action: &Action<'_>, source: Source) -> Result<Answer, Refusal> {
+impl Shared {
+    /// Executes a request. The caller holds the mailbox's lock.
+    fn execute(&self, name: Name, action: &Action<'_>, source: Source) -> Result<Reply, Refusal> {
         let now = SystemTime::now();
-        let mut mailbox = Mailbox::open(name.folder(&self.root), self.run, now)?;
+        let mut mailbox = Mailbox::open(name.folder(&self.root), self.run_id, now)?;
         self.sizes.set(name, mailbox.size(), &self.metrics);
         match action {
             Action::List => {
                 record_visit(mailbox.folder(), now)?;
-                Ok(Answer::list(mailbox.folder().to_owned(), mailbox.packs().to_vec())?)
+                Ok(Reply::list(mailbox.folder().to_owned(), mailbox.packs().to_vec())?)
             }
             Action::Get { id, offset } => {
                 let pack = mailbox.read(*id)?;
                 match pack.length {
                     length if *offset > length => Err(Refusal::BeyondEnd { length }),
-                    _ => Ok(Answer::pack(pack, *offset)?),
+                    _ => Ok(Reply::pack(pack, *offset)?),
                 }
             }
             Action::Put(part) => {
                 let stored = mailbox.put(part, |size, new| self.admit(size, new, source));
                 self.sizes.set(name, mailbox.size(), &self.metrics);
-                let mut answer = Vec::new();
-                prost::encoding::encode_varint(stored?, &mut answer);
-                Ok(Answer::short(answer))
+                let mut reply = Vec::new();
+                prost::encoding::encode_varint(stored?, &mut reply);
+                Ok(Reply::short(reply))
             }
             Action::Locate(locator) => {
                 mailbox.set_locator(*locator, |size, new| self.admit(size, new, source))?;
                 self.sizes.set(name, mailbox.size(), &self.metrics);
-                Ok(Answer::short(Vec::new()))
+                Ok(Reply::short(Vec::new()))
             }
             Action::Erase => {
                 mailbox.erase()?;
                 self.sizes.set(name, 0, &self.metrics);
-                Ok(Answer::short(Vec::new()))
+                Ok(Reply::short(Vec::new()))
             }
         }
     }
@@ -231,7 +231,7 @@ impl Shelf {
         if self.sizes.total().saturating_add(new) > self.options.total_bytes || !has_room(&self.options.data, new)? {
             return Err(Refusal::RelayFull);
         }
-        match self.quota.take(source, new, Instant::now()) {
+        match self.quota.try_charge(source, new, Instant::now()) {
             true => Ok(()),
             false => Err(Refusal::OverQuota),
         }
@@ -244,7 +244,7 @@ fn record_visit(path: &Path, now: SystemTime) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         metadata => metadata?,
     };
-    if now.duration_since(metadata.modified()?).unwrap_or_default() >= VISITS_RECORDED_EVERY {
+    if now.duration_since(metadata.modified()?).unwrap_or_default() >= VISIT_RECORD_INTERVAL {
         folder::touch(path)?;
     }
     Ok(())
@@ -253,6 +253,6 @@ fn record_visit(path: &Path, now: SystemTime) -> io::Result<()> {
 /// Returns whether enough of the disk stays free after new bytes are stored.
 fn has_room(folder: &Path, new: u64) -> io::Result<bool> {
     let disk = fs4::statvfs(folder)?;
-    let kept = (disk.total_space() / FREE_SHARE).min(FREE_BYTES_MAX);
-    Ok(disk.available_space() >= kept.saturating_add(new))
+    let reserve = (disk.total_space() / FREE_SPACE_DIVISOR).min(FREE_BYTES_MAX);
+    Ok(disk.available_space() >= reserve.saturating_add(new))
 }

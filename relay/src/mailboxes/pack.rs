@@ -24,7 +24,7 @@ const MAGIC: &[u8; 4] = b"gsm1";
 const FOOTER_BYTES: usize = 8;
 
 /// Ends the name of a file whose pack has been replaced by another.
-const REPLACED: &str = ".replaced";
+const REPLACED_SUFFIX: &str = ".replaced";
 
 /// A file with a complete pack.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -44,7 +44,7 @@ pub(super) struct Pack {
 
 /// The open file of a pack.
 #[derive(Debug)]
-pub(super) struct Opened {
+pub(super) struct PackFile {
     pub(super) file: File,
     /// Length of the pack in bytes, without the summary.
     pub(super) length: u64,
@@ -55,13 +55,13 @@ pub(super) struct Opened {
 impl Pack {
     pub(super) fn file_name(&self) -> String {
         let parent = self.parent.map_or(0, |PackId(id)| u128::from_be_bytes(id));
-        let end = if self.is_replaced { REPLACED } else { "" };
+        let end = if self.is_replaced { REPLACED_SUFFIX } else { "" };
         format!("{:016x}-{}-{parent:032x}{end}", self.position, self.id)
     }
 
     /// Reverses [`Self::file_name`]. Returns `None` for any other name.
     pub(super) fn from_file(name: &str, length: u64, modified: SystemTime) -> Option<Self> {
-        let listed = name.strip_suffix(REPLACED);
+        let listed = name.strip_suffix(REPLACED_SUFFIX);
         let mut parts = listed.unwrap_or(name).split('-');
         let position = u64::from_str_radix(parts.next()?, 16).ok()?;
         let id = u128::from_str_radix(parts.next()?, 16).ok()?;
@@ -77,7 +77,7 @@ impl Pack {
         (pack.file_name() == name).then_some(pack)
     }
 
-    pub(super) fn open(&self, folder: &Path) -> io::Result<Opened> {
+    pub(super) fn open(&self, folder: &Path) -> io::Result<PackFile> {
         match File::open(folder.join(self.file_name())) {
             // Another request has replaced the pack in the meantime.
             Err(error) if error.kind() == io::ErrorKind::NotFound && !self.is_replaced => {
@@ -87,7 +87,7 @@ impl Pack {
                 };
                 replaced.open(folder)
             }
-            opened => Opened::new(opened?),
+            opened => PackFile::new(opened?),
         }
     }
 }
@@ -103,7 +103,7 @@ pub(super) fn file_length(pack: u64, summary: usize) -> u64 {
     pack.saturating_add((summary + FOOTER_BYTES) as u64)
 }
 
-impl Opened {
+impl PackFile {
     /// A damaged file counts as an empty pack without a summary. Members replace such a pack.
     fn new(mut file: File) -> io::Result<Self> {
         let footer = file.metadata()?.len().saturating_sub(FOOTER_BYTES as u64);
@@ -150,14 +150,14 @@ mod tests {
             };
             let name = pack.file_name();
             assert_eq!(Pack::from_file(&name, 5, pack.modified), Some(pack.clone()));
-            for wrong in [
+            for invalid in [
                 &name[1..],
                 &name.to_uppercase(),
                 "",
                 &format!("{name}-"),
                 &format!("+{}", &name[1..]),
             ] {
-                assert_eq!(Pack::from_file(wrong, 5, pack.modified), None, "{wrong}");
+                assert_eq!(Pack::from_file(invalid, 5, pack.modified), None, "{invalid}");
             }
         }
     }
@@ -168,18 +168,18 @@ mod tests {
         let path = folder.path().join("pack");
         let open = |bytes: &[u8]| {
             std::fs::write(&path, bytes).unwrap();
-            Opened::new(File::open(&path).unwrap())
+            PackFile::new(File::open(&path).unwrap())
         };
-        let whole = b"packsummary\0\0\0\x07gsm1";
-        assert_eq!(open(whole).unwrap().length, 4);
-        for wrong in [
-            &whole[..whole.len() - 1],
+        let complete = b"packsummary\0\0\0\x07gsm1";
+        assert_eq!(open(complete).unwrap().length, 4);
+        for invalid in [
+            &complete[..complete.len() - 1],
             b"",
             b"pack\0\0\0\x07gsm1",
             b"\xff\xff\xff\xffgsm1",
         ] {
-            let Opened { length, summary, .. } = open(wrong).unwrap();
-            assert_eq!((length, summary), (0, 0), "{}", wrong.escape_ascii());
+            let PackFile { length, summary, .. } = open(invalid).unwrap();
+            assert_eq!((length, summary), (0, 0), "{}", invalid.escape_ascii());
         }
     }
 }

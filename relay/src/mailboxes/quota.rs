@@ -8,7 +8,7 @@ use std::{
 
 use crate::{
     source::{Site, Source},
-    token_bucket::{Bucket, Rate},
+    token_bucket::{Rate, TokenBucket},
 };
 
 const GIB: u64 = 1024 * 1024 * 1024;
@@ -21,26 +21,26 @@ const RATE: Rate = Rate {
 };
 
 /// Number of sites from which on those with a full bucket are removed.
-const KEPT: usize = 1_024;
+const PRUNE_THRESHOLD: usize = 1_024;
 
 /// The token buckets of all sites that have stored data in the last day.
 #[derive(Debug, Default)]
-pub(super) struct Quota(Mutex<HashMap<Site, Bucket>>);
+pub(super) struct Quota(Mutex<HashMap<Site, TokenBucket>>);
 
 impl Quota {
     /// Counts new bytes. Returns false if they exceed the limit; then they are not counted.
-    pub(super) fn take(&self, source: Source, bytes: u64, now: Instant) -> bool {
+    pub(super) fn try_charge(&self, source: Source, bytes: u64, now: Instant) -> bool {
         if source.is_local() {
             return true;
         }
         let mut sites = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if sites.len() >= KEPT && sites.len() == sites.capacity() {
+        if sites.len() >= PRUNE_THRESHOLD && sites.len() == sites.capacity() {
             sites.retain(|_, bucket| !bucket.is_full(now));
         }
         let site = source.site();
         sites
             .entry(site)
-            .or_insert_with(|| Bucket::new(RATE.times(site.shares()), now))
+            .or_insert_with(|| TokenBucket::new(RATE.times(site.shares()), now))
             .try_take_all(bytes, now)
     }
 }
@@ -57,7 +57,11 @@ mod tests {
         let [one, other, local] =
             ["198.51.100.7", "198.51.100.8", "127.0.0.1"].map(|ip| Source::from(ip.parse::<IpAddr>().unwrap()));
         let now = Instant::now();
-        let count = |source, now| (0..10_000).filter(|_| quota.take(source, GIB / 1_000, now)).count();
+        let count = |source, now| {
+            (0..10_000)
+                .filter(|_| quota.try_charge(source, GIB / 1_000, now))
+                .count()
+        };
         assert_eq!(count(one, now), 2_000);
         assert_eq!(count(other, now), 2_000);
         assert_eq!(count(local, now), 10_000);

@@ -1,37 +1,37 @@
-//! The answer to a request, which is read from the disk while it is sent.
+//! The reply to a request, which is read from the disk while it is sent.
 
 use std::{io, path::PathBuf, vec};
 
 use bytes::Bytes;
 use gossipstore_core::mailbox::{Listed, PART_BYTES_MAX};
 
-use super::pack::{Opened, Pack};
+use super::pack::{Pack, PackFile};
 
-/// Size from which on an answer is sent in several chunks, in bytes.
+/// Size from which on a reply is sent in several chunks, in bytes.
 const CHUNK_BYTES: usize = 64 * 1024;
 
 /// Maximum length of a pack that the list contains as a whole, in bytes. Most packs are a few
 /// writes, so that members need no further request.
-const SHORT_BYTES: u64 = 4 * 1024;
+const INLINE_PACK_BYTES_MAX: u64 = 4 * 1024;
 
 /// Maximum number of bytes of all short packs in the list.
-const SHORT_BYTES_MAX: u64 = 256 * 1024;
+const INLINE_TOTAL_BYTES_MAX: u64 = 256 * 1024;
 
-/// The answer to a request: its first chunk, and the source of the others.
+/// The reply to a request: its first chunk, and the source of the others.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct Reply {
     pub(crate) first: Bytes,
-    /// `None` if the first chunk is the whole answer.
-    pub(crate) rest: Option<Rest>,
-    /// Length of the whole answer in bytes, if known.
+    /// `None` if the first chunk is the whole reply.
+    pub(crate) rest: Option<Remainder>,
+    /// Length of the whole reply in bytes, if known.
     pub(crate) length: Option<u64>,
 }
 
-/// Reads the next chunks of an answer. Blocks.
+/// Reads the next chunks of a reply. Blocks.
 #[derive(Debug)]
-pub(crate) enum Rest {
+pub(crate) enum Remainder {
     List(List),
-    Pack(Tail),
+    Pack(PackRange),
 }
 
 /// The packs that have not been added to the list yet.
@@ -40,19 +40,19 @@ pub(crate) struct List {
     folder: PathBuf,
     packs: vec::IntoIter<Pack>,
     /// Number of bytes of short packs that may still be included.
-    room: u64,
+    budget: u64,
 }
 
 /// The requested bytes of a pack that have not been read yet.
 #[derive(Debug)]
-pub(crate) struct Tail {
-    pack: Opened,
+pub(crate) struct PackRange {
+    pack: PackFile,
     offset: u64,
     end: u64,
 }
 
-impl Answer {
-    /// Returns a short answer.
+impl Reply {
+    /// Returns a short reply.
     pub(super) fn short(bytes: Vec<u8>) -> Self {
         Self {
             length: Some(bytes.len() as u64),
@@ -63,38 +63,38 @@ impl Answer {
 
     /// Returns the list of these packs.
     pub(super) fn list(folder: PathBuf, packs: Vec<Pack>) -> io::Result<Self> {
-        let rest = Rest::List(List {
+        let rest = Remainder::List(List {
             folder,
             packs: packs.into_iter(),
-            room: SHORT_BYTES_MAX,
+            budget: INLINE_TOTAL_BYTES_MAX,
         });
         Self::begin(rest, None)
     }
 
     /// Returns a part of a pack from an offset, which is not beyond its end.
-    pub(super) fn pack(pack: Opened, offset: u64) -> io::Result<Self> {
+    pub(super) fn pack(pack: PackFile, offset: u64) -> io::Result<Self> {
         let length = (pack.length - offset).min(PART_BYTES_MAX as u64);
         let end = offset + length;
-        Self::begin(Rest::Pack(Tail { pack, offset, end }), Some(length))
+        Self::begin(Remainder::Pack(PackRange { pack, offset, end }), Some(length))
     }
 
-    fn begin(mut rest: Rest, length: Option<u64>) -> io::Result<Self> {
+    fn begin(mut rest: Remainder, length: Option<u64>) -> io::Result<Self> {
         let first = rest.next()?;
-        let is_whole = rest.is_empty();
+        let is_complete = rest.is_empty();
         Ok(Self {
-            length: if is_whole { Some(first.len() as u64) } else { length },
+            length: if is_complete { Some(first.len() as u64) } else { length },
             first,
-            rest: (!is_whole).then_some(rest),
+            rest: (!is_complete).then_some(rest),
         })
     }
 }
 
-impl Rest {
+impl Remainder {
     /// Returns whether all chunks have been read.
     pub(crate) fn is_empty(&self) -> bool {
         match self {
             Self::List(list) => list.packs.len() == 0,
-            Self::Pack(tail) => tail.offset == tail.end,
+            Self::Pack(range) => range.offset == range.end,
         }
     }
 
@@ -103,7 +103,7 @@ impl Rest {
     pub(crate) fn next(&mut self) -> io::Result<Bytes> {
         match self {
             Self::List(list) => list.next(),
-            Self::Pack(tail) => tail.next(),
+            Self::Pack(range) => range.next(),
         }
     }
 }
@@ -116,12 +116,12 @@ impl List {
         {
             let mut opened = pack.open(&self.folder)?;
             let summary = opened.read(opened.length, opened.summary)?;
-            let is_included = opened.length <= SHORT_BYTES.min(self.room);
+            let is_included = opened.length <= INLINE_PACK_BYTES_MAX.min(self.budget);
             let bytes = match is_included {
                 true => Some(opened.read(0, opened.length as usize)?),
                 false => None,
             };
-            self.room -= bytes.as_ref().map_or(0, |bytes| bytes.len() as u64);
+            self.budget -= bytes.as_ref().map_or(0, |bytes| bytes.len() as u64);
             let listed = Listed {
                 id: pack.id,
                 parent: pack.parent,
@@ -135,10 +135,10 @@ impl List {
     }
 }
 
-impl Tail {
+impl PackRange {
     fn next(&mut self) -> io::Result<Bytes> {
-        let left = self.end - self.offset;
-        let count = usize::try_from(left).unwrap_or(usize::MAX).min(CHUNK_BYTES);
+        let remaining = self.end - self.offset;
+        let count = usize::try_from(remaining).unwrap_or(usize::MAX).min(CHUNK_BYTES);
         let chunk = self.pack.read(self.offset, count)?;
         self.offset += count as u64;
         Ok(chunk.into())

@@ -13,7 +13,7 @@ use crate::metrics::Metrics;
 pub(super) const BLOCK_BYTES: u64 = 4 * 1024;
 
 /// Returns the room that a file of this length takes on the disk, in bytes.
-pub(super) fn on_disk(length: u64) -> u64 {
+pub(super) fn size_on_disk(length: u64) -> u64 {
     length.checked_next_multiple_of(BLOCK_BYTES).unwrap_or(u64::MAX)
 }
 

@@ -11,68 +11,74 @@ use std::{
 use tokio::runtime::Handle;
 
 use super::{
-    Shelf,
-    mailbox::{ERASED, Mailbox},
+    Shared,
+    mailbox::{ERASED_EXTENSION, Mailbox},
     name::Name,
 };
 
 /// Interval between two sweeps. The longest time for which unfinished uploads are kept is an hour.
-const EVERY: Duration = Duration::from_secs(60 * 60);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
 /// Sweeps until the relay stops.
-pub(super) async fn run(shelf: Weak<Shelf>) {
-    let mut next = tokio::time::interval(EVERY);
-    while shelf.strong_count() > 0 {
+pub(super) async fn run(shared: Weak<Shared>) {
+    let mut next = tokio::time::interval(SWEEP_INTERVAL);
+    while shared.strong_count() > 0 {
         next.tick().await;
-        let shelf = shelf.clone();
+        let shared = shared.clone();
         // This fails only if the runtime stops.
-        let _ = tokio::task::spawn_blocking(move || sweep(&shelf)).await;
+        let _ = tokio::task::spawn_blocking(move || sweep(&shared)).await;
     }
 }
 
 /// Sweeps all mailboxes, one at a time. Returns `None` if the relay stops in the meantime.
-fn sweep(shelf: &Weak<Shelf>) -> Option<()> {
+fn sweep(shared: &Weak<Shared>) -> Option<()> {
     let started = SystemTime::now();
-    let root = shelf.upgrade()?.root.clone();
+    let root = shared.upgrade()?.root.clone();
     for folder in folders(&root).flat_map(|outer| folders(&outer)) {
-        let shelf = shelf.upgrade()?;
-        let _permit = Handle::current().block_on(shelf.disk.acquire()).ok()?;
-        match sweep_one(&shelf, &folder, started) {
+        let shared = shared.upgrade()?;
+        let _permit = Handle::current().block_on(shared.disk.acquire()).ok()?;
+        match sweep_one(&shared, &folder, started) {
             // A request has erased the mailbox.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => tracing::warn!(%error, folder = %folder.display(), "cannot read a mailbox"),
             Ok(()) => {}
         }
     }
-    let took = started.elapsed().unwrap_or_default();
-    tracing::debug!(bytes = shelf.upgrade()?.sizes.total(), ?took, "measured all mailboxes");
+    let elapsed = started.elapsed().unwrap_or_default();
+    tracing::debug!(
+        bytes = shared.upgrade()?.sizes.total(),
+        ?elapsed,
+        "measured all mailboxes"
+    );
     Some(())
 }
 
 /// Measures a mailbox, or deletes it if it is empty or expired.
-fn sweep_one(shelf: &Shelf, folder: &Path, now: SystemTime) -> io::Result<()> {
+fn sweep_one(shared: &Shared, folder: &Path, now: SystemTime) -> io::Result<()> {
     let Some(name) = Name::from_folder(folder) else {
         // The relay was killed while it deleted this mailbox.
         return match folder.extension() {
-            Some(extension) if extension == ERASED => fs::remove_dir_all(folder),
+            Some(extension) if extension == ERASED_EXTENSION => fs::remove_dir_all(folder),
             _ => Ok(()),
         };
     };
     // A request that holds the lock measures the mailbox itself.
-    let Some(_lock) = shelf.locks.try_lock(name) else {
+    let Some(_lock) = shared.locks.try_lock(name) else {
         return Ok(());
     };
     // Read this first, because the deletion of old files counts as a visit.
     let visited = fs::metadata(folder)?.modified()?;
-    let mailbox = Mailbox::open(folder.to_owned(), shelf.run, now)?;
-    let is_expired = now.duration_since(visited).is_ok_and(|age| age > shelf.options.kept);
+    let mailbox = Mailbox::open(folder.to_owned(), shared.run_id, now)?;
+    let is_expired = now
+        .duration_since(visited)
+        .is_ok_and(|age| age > shared.options.retention);
     let size = if is_expired { 0 } else { mailbox.size() };
     if size == 0 {
         mailbox.erase()?;
-    } else if let (Some(cluster), Some(locator)) = (&shelf.cluster, mailbox.locator()) {
+    } else if let (Some(cluster), Some(locator)) = (&shared.cluster, mailbox.locator()) {
         cluster.announce(locator);
     }
-    shelf.sizes.set(name, size, &shelf.metrics);
+    shared.sizes.set(name, size, &shared.metrics);
     Ok(())
 }
 

@@ -13,7 +13,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(crate) struct Allowance {
     since: Instant,
-    left: u32,
+    remaining: u32,
 }
 
 impl Allowance {
@@ -21,18 +21,18 @@ impl Allowance {
     pub(crate) fn new(now: Instant) -> Self {
         Self {
             since: now,
-            left: REQUESTS_PER_MINUTE,
+            remaining: REQUESTS_PER_MINUTE,
         }
     }
 
     /// Counts one request. Returns false if none was left.
-    pub(crate) fn take(&mut self, now: Instant) -> bool {
+    pub(crate) fn try_take(&mut self, now: Instant) -> bool {
         if now.saturating_duration_since(self.since) >= MINUTE {
             *self = Self::new(now);
         }
-        let takes = self.left > 0;
-        self.left = self.left.saturating_sub(1);
-        takes
+        let is_allowed = self.remaining > 0;
+        self.remaining = self.remaining.saturating_sub(1);
+        is_allowed
     }
 }
 
@@ -46,10 +46,10 @@ mod tests {
         let mut allowance = Allowance::new(now);
         for at in [now, now + MINUTE] {
             for _ in 0..REQUESTS_PER_MINUTE {
-                assert!(allowance.take(at));
+                assert!(allowance.try_take(at));
             }
             for _ in 0..REQUESTS_PER_MINUTE {
-                assert!(!allowance.take(at + MINUTE / 2));
+                assert!(!allowance.try_take(at + MINUTE / 2));
             }
         }
     }

@@ -27,14 +27,14 @@ pub(crate) struct Position {
 
 /// The error for a cookie that this run of the relay did not create for this namespace.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Invalid;
+pub(crate) struct InvalidCookie;
 
 impl Position {
     /// The position of a member that has received nothing.
     pub(crate) const START: Self = Self { next: 0, gap: 0..0 };
 
     /// Returns the numbers of the registrations that the member has not received, newest first.
-    pub(crate) fn untold(&self) -> [Range<u64>; 2] {
+    pub(crate) fn unsent(&self) -> [Range<u64>; 2] {
         [self.next..u64::MAX, self.gap.clone()]
     }
 
@@ -59,17 +59,21 @@ impl Position {
     }
 
     /// Decodes and verifies a cookie.
-    pub(crate) fn from_cookie(cookie: &[u8], namespace: &Namespace, secret: &RandomState) -> Result<Self, Invalid> {
-        let text = str::from_utf8(cookie).map_err(|_| Invalid)?;
-        let number = |nth: usize| {
-            text.get(nth * DIGITS..(nth + 1) * DIGITS)
+    pub(crate) fn from_cookie(
+        cookie: &[u8],
+        namespace: &Namespace,
+        secret: &RandomState,
+    ) -> Result<Self, InvalidCookie> {
+        let text = str::from_utf8(cookie).map_err(|_| InvalidCookie)?;
+        let number = |index: usize| {
+            text.get(index * DIGITS..(index + 1) * DIGITS)
                 .and_then(|digits| u64::from_str_radix(digits, 16).ok())
-                .ok_or(Invalid)
+                .ok_or(InvalidCookie)
         };
         let (next, start, end) = (number(0)?, number(1)?, number(2)?);
         let position = Self { next, gap: start..end };
-        let ours = start <= end && position.to_cookie(namespace, secret) == text;
-        ours.then_some(position).ok_or(Invalid)
+        let is_valid = start <= end && position.to_cookie(namespace, secret) == text;
+        is_valid.then_some(position).ok_or(InvalidCookie)
     }
 }
 
@@ -94,8 +98,8 @@ mod tests {
         let cookie = position.to_cookie(&a, &secret);
         let read = |namespace, secret| Position::from_cookie(cookie.as_bytes(), namespace, secret);
         assert_eq!(read(&a, &secret), Ok(position));
-        assert_eq!(read(&a, &other), Err(Invalid), "a cookie of an earlier run");
-        assert_eq!(read(&b, &secret), Err(Invalid));
+        assert_eq!(read(&a, &other), Err(InvalidCookie), "a cookie of an earlier run");
+        assert_eq!(read(&b, &secret), Err(InvalidCookie));
     }
 
     proptest! {
@@ -104,19 +108,19 @@ mod tests {
         #[test]
         fn altered_cookies_are_invalid(at in any::<prop::sample::Index>(), flip in 1_u8.., cut in 0_usize..64) {
             let secret = RandomState::new();
-            let asked = namespace("a");
-            let mut cookie = Position { next: 5, gap: 1..3 }.to_cookie(&asked, &secret).into_bytes();
-            prop_assert_eq!(Position::from_cookie(&cookie[..cut], &asked, &secret), Err(Invalid));
+            let requested = namespace("a");
+            let mut cookie = Position { next: 5, gap: 1..3 }.to_cookie(&requested, &secret).into_bytes();
+            prop_assert_eq!(Position::from_cookie(&cookie[..cut], &requested, &secret), Err(InvalidCookie));
             let at = at.index(cookie.len());
             cookie[at] ^= flip;
-            prop_assert_eq!(Position::from_cookie(&cookie, &asked, &secret), Err(Invalid));
+            prop_assert_eq!(Position::from_cookie(&cookie, &requested, &secret), Err(InvalidCookie));
         }
 
         #[test]
         fn any_bytes_are_invalid(bytes in prop::collection::vec(any::<u8>(), 0..100), digits in "[0-9a-f+]{64}") {
             let secret = RandomState::new();
             for cookie in [&bytes, digits.as_bytes()] {
-                prop_assert_eq!(Position::from_cookie(cookie, &namespace("a"), &secret), Err(Invalid));
+                prop_assert_eq!(Position::from_cookie(cookie, &namespace("a"), &secret), Err(InvalidCookie));
             }
         }
     }

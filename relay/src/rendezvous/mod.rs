@@ -37,21 +37,22 @@ use self::{
 };
 use crate::{
     limits::{
-        RECORD_BYTES_MAX, REGISTRATION_SECONDS_MAX, REGISTRATION_SECONDS_MIN, REGISTRATIONS_PER_PEER, REQUESTS_AT_ONCE,
+        CONCURRENT_REQUESTS_MAX, RECORD_BYTES_MAX, REGISTRATION_SECONDS_MAX, REGISTRATION_SECONDS_MIN,
+        REGISTRATIONS_PER_PEER,
     },
     shares::Full,
     source::Source,
 };
 
 /// Time in which a request must arrive, and in which its response must be read.
-const REQUEST_PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Valid lifetimes of a registration, in seconds.
-const SECONDS: RangeInclusive<u64> = REGISTRATION_SECONDS_MIN..=REGISTRATION_SECONDS_MAX;
+const TTL_SECONDS: RangeInclusive<u64> = REGISTRATION_SECONDS_MIN..=REGISTRATION_SECONDS_MAX;
 
 /// Maximum number of namespaces that are remembered for each member. It is enough for all its
 /// stores over two days.
-const NAMES_KNOWN_MAX: usize = 4 * REGISTRATIONS_PER_PEER;
+const NAMESPACES_PER_MEMBER_MAX: usize = 4 * REGISTRATIONS_PER_PEER;
 
 /// The libp2p behaviour that receives requests and sends responses.
 pub(crate) type Behaviour = request_response::Behaviour<Codec>;
@@ -59,8 +60,8 @@ pub(crate) type Behaviour = request_response::Behaviour<Codec>;
 /// Returns the behaviour, configured for the relay.
 pub(crate) fn behaviour() -> Behaviour {
     let config = Config::default()
-        .with_request_timeout(REQUEST_PATIENCE)
-        .with_max_concurrent_streams(REQUESTS_AT_ONCE);
+        .with_request_timeout(REQUEST_TIMEOUT)
+        .with_max_concurrent_streams(CONCURRENT_REQUESTS_MAX);
     Behaviour::new(iter::once((wire::PROTOCOL, ProtocolSupport::Inbound)), config)
 }
 
@@ -79,16 +80,16 @@ struct Member {
     /// The namespaces under which the member has registered or searched, most recent last. They
     /// remain after a registration ends, so that the member can still reach those that it has
     /// found.
-    names: VecDeque<Namespace>,
+    namespaces: VecDeque<Namespace>,
 }
 
 impl Member {
-    fn knows(&mut self, name: Namespace) {
-        self.names.retain(|other| *other != name);
-        if self.names.len() >= NAMES_KNOWN_MAX {
-            self.names.pop_front();
+    fn record_namespace(&mut self, name: Namespace) {
+        self.namespaces.retain(|other| *other != name);
+        if self.namespaces.len() >= NAMESPACES_PER_MEMBER_MAX {
+            self.namespaces.pop_front();
         }
-        self.names.push_back(name);
+        self.namespaces.push_back(name);
     }
 }
 
@@ -108,31 +109,31 @@ impl Rendezvous {
     }
 
     /// Handles a new connection of a member, which may already have others.
-    pub(crate) fn connected(&mut self, member: PeerId, source: Source, now: Instant) {
+    pub(crate) fn on_connected(&mut self, member: PeerId, source: Source, now: Instant) {
         self.members.entry(member).or_insert_with(|| Member {
             source,
             allowance: Allowance::new(now),
-            names: VecDeque::new(),
+            namespaces: VecDeque::new(),
         });
     }
 
     /// Returns whether two members have registered or searched under a common namespace. The relay
     /// takes this as a sign that both are members of one store.
-    pub(crate) fn share_a_name(&self, one: &PeerId, other: &PeerId) -> bool {
+    pub(crate) fn share_a_namespace(&self, one: &PeerId, other: &PeerId) -> bool {
         let (Some(one), Some(other)) = (self.members.get(one), self.members.get(other)) else {
             return false;
         };
-        one.names.iter().any(|name| other.names.contains(name))
+        one.namespaces.iter().any(|name| other.namespaces.contains(name))
     }
 
     /// Handles the end of a member's last connection.
-    pub(crate) fn disconnected(&mut self, member: &PeerId) {
+    pub(crate) fn on_disconnected(&mut self, member: &PeerId) {
         self.members.remove(member);
         self.registry.leave(member);
     }
 
     /// Handles a request. Returns the response, or `None` if the request has none.
-    pub(crate) fn answer(&mut self, member: PeerId, request: Request, now: Instant) -> Option<Response> {
+    pub(crate) fn respond(&mut self, member: PeerId, request: Request, now: Instant) -> Option<Response> {
         let response = match request {
             Request::Register(request) => Response::Register(self.register(member, request, now)),
             Request::Discover(request) => Response::Discover(self.discover(&member, request, now)),
@@ -153,27 +154,27 @@ impl Rendezvous {
 
     /// Registers a member. Returns the lifetime of the registration, in seconds.
     fn register(&mut self, member: PeerId, request: Register, now: Instant) -> Result<u64, Refusal> {
-        let source = self.spend(&member, now)?;
+        let source = self.try_charge(&member, now)?;
         let namespace = namespace(request.namespace)?;
-        let seconds = request.seconds.unwrap_or(*SECONDS.end());
-        if !SECONDS.contains(&seconds) {
+        let seconds = request.seconds.unwrap_or(*TTL_SECONDS.end());
+        if !TTL_SECONDS.contains(&seconds) {
             return Err(Refusal::InvalidTtl);
         }
         let record = request.record.ok_or(Refusal::InvalidRecord)?;
         if signer(&record)? != member {
             return Err(Refusal::NotAuthorized);
         }
-        let ends = now + Duration::from_secs(seconds);
+        let expires_at = now + Duration::from_secs(seconds);
         self.registry
-            .register(member, source, namespace.clone(), record, ends, now)
+            .register(member, source, namespace.clone(), record, expires_at, now)
             .map_err(|Full| Refusal::Unavailable)?;
         tracing::debug!(%member, ?namespace, seconds, "registered");
-        self.learnt(&member, namespace);
+        self.record_namespace(&member, namespace);
         Ok(seconds)
     }
 
     fn discover(&mut self, member: &PeerId, request: Discover, now: Instant) -> Result<Discovered, Refusal> {
-        self.spend(member, now)?;
+        self.try_charge(member, now)?;
         // A namespace is required: a client that does not know a store's namespace must not learn
         // that the store exists.
         let namespace = namespace(request.namespace)?;
@@ -184,25 +185,25 @@ impl Rendezvous {
         let discovered = self
             .registry
             .discover(member, &namespace, cookie, limit, now)
-            .map_err(|cookie::Invalid| Refusal::InvalidCookie)?;
+            .map_err(|cookie::InvalidCookie| Refusal::InvalidCookie)?;
         tracing::debug!(%member, ?namespace, count = discovered.registrations.len(), "discovered");
-        self.learnt(member, namespace);
+        self.record_namespace(member, namespace);
         Ok(discovered)
     }
 
-    fn learnt(&mut self, member: &PeerId, name: Namespace) {
+    fn record_namespace(&mut self, member: &PeerId, name: Namespace) {
         if let Some(member) = self.members.get_mut(member) {
-            member.knows(name);
+            member.record_namespace(name);
         }
     }
 
     /// Counts a request against the member's rate limit and returns the member's source. Refuses
     /// requests of members that have disconnected: a request may arrive after the last connection
     /// has closed, and its registration would then never be removed.
-    fn spend(&mut self, member: &PeerId, now: Instant) -> Result<Source, Refusal> {
+    fn try_charge(&mut self, member: &PeerId, now: Instant) -> Result<Source, Refusal> {
         let member = self.members.get_mut(member).ok_or(Refusal::Unavailable)?;
-        let takes = member.allowance.take(now);
-        takes.then_some(member.source).ok_or(Refusal::Unavailable)
+        let is_allowed = member.allowance.try_take(now);
+        is_allowed.then_some(member.source).ok_or(Refusal::Unavailable)
     }
 }
 
@@ -233,19 +234,19 @@ mod tests {
     use crate::limits::REQUESTS_PER_MINUTE;
 
     /// A server with one connected member.
-    struct Bench {
+    struct Fixture {
         rendezvous: Rendezvous,
         keypair: Keypair,
         member: PeerId,
         now: Instant,
     }
 
-    impl Bench {
+    impl Fixture {
         fn new() -> Self {
             let keypair = Keypair::generate_ed25519();
             let (member, now) = (keypair.public().to_peer_id(), Instant::now());
             let mut rendezvous = Rendezvous::new(100, 100);
-            rendezvous.connected(member, Source::LOCAL, now);
+            rendezvous.on_connected(member, Source::LOCAL, now);
             Self {
                 rendezvous,
                 keypair,
@@ -266,7 +267,7 @@ mod tests {
         fn register(&mut self, request: Register) -> Result<u64, Refusal> {
             match self
                 .rendezvous
-                .answer(self.member, Request::Register(request), self.now)
+                .respond(self.member, Request::Register(request), self.now)
             {
                 Some(Response::Register(outcome)) => outcome,
                 other => panic!("no response to a registration: {other:?}"),
@@ -277,16 +278,16 @@ mod tests {
         /// found.
         fn discover(&mut self, request: Discover) -> Result<usize, Refusal> {
             let other = PeerId::random();
-            self.rendezvous.connected(other, Source::LOCAL, self.now);
-            match self.rendezvous.answer(other, Request::Discover(request), self.now) {
+            self.rendezvous.on_connected(other, Source::LOCAL, self.now);
+            match self.rendezvous.respond(other, Request::Discover(request), self.now) {
                 Some(Response::Discover(outcome)) => outcome.map(|discovered| discovered.registrations.len()),
                 other => panic!("no response to a discovery request: {other:?}"),
             }
         }
     }
 
-    /// Returns a discovery request for the namespace of [`Bench::registration`].
-    fn question() -> Discover {
+    /// Returns a discovery request for the namespace of [`Fixture::registration`].
+    fn query() -> Discover {
         Discover {
             namespace: Some("store".into()),
             ..Discover::default()
@@ -301,7 +302,7 @@ mod tests {
 
     #[test]
     fn accepts_only_valid_registrations() {
-        type Change = fn(&Bench, &mut Register);
+        type Change = fn(&Fixture, &mut Register);
         let cases: [(&str, Change, Result<u64, Refusal>); 14] = [
             ("a typical request", |_, _| {}, Ok(300)),
             ("no lifetime", |_, r| r.seconds = None, Ok(REGISTRATION_SECONDS_MAX)),
@@ -348,13 +349,13 @@ mod tests {
             ),
             (
                 "too long a record",
-                |bench, r| r.record = Some(record(&bench.keypair, 1_000)),
+                |fixture, r| r.record = Some(record(&fixture.keypair, 1_000)),
                 Err(Refusal::InvalidRecord),
             ),
             (
                 "a record that libp2p's client cannot read",
-                |bench, r| {
-                    let record = PeerRecord::new_interop(&bench.keypair, Vec::new()).unwrap();
+                |fixture, r| {
+                    let record = PeerRecord::new_interop(&fixture.keypair, Vec::new()).unwrap();
                     r.record = Some(record.into_signed_envelope().into_protobuf_encoding().into());
                 },
                 Err(Refusal::InvalidRecord),
@@ -366,14 +367,14 @@ mod tests {
             ),
         ];
         for (case, change, expected) in cases {
-            let mut bench = Bench::new();
-            let mut request = bench.registration();
-            change(&bench, &mut request);
+            let mut fixture = Fixture::new();
+            let mut request = fixture.registration();
+            change(&fixture, &mut request);
             let namespace = request.namespace.clone().filter(|_| expected.is_ok());
-            assert_eq!(bench.register(request), expected, "{case}");
-            let found = bench.discover(Discover {
-                namespace: namespace.or(question().namespace),
-                ..question()
+            assert_eq!(fixture.register(request), expected, "{case}");
+            let found = fixture.discover(Discover {
+                namespace: namespace.or(query().namespace),
+                ..query()
             });
             assert_eq!(found, Ok(usize::from(expected.is_ok())), "{case}");
         }
@@ -381,97 +382,105 @@ mod tests {
 
     #[test]
     fn rejects_invalid_discovery_requests() {
-        let mut bench = Bench::new();
-        bench.register(bench.registration()).unwrap();
+        let mut fixture = Fixture::new();
+        fixture.register(fixture.registration()).unwrap();
         // A request without a namespace would ask about all stores.
         for namespace in [None, Some(String::new()), Some("n".repeat(256))] {
             let nameless = Discover {
                 namespace,
                 ..Discover::default()
             };
-            assert_eq!(bench.discover(nameless), Err(Refusal::InvalidNamespace));
+            assert_eq!(fixture.discover(nameless), Err(Refusal::InvalidNamespace));
         }
         let invented = Discover {
             cookie: Some(b"cookie".into()),
-            ..question()
+            ..query()
         };
-        assert_eq!(bench.discover(invented), Err(Refusal::InvalidCookie));
+        assert_eq!(fixture.discover(invented), Err(Refusal::InvalidCookie));
         for (limit, count) in [(0, 0), (1, 1), (u64::MAX, 1)] {
             let limited = Discover {
                 limit: Some(limit),
-                ..question()
+                ..query()
             };
-            assert_eq!(bench.discover(limited), Ok(count));
+            assert_eq!(fixture.discover(limited), Ok(count));
         }
     }
 
     #[test]
     fn a_disconnected_member_is_neither_found_nor_registered_by_a_late_request() {
-        let mut bench = Bench::new();
-        bench.register(bench.registration()).unwrap();
-        bench.rendezvous.connected(bench.member, Source::LOCAL, bench.now);
-        assert_eq!(bench.discover(question()), Ok(1));
-        bench.rendezvous.disconnected(&bench.member);
-        assert_eq!(bench.discover(question()), Ok(0));
-        assert_eq!(bench.register(bench.registration()), Err(Refusal::Unavailable));
-        assert_eq!(bench.discover(question()), Ok(0));
+        let mut fixture = Fixture::new();
+        fixture.register(fixture.registration()).unwrap();
+        fixture
+            .rendezvous
+            .on_connected(fixture.member, Source::LOCAL, fixture.now);
+        assert_eq!(fixture.discover(query()), Ok(1));
+        fixture.rendezvous.on_disconnected(&fixture.member);
+        assert_eq!(fixture.discover(query()), Ok(0));
+        assert_eq!(fixture.register(fixture.registration()), Err(Refusal::Unavailable));
+        assert_eq!(fixture.discover(query()), Ok(0));
 
-        bench.rendezvous.connected(bench.member, Source::LOCAL, bench.now);
-        assert_eq!(bench.register(bench.registration()), Ok(300));
-        assert_eq!(bench.discover(question()), Ok(1));
+        fixture
+            .rendezvous
+            .on_connected(fixture.member, Source::LOCAL, fixture.now);
+        assert_eq!(fixture.register(fixture.registration()), Ok(300));
+        assert_eq!(fixture.discover(query()), Ok(1));
     }
 
     #[test]
     fn unregistering_removes_a_member_regardless_of_the_rate_limit() {
-        let mut bench = Bench::new();
-        while bench.register(bench.registration()).is_ok() {}
+        let mut fixture = Fixture::new();
+        while fixture.register(fixture.registration()).is_ok() {}
         let unregister = |namespace: Option<&str>| {
             Request::Unregister(Unregister {
                 namespace: namespace.map(Into::into),
             })
         };
-        for (namespace, left) in [(None, 1), (Some(""), 1), (Some("another"), 1), (Some("store"), 0)] {
-            let answer = bench.rendezvous.answer(bench.member, unregister(namespace), bench.now);
-            assert_eq!(answer, None);
-            assert_eq!(bench.discover(question()), Ok(left));
+        for (namespace, remaining) in [(None, 1), (Some(""), 1), (Some("another"), 1), (Some("store"), 0)] {
+            let response = fixture
+                .rendezvous
+                .respond(fixture.member, unregister(namespace), fixture.now);
+            assert_eq!(response, None);
+            assert_eq!(fixture.discover(query()), Ok(remaining));
         }
     }
 
     #[test]
     fn the_rate_limit_refuses_requests_but_keeps_registrations() {
-        let mut bench = Bench::new();
+        let mut fixture = Fixture::new();
         for _ in 0..2 {
             for _ in 0..REQUESTS_PER_MINUTE {
-                assert_eq!(bench.register(bench.registration()), Ok(300));
+                assert_eq!(fixture.register(fixture.registration()), Ok(300));
             }
-            assert_eq!(bench.register(bench.registration()), Err(Refusal::Unavailable));
+            assert_eq!(fixture.register(fixture.registration()), Err(Refusal::Unavailable));
             // Another connection does not reset the limit.
-            bench.rendezvous.connected(bench.member, Source::LOCAL, bench.now);
-            assert_eq!(bench.register(bench.registration()), Err(Refusal::Unavailable));
-            let asked = Request::Discover(question());
+            fixture
+                .rendezvous
+                .on_connected(fixture.member, Source::LOCAL, fixture.now);
+            assert_eq!(fixture.register(fixture.registration()), Err(Refusal::Unavailable));
+            let request = Request::Discover(query());
             assert_eq!(
-                bench.rendezvous.answer(bench.member, asked, bench.now),
+                fixture.rendezvous.respond(fixture.member, request, fixture.now),
                 Some(Response::Discover(Err(Refusal::Unavailable)))
             );
-            assert_eq!(bench.discover(question()), Ok(1));
-            bench.now += Duration::from_secs(60);
+            assert_eq!(fixture.discover(query()), Ok(1));
+            fixture.now += Duration::from_secs(60);
         }
     }
 
     #[test]
     fn limits_the_namespaces_of_a_member() {
-        let mut bench = Bench::new();
+        let mut fixture = Fixture::new();
         for n in 0..REGISTRATIONS_PER_PEER + 1 {
             let request = Register {
                 namespace: Some(n.to_string()),
-                ..bench.registration()
+                ..fixture.registration()
             };
             let expected = if n < REGISTRATIONS_PER_PEER {
                 Ok(300)
             } else {
                 Err(Refusal::Unavailable)
             };
-            assert_eq!(bench.register(request), expected);
+            assert_eq!(fixture.register(request), expected);
         }
     }
 }

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use libp2p::PeerId;
 
 use super::{
-    cookie::{Invalid, Position},
+    cookie::{InvalidCookie, Position},
     namespace::Namespace,
 };
 use crate::{
@@ -30,7 +30,7 @@ use crate::{
 
 /// In a larger namespace, the first response is a sample of members of all ages. If each newcomer
 /// knew only the newest, the links would form a chain, and gossip would take linear time.
-const SAMPLED_ABOVE: usize = 2 * DISCOVERED_MAX;
+const SAMPLING_THRESHOLD: usize = 2 * DISCOVERED_MAX;
 
 /// Encoded size of a registration without its namespace and record, in bytes: four tags, three
 /// lengths and the remaining seconds.
@@ -66,7 +66,7 @@ pub(crate) struct Registry {
     next: u64,
     namespaces: HashMap<Namespace, BTreeSet<u64>>,
     members: HashMap<PeerId, Vec<u64>>,
-    ends: BTreeSet<(Instant, u64)>,
+    expiries: BTreeSet<(Instant, u64)>,
     /// The key of the hash that seals cookies.
     secret: RandomState,
 }
@@ -76,7 +76,7 @@ struct Registration {
     member: PeerId,
     namespace: Namespace,
     record: Bytes,
-    ends: Instant,
+    expires_at: Instant,
 }
 
 impl Registry {
@@ -89,7 +89,7 @@ impl Registry {
             next: 0,
             namespaces: HashMap::new(),
             members: HashMap::new(),
-            ends: BTreeSet::new(),
+            expiries: BTreeSet::new(),
             secret: RandomState::new(),
         }
     }
@@ -98,15 +98,15 @@ impl Registry {
         self.registrations.len()
     }
 
-    /// Registers a member until `ends`. Replaces its previous registration under this namespace. If
-    /// the registry is full, evicts one registration of the address that has most.
+    /// Registers a member until `expires_at`. Replaces its previous registration under this
+    /// namespace. If the registry is full, evicts one registration of the address that has most.
     pub(crate) fn register(
         &mut self,
         member: PeerId,
         source: Source,
         namespace: Namespace,
         record: Bytes,
-        ends: Instant,
+        expires_at: Instant,
         now: Instant,
     ) -> Result<(), Full> {
         self.expire(now);
@@ -117,18 +117,18 @@ impl Registry {
             return Err(Full);
         }
         let number = self.next;
-        if let Some(given_up) = self.shares.take(number, source)? {
-            self.remove(given_up);
+        if let Some(evicted) = self.shares.take(number, source)? {
+            self.remove(evicted);
         }
         self.next += 1;
         self.namespaces.entry(namespace.clone()).or_default().insert(number);
         self.members.entry(member).or_default().push(number);
-        self.ends.insert((ends, number));
+        self.expiries.insert((expires_at, number));
         let registration = Registration {
             member,
             namespace,
             record,
-            ends,
+            expires_at,
         };
         self.registrations.insert(number, registration);
         Ok(())
@@ -152,12 +152,12 @@ impl Registry {
     /// response. With a cookie, returns only those that the member has not received yet.
     pub(crate) fn discover(
         &mut self,
-        asker: &PeerId,
+        requester: &PeerId,
         namespace: &Namespace,
         cookie: Option<&[u8]>,
         limit: usize,
         now: Instant,
-    ) -> Result<Discovered, Invalid> {
+    ) -> Result<Discovered, InvalidCookie> {
         let position = match cookie {
             Some(cookie) => Position::from_cookie(cookie, namespace, &self.secret)?,
             None => Position::START,
@@ -165,12 +165,12 @@ impl Registry {
         self.expire(now);
         if let Some(numbers) = self.namespaces.get(namespace)
             && cookie.is_none()
-            && numbers.len() > SAMPLED_ABOVE
+            && numbers.len() > SAMPLING_THRESHOLD
         {
             let step = numbers.len().div_ceil(DISCOVERED_MAX);
             let sample = numbers.iter().skip(self.next as usize % step).step_by(step);
-            let (registrations, _) = self.tell(
-                asker,
+            let (registrations, _) = self.fill_response(
+                requester,
                 sample.map(|number| (number, &self.registrations[number])),
                 limit,
                 now,
@@ -178,26 +178,26 @@ impl Registry {
             let cookie = Position::START.to_cookie(namespace, &self.secret);
             return Ok(Discovered { registrations, cookie });
         }
-        let untold = position.untold().into_iter();
+        let unsent = position.unsent().into_iter();
         let numbers = self.namespaces.get(namespace).into_iter();
-        let untold = numbers.flat_map(|numbers| untold.clone().flat_map(|range| numbers.range(range).rev()));
-        let untold = untold.map(|number| (number, &self.registrations[number]));
-        let (registrations, left_out) = self.tell(asker, untold, limit, now);
+        let unsent = numbers.flat_map(|numbers| unsent.clone().flat_map(|range| numbers.range(range).rev()));
+        let unsent = unsent.map(|number| (number, &self.registrations[number]));
+        let (registrations, left_out) = self.fill_response(requester, unsent, limit, now);
         let cookie = position.after(self.next, left_out).to_cookie(namespace, &self.secret);
         Ok(Discovered { registrations, cookie })
     }
 
     /// Returns as many of these registrations as fit into one response, without the member's own,
     /// and the number of the first one that did not fit.
-    fn tell<'a>(
+    fn fill_response<'a>(
         &self,
-        asker: &PeerId,
+        requester: &PeerId,
         registrations: impl Iterator<Item = (&'a u64, &'a Registration)>,
         limit: usize,
         now: Instant,
     ) -> (Vec<Found>, Option<u64>) {
         let (mut found, mut bytes) = (Vec::new(), 0);
-        for (&number, registration) in registrations.filter(|(_, registration)| registration.member != *asker) {
+        for (&number, registration) in registrations.filter(|(_, registration)| registration.member != *requester) {
             bytes += registration.namespace.len() + registration.record.len() + FIELDS_BYTES_MAX;
             if found.len() >= limit.min(DISCOVERED_MAX) || bytes > DISCOVERED_BYTES_MAX {
                 return (found, Some(number));
@@ -205,7 +205,7 @@ impl Registry {
             found.push(Found {
                 namespace: registration.namespace.clone(),
                 record: registration.record.clone(),
-                seconds: registration.ends.saturating_duration_since(now).as_secs().max(1),
+                seconds: registration.expires_at.saturating_duration_since(now).as_secs().max(1),
             });
         }
         (found, None)
@@ -218,8 +218,8 @@ impl Registry {
 
     /// Removes the expired registrations.
     fn expire(&mut self, now: Instant) {
-        while let Some(&(ends, number)) = self.ends.first()
-            && ends <= now
+        while let Some(&(expires_at, number)) = self.expiries.first()
+            && expires_at <= now
         {
             self.remove(number);
         }
@@ -230,7 +230,7 @@ impl Registry {
             return;
         };
         self.shares.free(&number);
-        self.ends.remove(&(registration.ends, number));
+        self.expiries.remove(&(registration.expires_at, number));
         if let Some(numbers) = self.namespaces.get_mut(&registration.namespace) {
             numbers.remove(&number);
             if numbers.is_empty() {
@@ -279,14 +279,14 @@ mod tests {
             seconds: u64,
         },
         Discover {
-            asker: usize,
+            requester: usize,
             namespace: usize,
             limit: usize,
         },
         /// Repeats an earlier request, with the cookie from its response.
         Continue {
-            asker: usize,
-            question: Index,
+            requester: usize,
+            query: Index,
             limit: usize,
         },
     }
@@ -305,9 +305,9 @@ mod tests {
             1 => (0..MEMBERS).prop_map(|member| Step::Leave { member }),
             2 => (0_u64..20).prop_map(|seconds| Step::Wait { seconds }),
             4 => (0..MEMBERS, namespace(), limit())
-                .prop_map(|(asker, namespace, limit)| Step::Discover { asker, namespace, limit }),
+                .prop_map(|(requester, namespace, limit)| Step::Discover { requester, namespace, limit }),
             8 => (0..MEMBERS, any::<Index>(), limit())
-                .prop_map(|(asker, question, limit)| Step::Continue { asker, question, limit }),
+                .prop_map(|(requester, query, limit)| Step::Continue { requester, query, limit }),
         ]
     }
 
@@ -323,12 +323,12 @@ mod tests {
         number: usize,
         member: usize,
         namespace: usize,
-        ends: Instant,
+        expires_at: Instant,
     }
 
     impl Model {
-        fn register(&mut self, member: usize, namespace: usize, ends: Instant, now: Instant) -> Result<(), Full> {
-            self.list.retain(|listed| listed.ends > now);
+        fn register(&mut self, member: usize, namespace: usize, expires_at: Instant, now: Instant) -> Result<(), Full> {
+            self.list.retain(|listed| listed.expires_at > now);
             let is_same = |listed: &Listed| listed.member == member && listed.namespace == namespace;
             let of_member = self.list.iter().filter(|listed| listed.member == member).count();
             if !self.list.iter().any(is_same)
@@ -341,7 +341,7 @@ mod tests {
                 number: self.count,
                 member,
                 namespace,
-                ends,
+                expires_at,
             });
             self.count += 1;
             Ok(())
@@ -349,28 +349,28 @@ mod tests {
 
         /// Returns the expected registrations, and for each number so far whether the member has
         /// then received it.
-        fn discover(&self, asker: usize, question: &Question, limit: usize, now: Instant) -> (Vec<&Listed>, Vec<bool>) {
-            let known = &question.known;
-            let mut told = self
+        fn discover(&self, requester: usize, query: &Query, limit: usize, now: Instant) -> (Vec<&Listed>, Vec<bool>) {
+            let known = &query.known;
+            let mut sent = self
                 .list
                 .iter()
-                .filter(|listed| listed.ends > now && listed.member != asker)
-                .filter(|listed| question.namespace == listed.namespace)
+                .filter(|listed| listed.expires_at > now && listed.member != requester)
+                .filter(|listed| query.namespace == listed.namespace)
                 .filter(|listed| !known.get(listed.number).is_some_and(|known| *known))
                 .collect::<Vec<_>>();
-            told.reverse();
+            sent.reverse();
             let mut now_known = vec![true; self.count];
-            if let Some(left_out) = told.get(limit) {
+            if let Some(left_out) = sent.get(limit) {
                 let oldest = known.iter().position(|known| !known).unwrap_or(known.len());
                 now_known[oldest..=left_out.number].fill(false);
             }
-            told.truncate(limit);
-            (told, now_known)
+            sent.truncate(limit);
+            (sent, now_known)
         }
     }
 
     #[derive(Clone)]
-    struct Question {
+    struct Query {
         namespace: usize,
         cookie: Option<String>,
         known: Vec<bool>,
@@ -382,15 +382,15 @@ mod tests {
             let all = self.registrations.keys().copied().collect::<BTreeSet<_>>();
             let of_namespaces = self.namespaces.values().flatten().copied().collect::<Vec<_>>();
             let of_members = self.members.values().flatten().copied().collect::<Vec<_>>();
-            let ending = self.ends.iter().map(|(_, number)| *number).collect::<Vec<_>>();
-            for numbers in [of_namespaces, of_members, ending] {
+            let expiring = self.expiries.iter().map(|(_, number)| *number).collect::<Vec<_>>();
+            for numbers in [of_namespaces, of_members, expiring] {
                 assert_eq!(numbers.len(), all.len());
                 assert_eq!(numbers.into_iter().collect::<BTreeSet<_>>(), all);
             }
             for (number, registration) in &self.registrations {
                 assert!(self.namespaces[&registration.namespace].contains(number));
                 assert!(self.members[&registration.member].contains(number));
-                assert!(self.ends.contains(&(registration.ends, *number)));
+                assert!(self.expiries.contains(&(registration.expires_at, *number)));
             }
             assert!(self.namespaces.values().all(|numbers| !numbers.is_empty()));
             assert!(
@@ -418,15 +418,15 @@ mod tests {
             let mut registry = Registry::new(registrations_max, REGISTRATIONS_MAX);
             let mut model = Model { registrations_max, list: Vec::new(), count: 0 };
             let members = [(); MEMBERS].map(|()| PeerId::random());
-            let mut questions = Vec::<Question>::new();
+            let mut queries = Vec::<Query>::new();
             for step in steps {
-                let (asker, mut question, limit) = match step {
+                let (requester, mut query, limit) = match step {
                     Step::Register { member, namespace, seconds } => {
-                        let ends = now + Duration::from_secs(seconds);
+                        let expires_at = now + Duration::from_secs(seconds);
                         let record = Bytes::from(model.count.to_string());
                         prop_assert_eq!(
-                            registry.register(members[member], Source::LOCAL, named(namespace), record, ends, now),
-                            model.register(member, namespace, ends, now)
+                            registry.register(members[member], Source::LOCAL, named(namespace), record, expires_at, now),
+                            model.register(member, namespace, expires_at, now)
                         );
                         registry.assert_consistent();
                         continue;
@@ -447,30 +447,30 @@ mod tests {
                         now += Duration::from_secs(seconds);
                         continue;
                     }
-                    Step::Discover { asker, namespace, limit } => {
-                        (asker, Question { namespace, cookie: None, known: Vec::new() }, limit)
+                    Step::Discover { requester, namespace, limit } => {
+                        (requester, Query { namespace, cookie: None, known: Vec::new() }, limit)
                     }
-                    Step::Continue { asker, question, limit } if !questions.is_empty() => {
-                        (asker, question.get(&questions).clone(), limit)
+                    Step::Continue { requester, query, limit } if !queries.is_empty() => {
+                        (requester, query.get(&queries).clone(), limit)
                     }
                     Step::Continue { .. } => continue,
                 };
-                let namespace = named(question.namespace);
-                let cookie = question.cookie.as_deref().map(str::as_bytes);
-                let discovered = registry.discover(&members[asker], &namespace, cookie, limit, now).unwrap();
+                let namespace = named(query.namespace);
+                let cookie = query.cookie.as_deref().map(str::as_bytes);
+                let discovered = registry.discover(&members[requester], &namespace, cookie, limit, now).unwrap();
                 registry.assert_consistent();
-                let (told, known) = model.discover(asker, &question, limit, now);
-                let expected = told
+                let (sent, known) = model.discover(requester, &query, limit, now);
+                let expected = sent
                     .iter()
                     .map(|listed| Found {
                         namespace: named(listed.namespace),
                         record: Bytes::from(listed.number.to_string()),
-                        seconds: listed.ends.duration_since(now).as_secs(),
+                        seconds: listed.expires_at.duration_since(now).as_secs(),
                     })
                     .collect::<Vec<_>>();
                 prop_assert_eq!(discovered.registrations, expected);
-                (question.cookie, question.known) = (Some(discovered.cookie), known);
-                questions.push(question);
+                (query.cookie, query.known) = (Some(discovered.cookie), known);
+                queries.push(query);
             }
             now += Duration::from_secs(60);
             registry.expire(now);
@@ -481,40 +481,42 @@ mod tests {
 
     #[test]
     fn rejects_cookies_of_another_namespace_or_registry() {
-        let (asker, now) = (PeerId::random(), Instant::now());
+        let (requester, now) = (PeerId::random(), Instant::now());
         let mut registry = Registry::new(REGISTRATIONS_MAX, REGISTRATIONS_MAX);
-        let cookie = registry.discover(&asker, &named(0), None, 1, now).unwrap().cookie;
+        let cookie = registry.discover(&requester, &named(0), None, 1, now).unwrap().cookie;
         let cookie = Some(cookie.as_bytes());
-        assert!(registry.discover(&asker, &named(0), cookie, 1, now).is_ok());
+        assert!(registry.discover(&requester, &named(0), cookie, 1, now).is_ok());
         let others = [
-            registry.discover(&asker, &named(1), cookie, 1, now),
-            Registry::new(REGISTRATIONS_MAX, REGISTRATIONS_MAX).discover(&asker, &named(0), cookie, 1, now),
+            registry.discover(&requester, &named(1), cookie, 1, now),
+            Registry::new(REGISTRATIONS_MAX, REGISTRATIONS_MAX).discover(&requester, &named(0), cookie, 1, now),
         ];
         for other in others {
-            assert_eq!(other, Err(Invalid));
+            assert_eq!(other, Err(InvalidCookie));
         }
     }
 
     #[test]
     fn a_large_namespace_is_sampled_first_and_cookies_continue_to_the_end() {
         let now = Instant::now();
-        let ends = now + Duration::from_secs(60);
+        let expires_at = now + Duration::from_secs(60);
         let members = 3 * DISCOVERED_MAX;
         let mut registry = Registry::new(members, members);
         for _ in 0..members {
             registry
-                .register(PeerId::random(), Source::LOCAL, named(0), Bytes::new(), ends, now)
+                .register(PeerId::random(), Source::LOCAL, named(0), Bytes::new(), expires_at, now)
                 .unwrap();
         }
-        let (asker, mut cookie, mut answers) = (PeerId::random(), None::<String>, Vec::new());
+        let (requester, mut cookie, mut counts) = (PeerId::random(), None::<String>, Vec::new());
         for _ in 0..5 {
             let bytes = cookie.as_deref().map(str::as_bytes);
-            let discovered = registry.discover(&asker, &named(0), bytes, usize::MAX, now).unwrap();
-            answers.push(discovered.registrations.len());
+            let discovered = registry
+                .discover(&requester, &named(0), bytes, usize::MAX, now)
+                .unwrap();
+            counts.push(discovered.registrations.len());
             cookie = Some(discovered.cookie);
         }
         assert_eq!(
-            answers,
+            counts,
             [DISCOVERED_MAX, DISCOVERED_MAX, DISCOVERED_MAX, DISCOVERED_MAX, 0]
         );
     }

@@ -412,8 +412,8 @@ mod tests {
         if let Ok(request) = read(bytes) {
             let mut rendezvous = Rendezvous::new(1, 1);
             let (member, now) = (PeerId::random(), Instant::now());
-            rendezvous.connected(member, Source::LOCAL, now);
-            rendezvous.answer(member, request, now).map(written);
+            rendezvous.on_connected(member, Source::LOCAL, now);
+            rendezvous.respond(member, request, now).map(written);
         }
     }
 

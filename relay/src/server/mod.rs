@@ -21,14 +21,14 @@ use crate::{
     http::Http,
     identity::Identity,
     metrics::{Counts, Metrics},
-    refusals::{Refusals, Refused, TOLD_EVERY},
+    refusals::{LOG_INTERVAL, RefusalKind, Refusals},
     rendezvous::{self, Rendezvous},
     shares::Full,
     source::Source,
 };
 
 /// Time that a stopping relay waits for its connections to close.
-const CLOSE_PATIENCE: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(NetworkBehaviour)]
 struct Behaviour {
@@ -48,7 +48,7 @@ pub struct Relay {
     addresses: Vec<Multiaddr>,
     /// Whether members learn the addresses on which the relay listens. False if there are external
     /// ones.
-    announces_own: bool,
+    announces_listen_addresses: bool,
     /// Same as [`crate::Options::carries_any`].
     carries_any: bool,
     /// Holds the lock on the identity file, so that no second relay uses the same identity.
@@ -105,14 +105,14 @@ impl Relay {
             http.stop();
             tokio::time::sleep(drain).await;
         });
-        let mut told = tokio::time::interval(TOLD_EVERY);
+        let mut log_timer = tokio::time::interval(LOG_INTERVAL);
         loop {
             tokio::select! {
                 event = self.swarm.select_next_some() => {
                     self.on_event(event);
-                    self.measure();
+                    self.update_metrics();
                 }
-                _ = told.tick() => {
+                _ = log_timer.tick() => {
                     if let Some(refused) = self.refused.take() {
                         tracing::info!("refused in the last minute: {refused}");
                     }
@@ -131,14 +131,13 @@ impl Relay {
                 self.swarm.select_next_some().await;
             }
         };
-        if tokio::time::timeout(CLOSE_PATIENCE, closed).await.is_err() {
+        if tokio::time::timeout(CLOSE_TIMEOUT, closed).await.is_err() {
             tracing::debug!("some connections did not close in time");
         }
         self.http.close().await;
     }
 
-    /// Updates the metrics.
-    fn measure(&self) {
+    fn update_metrics(&self) {
         let circuits = &self.swarm.behaviour().circuits;
         self.metrics.set_counts(Counts {
             connections: self.swarm.network_info().connection_counters().num_established() as usize,
@@ -148,7 +147,7 @@ impl Relay {
         });
     }
 
-    fn count(&mut self, kind: Refused, is_refused: bool) {
+    fn count(&mut self, kind: RefusalKind, is_refused: bool) {
         if is_refused {
             self.refused.count(kind);
             self.metrics.count_refusal(kind);
@@ -160,7 +159,7 @@ impl Relay {
             SwarmEvent::NewListenAddr { address, .. } => {
                 let full = with_identity(address.clone(), self.peer_id());
                 tracing::debug!(address = %full, "listening");
-                if self.announces_own {
+                if self.announces_listen_addresses {
                     self.swarm.add_external_address(address);
                 }
                 self.addresses.push(full);
@@ -176,7 +175,7 @@ impl Relay {
             SwarmEvent::IncomingConnectionError {
                 send_back_addr, error, ..
             } => {
-                self.count(Refused::Connection, is_refusal(&error));
+                self.count(RefusalKind::Connection, is_refusal(&error));
                 tracing::debug!(from = %send_back_addr, %error, "a connection failed");
             }
             SwarmEvent::Behaviour(BehaviourEvent::Ping(ping::Event {
@@ -189,43 +188,44 @@ impl Relay {
             }
             SwarmEvent::ConnectionEstablished { peer_id, endpoint, .. } => {
                 let source = Source::of(endpoint.get_remote_address());
-                self.rendezvous.connected(peer_id, source, Instant::now());
+                self.rendezvous.on_connected(peer_id, source, Instant::now());
             }
             SwarmEvent::ConnectionClosed {
                 peer_id,
                 num_established: 0,
                 ..
-            } => self.rendezvous.disconnected(&peer_id),
+            } => self.rendezvous.on_disconnected(&peer_id),
             SwarmEvent::Behaviour(BehaviourEvent::Rendezvous(request_response::Event::Message {
                 peer,
                 message: request_response::Message::Request { request, channel, .. },
                 ..
             })) => {
-                if let Some(response) = self.rendezvous.answer(peer, request, Instant::now()) {
-                    self.count(Refused::Request, response.is_refusal());
+                if let Some(response) = self.rendezvous.respond(peer, request, Instant::now()) {
+                    self.count(RefusalKind::Request, response.is_refusal());
                     // This fails if the member has disconnected in the meantime.
                     let _ = self.swarm.behaviour_mut().rendezvous.send_response(channel, response);
                 }
             }
-            SwarmEvent::Behaviour(BehaviourEvent::Circuits(asked)) => self.on_asked(asked),
+            SwarmEvent::Behaviour(BehaviourEvent::Circuits(request)) => self.on_circuit_request(request),
             event => tracing::trace!(?event, "network"),
         }
     }
 
     /// Handles a member's request for a reservation or for a circuit to another member.
-    fn on_asked(&mut self, asked: circuits::Asked) {
+    fn on_circuit_request(&mut self, request: circuits::Request) {
         let now = Instant::now();
-        if asked.to().is_none() {
+        if request.destination().is_none() {
             let external = self.swarm.external_addresses();
             let addresses = external.map(|address| with_identity(address.clone(), self.peer_id()));
             let addresses = addresses.collect();
-            let is_reserved = self.swarm.behaviour_mut().circuits.reserve(asked, addresses, now);
-            self.count(Refused::Reservation, !is_reserved);
+            let is_reserved = self.swarm.behaviour_mut().circuits.reserve(request, addresses, now);
+            self.count(RefusalKind::Reservation, !is_reserved);
             return;
         }
-        let may_meet = |one: &PeerId, other: &PeerId| self.carries_any || self.rendezvous.share_a_name(one, other);
-        let is_allowed = self.swarm.behaviour_mut().circuits.connect(asked, now, may_meet);
-        self.count(Refused::Circuit, !is_allowed);
+        let may_connect =
+            |one: &PeerId, other: &PeerId| self.carries_any || self.rendezvous.share_a_namespace(one, other);
+        let is_allowed = self.swarm.behaviour_mut().circuits.connect(request, now, may_connect);
+        self.count(RefusalKind::Circuit, !is_allowed);
     }
 }
 

@@ -19,7 +19,7 @@ use crate::{
     connections::Connections,
     http::Http,
     limits::Limits,
-    listener::Entrance,
+    listener::Listener,
     mailboxes::Mailboxes,
     metrics::Metrics,
     options::{Options, StartError},
@@ -31,11 +31,11 @@ use crate::{
 
 /// Interval and timeout of pings. A member that disappears without closing its connection keeps its
 /// reservation until two pings in a row are unanswered, or until it reserves on a new connection.
-const PING_EVERY: Duration = Duration::from_secs(20);
-const PING_PATIENCE: Duration = Duration::from_secs(5);
+const PING_INTERVAL: Duration = Duration::from_secs(20);
+const PING_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Time after which a connection without reservation, circuit or request is closed.
-const IDLE_PATIENCE: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Relay {
     /// Starts to listen. Members can connect from then on; [`Self::run`] answers them.
@@ -59,7 +59,7 @@ impl Relay {
             swarm: build(&options, tls, services, Arc::clone(&http))
                 .map_err(|error| StartError::Transport { error })?,
             addresses: Vec::new(),
-            announces_own: options.external.is_empty(),
+            announces_listen_addresses: options.external.is_empty(),
             carries_any: options.carries_any,
             _identity: options.identity.clone(),
             rendezvous: Rendezvous::new(
@@ -75,21 +75,21 @@ impl Relay {
             tasks,
         };
         relay.listen(&options).await?;
-        relay.public = most_public(options.external.iter().chain(&relay.addresses));
-        if let Some(joined) = &options.cluster {
+        relay.public = best_public_address(options.external.iter().chain(&relay.addresses));
+        if let Some(cluster_options) = &options.cluster {
             let keypair = options.identity.keypair();
             let peers = relay.metrics.cluster_peers.clone();
             let port = cluster::start(
                 cluster,
                 commands,
-                joined,
+                cluster_options,
                 keypair,
                 relay.public.clone(),
                 peers,
                 &mut relay.tasks,
             );
             relay.cluster_port = Some(port.map_err(|error| StartError::Listen {
-                address: joined.listen,
+                address: cluster_options.listen,
                 error,
             })?);
         }
@@ -106,7 +106,7 @@ impl Relay {
                 .map_err(|error| StartError::Listen {
                     address,
                     error: match error {
-                        TransportError::Other(error) => error_beneath(error),
+                        TransportError::Other(error) => os_error(error),
                         other => io::Error::other(other),
                     },
                 })?;
@@ -165,7 +165,7 @@ async fn start_stun(
 }
 
 /// Returns the first address that other machines can reach, or else the first, without a peer id.
-fn most_public<'a>(addresses: impl Iterator<Item = &'a Multiaddr>) -> Multiaddr {
+fn best_public_address<'a>(addresses: impl Iterator<Item = &'a Multiaddr>) -> Multiaddr {
     let best = addresses.min_by_key(|address| ip_of(address).is_some_and(|ip| ip.is_loopback()));
     best.into_iter()
         .flatten()
@@ -183,7 +183,7 @@ fn build(
     let keypair = identity.keypair();
     let peer = identity.peer_id();
     let noise = noise::Config::new(keypair).map_err(io::Error::other)?;
-    let transport = Entrance::new(noise, tls, options.trusted_proxies.clone(), limits, http).boxed();
+    let transport = Listener::new(noise, tls, options.trusted_proxies.clone(), limits, http).boxed();
     let identify = identify::Config::new("/gossipstore/1".into(), keypair.public())
         .with_agent_version(concat!("gossipstore-relay/", env!("CARGO_PKG_VERSION")).into())
         .with_hide_listen_addrs(!options.external.is_empty());
@@ -195,11 +195,11 @@ fn build(
         identify: identify::Behaviour::new(identify),
         ping: ping::Behaviour::new(
             ping::Config::new()
-                .with_interval(PING_EVERY)
-                .with_timeout(PING_PATIENCE),
+                .with_interval(PING_INTERVAL)
+                .with_timeout(PING_TIMEOUT),
         ),
     };
-    let config = Config::with_tokio_executor().with_idle_connection_timeout(IDLE_PATIENCE);
+    let config = Config::with_tokio_executor().with_idle_connection_timeout(IDLE_TIMEOUT);
     Ok(Swarm::new(transport, behaviour, peer, config))
 }
 
@@ -211,7 +211,7 @@ fn websocket_address(address: SocketAddr) -> Multiaddr {
 
 /// Returns the error of the operating system inside a transport error. Each transport layer wraps
 /// the errors below it, but the user needs the original one to fix the problem.
-fn error_beneath(error: io::Error) -> io::Error {
+fn os_error(error: io::Error) -> io::Error {
     let mut cause: Option<&(dyn Error + 'static)> = error.get_ref().map(|inner| inner as _);
     while let Some(inner) = cause {
         if let Some(system) = inner.downcast_ref::<io::Error>() {
@@ -232,14 +232,14 @@ mod tests {
 
     #[test]
     fn prefers_the_address_that_most_devices_reach() {
-        let [here, home, public] = [
+        let [loopback, private, public] = [
             "/ip4/127.0.0.1/tcp/9091/ws",
             "/ip4/192.168.1.20/tcp/9091/ws",
             "/dns/relay.example.org/tcp/443/wss",
         ]
         .map(|text| text.parse::<Multiaddr>().unwrap());
-        assert_eq!(most_public([&here].into_iter()), here);
-        assert_eq!(most_public([&here, &home].into_iter()), home);
-        assert_eq!(most_public([&public, &here, &home].into_iter()), public);
+        assert_eq!(best_public_address([&loopback].into_iter()), loopback);
+        assert_eq!(best_public_address([&loopback, &private].into_iter()), private);
+        assert_eq!(best_public_address([&public, &loopback, &private].into_iter()), public);
     }
 }

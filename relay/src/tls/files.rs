@@ -19,12 +19,12 @@ use tokio::{sync::watch, task::JoinSet};
 
 /// Interval at which the files are read. Unlike notifications, this also works for symbolic links
 /// and mounted secrets.
-const READ_EVERY: Duration = Duration::from_secs(2);
+const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
-struct Latest(watch::Receiver<Arc<CertifiedKey>>);
+struct LatestCertificate(watch::Receiver<Arc<CertifiedKey>>);
 
-impl ResolvesServerCert for Latest {
+impl ResolvesServerCert for LatestCertificate {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         Some(Arc::clone(&self.0.borrow()))
     }
@@ -36,7 +36,7 @@ pub(super) fn start(chain: PathBuf, key: PathBuf, tasks: &mut JoinSet<()>) -> io
     tasks.spawn(async move {
         let mut has_warned = false;
         loop {
-            tokio::time::sleep(READ_EVERY).await;
+            tokio::time::sleep(RELOAD_INTERVAL).await;
             let read = read(&chain, &key);
             let had_warned = std::mem::replace(&mut has_warned, read.is_err());
             match read {
@@ -49,7 +49,7 @@ pub(super) fn start(chain: PathBuf, key: PathBuf, tasks: &mut JoinSet<()>) -> io
             }
         }
     });
-    Ok(Arc::new(Latest(receiver)))
+    Ok(Arc::new(LatestCertificate(receiver)))
 }
 
 /// Reads all certificates of a PEM file: at least one.

@@ -28,7 +28,7 @@ use gossipstore_core::{
     membership::Secret,
     replica::{Value, Write},
 };
-use gossipstore_net::{Handle, Options, mailbox::Http, open};
+use gossipstore_net::{Handle, Options, mailbox::NativeHttpClient, open};
 use libp2p::{
     Multiaddr, PeerId, Swarm, Transport as _,
     core::{transport::OrTransport, upgrade::Version},
@@ -48,7 +48,7 @@ use tokio::{
 };
 
 /// Timeout of every step. It is far longer than any step takes, so only a failure reaches it.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 const ENTRIES: usize = 1_000;
 
@@ -59,7 +59,7 @@ fn canary() -> String {
 }
 
 /// A relay with full logging, behind a proxy that records all traffic.
-struct Observed {
+struct ObservedRelay {
     relay: Child,
     log: JoinHandle<Vec<u8>>,
     wire: Arc<Mutex<Vec<u8>>>,
@@ -68,13 +68,13 @@ struct Observed {
 }
 
 /// Everything that was observed of the peers that used the relay.
-struct Seen {
+struct Capture {
     log: Vec<u8>,
     wire: Vec<u8>,
     memory: Vec<u8>,
 }
 
-impl Observed {
+impl ObservedRelay {
     async fn start(arguments: &[&str]) -> Self {
         let mut relay = Command::new(env!("CARGO_BIN_EXE_gossipstore-relay"))
             .args(["--listen-ws", "127.0.0.1:0", "--ephemeral-identity"])
@@ -90,15 +90,15 @@ impl Observed {
             .read_line(&mut line)
             .unwrap();
         let listening: Multiaddr = line.trim_end().strip_prefix("listening on ").unwrap().parse().unwrap();
-        let mut said = relay.stderr.take().unwrap();
+        let mut stderr = relay.stderr.take().unwrap();
         let log = std::thread::spawn(move || {
             let mut log = Vec::new();
-            said.read_to_end(&mut log).unwrap();
+            stderr.read_to_end(&mut log).unwrap();
             log
         });
 
-        let here = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let own = Protocol::Tcp(here.local_addr().unwrap().port());
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let own = Protocol::Tcp(listener.local_addr().unwrap().port());
         let port = listening.iter().find_map(|part| match part {
             Protocol::Tcp(port) => Some(port),
             _ => None,
@@ -107,11 +107,11 @@ impl Observed {
         let wire = Arc::<Mutex<Vec<u8>>>::default();
         let recorded = Arc::clone(&wire);
         tokio::spawn(async move {
-            while let Ok((near, _)) = here.accept().await {
-                let far = TcpStream::connect(("127.0.0.1", port.unwrap())).await.unwrap();
-                let ((from_near, to_near), (from_far, to_far)) = (near.into_split(), far.into_split());
-                tokio::spawn(carry(from_near, to_far, Arc::clone(&recorded)));
-                tokio::spawn(carry(from_far, to_near, Arc::clone(&recorded)));
+            while let Ok((client, _)) = listener.accept().await {
+                let server = TcpStream::connect(("127.0.0.1", port.unwrap())).await.unwrap();
+                let ((from_client, to_client), (from_server, to_server)) = (client.into_split(), server.into_split());
+                tokio::spawn(forward(from_client, to_server, Arc::clone(&recorded)));
+                tokio::spawn(forward(from_server, to_client, Arc::clone(&recorded)));
             }
         });
         Self {
@@ -152,10 +152,10 @@ impl Observed {
         dump
     }
 
-    fn end(mut self, memory: Vec<u8>) -> Seen {
+    fn end(mut self, memory: Vec<u8>) -> Capture {
         self.relay.kill().unwrap();
         self.relay.wait().unwrap();
-        Seen {
+        Capture {
             log: self.log.join().unwrap(),
             wire: std::mem::take(&mut self.wire.lock().unwrap()),
             memory,
@@ -163,7 +163,7 @@ impl Observed {
     }
 }
 
-async fn carry(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, recorded: Arc<Mutex<Vec<u8>>>) {
+async fn forward(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, recorded: Arc<Mutex<Vec<u8>>>) {
     let mut buffer = [0; 16 * 1024];
     while let Ok(count @ 1..) = from.read(&mut buffer).await {
         recorded.lock().unwrap().extend(&buffer[..count]);
@@ -173,7 +173,7 @@ async fn carry(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, recorded: Arc<Mu
     }
 }
 
-fn holds(haystack: &[u8], needle: &[u8]) -> bool {
+fn contains(haystack: &[u8], needle: &[u8]) -> bool {
     haystack.windows(needle.len()).any(|window| window == needle)
 }
 
@@ -192,7 +192,7 @@ async fn until_in_sync(store: &Handle) {
             events.next().await.expect("the node has stopped");
         }
     };
-    tokio::time::timeout(PATIENCE, in_sync)
+    tokio::time::timeout(TIMEOUT, in_sync)
         .await
         .expect("the members did not connect");
 }
@@ -204,7 +204,7 @@ async fn a_relay_and_the_network_learn_nothing_about_a_store() {
     bytes.copy_from_slice(&canary().as_bytes()[7..]);
     let secret = Secret::new(bytes);
     let data = tempfile::tempdir().unwrap();
-    let observed = Observed::start(&["--data", data.path().to_str().unwrap()]).await;
+    let observed = ObservedRelay::start(&["--data", data.path().to_str().unwrap()]).await;
     let [ann, ben] = [(); 2].map(|()| member(&name, &secret, &observed.address));
     let put = |n: usize| Write::Put {
         key: format!("{text}/{n}").as_str().into(),
@@ -218,26 +218,26 @@ async fn a_relay_and_the_network_learn_nothing_about_a_store() {
         ann.transact(vec![put(n)]).await.unwrap();
     }
     let mut events = ben.events();
-    let whole = async {
+    let synced = async {
         while ben.read(|replica| replica.len()) < ENTRIES {
             events.next().await.expect("the node has stopped");
         }
     };
-    tokio::time::timeout(PATIENCE, whole)
+    tokio::time::timeout(TIMEOUT, synced)
         .await
         .expect("some entries did not arrive");
     // Presence must stay private as well.
-    let said = Value::from(format!("I am {text}").into_bytes());
-    ann.present(PresenceId(1), Some(said)).unwrap();
+    let message = Value::from(format!("I am {text}").into_bytes());
+    ann.present(PresenceId(1), Some(message)).unwrap();
     let known = async {
         while ben.presences(0).present.is_empty() {
             events.next().await.expect("the node has stopped");
         }
     };
-    tokio::time::timeout(PATIENCE, known)
+    tokio::time::timeout(TIMEOUT, known)
         .await
         .expect("the presence did not arrive");
-    let mailboxes = ann.mailboxes(Http::default());
+    let mailboxes = ann.mailboxes(NativeHttpClient::default());
     tokio::spawn(mailboxes.clone().run());
     mailboxes.flush().await;
     let disk = contents(data.path());
@@ -245,33 +245,42 @@ async fn a_relay_and_the_network_learn_nothing_about_a_store() {
     let memory = observed.memory();
     ann.close().await;
     ben.close().await;
-    let seen = observed.end(memory);
+    let capture = observed.end(memory);
 
     let topics = secret.topics();
     // The relay has to know the namespaces. Finding them shows that the search covers the right
     // data. Two days are checked, because midnight may have passed.
     let now = unix_seconds();
     let names = [now, now - 24 * 60 * 60].map(|time| topics.at(time));
-    let known = |bytes| names.iter().any(|name| holds(bytes, name.as_bytes()));
-    assert!(known(&seen.log), "the log does not contain the registrations");
-    assert!(known(&seen.memory), "the memory was not read");
-    assert!(holds(&seen.wire, b"HTTP/1.1 101"), "the traffic was not recorded");
-    assert!(seen.wire.len() > 2 * ENTRIES * text.len(), "the data took another path");
-    for (what, bytes) in [
-        ("log", &seen.log),
-        ("wire", &seen.wire),
-        ("memory", &seen.memory),
+    let known = |bytes| names.iter().any(|name| contains(bytes, name.as_bytes()));
+    assert!(known(&capture.log), "the log does not contain the registrations");
+    assert!(known(&capture.memory), "the memory was not read");
+    assert!(contains(&capture.wire, b"HTTP/1.1 101"), "the traffic was not recorded");
+    assert!(
+        capture.wire.len() > 2 * ENTRIES * text.len(),
+        "the data took another path"
+    );
+    for (source, bytes) in [
+        ("log", &capture.log),
+        ("wire", &capture.wire),
+        ("memory", &capture.memory),
         ("disk", &disk),
     ] {
         assert!(
-            !holds(bytes, text.as_bytes()),
-            "the {what} contains the text of the entries"
+            !contains(bytes, text.as_bytes()),
+            "the {source} contains the text of the entries"
         );
-        assert!(!holds(bytes, name.as_bytes()), "the {what} contains the store's name");
-        assert!(!holds(bytes, secret.bytes()), "the {what} contains the store secret");
         assert!(
-            !holds(bytes, &*secret.mailbox_key()),
-            "the {what} contains the mailbox key"
+            !contains(bytes, name.as_bytes()),
+            "the {source} contains the store's name"
+        );
+        assert!(
+            !contains(bytes, secret.bytes()),
+            "the {source} contains the store secret"
+        );
+        assert!(
+            !contains(bytes, &*secret.mailbox_key()),
+            "the {source} contains the mailbox key"
         );
     }
 }
@@ -290,17 +299,17 @@ fn unix_seconds() -> u64 {
 }
 
 #[derive(NetworkBehaviour)]
-struct Open {
+struct Plaintext {
     relay: relay::client::Behaviour,
     registrar: rendezvous::client::Behaviour,
     stream: libp2p_stream::Behaviour,
 }
 
-const OPEN: StreamProtocol = StreamProtocol::new("/open/1");
+const PLAINTEXT: StreamProtocol = StreamProtocol::new("/open/1");
 
 /// Returns a peer that encrypts its connection to the relay, as it must, but not its data for other
 /// peers inside a circuit.
-fn open_swarm() -> Swarm<Open> {
+fn plaintext_swarm() -> Swarm<Plaintext> {
     let keypair = Keypair::generate_ed25519();
     let (circuits, relay) = relay::client::new(keypair.public().to_peer_id());
     let sockets = websocket::Config::new(tcp::tokio::Transport::new(tcp::Config::default()))
@@ -316,23 +325,23 @@ fn open_swarm() -> Swarm<Open> {
     let transport = OrTransport::new(circuits, sockets)
         .map(|either, _| either.into_inner())
         .boxed();
-    let behaviour = Open {
+    let behaviour = Plaintext {
         relay,
         registrar: rendezvous::client::Behaviour::new(keypair.clone()),
         stream: libp2p_stream::Behaviour::new(),
     };
-    let config = Config::with_tokio_executor().with_idle_connection_timeout(PATIENCE);
+    let config = Config::with_tokio_executor().with_idle_connection_timeout(TIMEOUT);
     Swarm::new(transport, behaviour, keypair.public().to_peer_id(), config)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_search_finds_unencrypted_data() {
     let (text, name) = (canary(), canary());
-    let observed = Observed::start(&["--carry-any"]).await;
+    let observed = ObservedRelay::start(&["--carry-any"]).await;
     let circuit = observed.address.clone().with(Protocol::P2pCircuit);
-    let mut ben = open_swarm();
-    let there = *ben.local_peer_id();
-    let mut streams = ben.behaviour().stream.new_control().accept(OPEN).unwrap();
+    let mut ben = plaintext_swarm();
+    let target = *ben.local_peer_id();
+    let mut streams = ben.behaviour().stream.new_control().accept(PLAINTEXT).unwrap();
     ben.listen_on(circuit.clone()).unwrap();
     let registered = async {
         loop {
@@ -342,53 +351,56 @@ async fn the_search_finds_unencrypted_data() {
                     let (namespace, relay) = (Namespace::new(name.clone()).unwrap(), observed.peer());
                     ben.behaviour_mut().registrar.register(namespace, relay, None).unwrap();
                 }
-                SwarmEvent::Behaviour(OpenEvent::Registrar(rendezvous::client::Event::Registered { .. })) => break,
+                SwarmEvent::Behaviour(PlaintextEvent::Registrar(rendezvous::client::Event::Registered { .. })) => break,
                 _ => {}
             }
         }
     };
-    tokio::time::timeout(PATIENCE, registered)
+    tokio::time::timeout(TIMEOUT, registered)
         .await
         .expect("the registration failed");
     tokio::spawn(async move { while ben.next().await.is_some() {} });
 
-    let mut ann = open_swarm();
+    let mut ann = plaintext_swarm();
     let mut control = ann.behaviour().stream.new_control();
-    ann.dial(circuit.with(Protocol::P2p(there))).unwrap();
+    ann.dial(circuit.with(Protocol::P2p(target))).unwrap();
     let connected = async {
-        while !matches!(ann.select_next_some().await, SwarmEvent::ConnectionEstablished { peer_id, .. } if peer_id == there)
+        while !matches!(ann.select_next_some().await, SwarmEvent::ConnectionEstablished { peer_id, .. } if peer_id == target)
         {
         }
     };
-    tokio::time::timeout(PATIENCE, connected)
+    tokio::time::timeout(TIMEOUT, connected)
         .await
         .expect("the peers did not connect");
     tokio::spawn(async move { while ann.next().await.is_some() {} });
-    let mut sent = control.open_stream(there, OPEN).await.unwrap();
-    let said = (0..ENTRIES).map(|n| format!("{text}/{n} {text}")).collect::<String>();
-    let (length, read) = (said.len(), async {
+    let mut sent = control.open_stream(target, PLAINTEXT).await.unwrap();
+    let message = (0..ENTRIES).map(|n| format!("{text}/{n} {text}")).collect::<String>();
+    let (length, read) = (message.len(), async {
         let (_, mut stream) = streams.next().await.unwrap();
-        let mut heard = vec![0; said.len()];
-        stream.read_exact(&mut heard).await.unwrap();
-        (heard, stream)
+        let mut received = vec![0; message.len()];
+        stream.read_exact(&mut received).await.unwrap();
+        (received, stream)
     });
     let written = async {
-        sent.write_all(said.as_bytes()).await.unwrap();
+        sent.write_all(message.as_bytes()).await.unwrap();
         sent.flush().await.unwrap();
     };
-    let ((heard, _stream), ()) = tokio::time::timeout(PATIENCE, futures::future::join(read, written))
+    let ((received, _stream), ()) = tokio::time::timeout(TIMEOUT, futures::future::join(read, written))
         .await
         .expect("the data did not arrive");
-    assert_eq!(heard.len(), length);
+    assert_eq!(received.len(), length);
     let memory = observed.memory();
-    let seen = observed.end(memory);
+    let capture = observed.end(memory);
     assert!(
-        holds(&seen.memory, text.as_bytes()),
+        contains(&capture.memory, text.as_bytes()),
         "the memory does not contain the text"
     );
     assert!(
-        holds(&seen.memory, name.as_bytes()),
+        contains(&capture.memory, name.as_bytes()),
         "the memory does not contain the name"
     );
-    assert!(holds(&seen.log, name.as_bytes()), "the log does not contain the name");
+    assert!(
+        contains(&capture.log, name.as_bytes()),
+        "the log does not contain the name"
+    );
 }

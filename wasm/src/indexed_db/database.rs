@@ -21,21 +21,21 @@ use gossipstore_net::storage::{Pending, StorageError};
 use wasm_bindgen::{JsCast as _, JsValue, closure::Closure};
 use web_sys::{IdbDatabase, IdbObjectStore};
 
-use super::{Begun, durability, failed, opening, started};
+use super::{RawTransaction, begin_transaction, durability, opening, storage_error};
 
 const CLOSED: &str = "the browser has closed the database";
 
 /// A database that is reopened when its connection is lost. It is closed when its last user is
 /// dropped, because a value may still be read while its store is closed.
-pub(super) struct Link {
+pub(super) struct Database {
     name: String,
     identity: String,
     state: RefCell<State>,
     /// Notifies the storage when a connection is lost.
-    tell: RefCell<Option<oneshot::Sender<()>>>,
+    loss_sender: RefCell<Option<oneshot::Sender<()>>>,
     /// The object stores and options of every transaction.
     stores: JsValue,
-    strictly: JsValue,
+    strict_durability: JsValue,
 }
 
 enum State {
@@ -50,42 +50,42 @@ enum State {
 #[derive(Debug)]
 pub(super) struct Connection {
     database: IdbDatabase,
-    lose: RefCell<Option<oneshot::Sender<()>>>,
+    close_sender: RefCell<Option<oneshot::Sender<()>>>,
     lost: Shared<oneshot::Receiver<()>>,
     /// Handles that the browser has closed the connection, or that another tab wants to delete the
     /// database and waits for it to be closed.
-    _closed: Closure<dyn FnMut()>,
+    _on_close: Closure<dyn FnMut()>,
 }
 
 impl Connection {
-    fn new(database: IdbDatabase, link: Weak<Link>) -> Rc<Self> {
+    fn new(database: IdbDatabase, owner: Weak<Database>) -> Rc<Self> {
         Rc::new_cyclic(|this: &Weak<Self>| {
             let this = Weak::clone(this);
-            let closed = Closure::<dyn FnMut()>::new(move || {
-                if let (Some(link), Some(this)) = (link.upgrade(), this.upgrade()) {
-                    link.lose(&this);
+            let on_close = Closure::<dyn FnMut()>::new(move || {
+                if let (Some(owner), Some(this)) = (owner.upgrade(), this.upgrade()) {
+                    owner.close_connection(&this);
                 }
             });
-            database.set_onclose(Some(closed.as_ref().unchecked_ref()));
-            database.set_onversionchange(Some(closed.as_ref().unchecked_ref()));
-            let (lose, lost) = oneshot::channel();
+            database.set_onclose(Some(on_close.as_ref().unchecked_ref()));
+            database.set_onversionchange(Some(on_close.as_ref().unchecked_ref()));
+            let (close_sender, lost) = oneshot::channel();
             Self {
                 database,
-                lose: RefCell::new(Some(lose)),
+                close_sender: RefCell::new(Some(close_sender)),
                 lost: lost.shared(),
-                _closed: closed,
+                _on_close: on_close,
             }
         })
     }
 
     /// Waits for the result of a request. Fails if the connection is lost meanwhile, because some
     /// browsers never answer then.
-    pub(super) async fn answer<T>(
+    pub(super) async fn wait_for<T>(
         &self,
-        asked: Result<impl Future<Output = Result<T, StorageError>>, StorageError>,
+        request: Result<impl Future<Output = Result<T, StorageError>>, StorageError>,
     ) -> Result<T, StorageError> {
-        match select(pin!(asked?), self.lost.clone()).await {
-            Either::Left((answer, _)) => answer,
+        match select(pin!(request?), self.lost.clone()).await {
+            Either::Left((result, _)) => result,
             Either::Right(_) => Err(StorageError::Failed { reason: CLOSED.into() }),
         }
     }
@@ -99,15 +99,15 @@ impl Drop for Connection {
     }
 }
 
-impl Link {
+impl Database {
     pub(super) fn new(name: String, store: &str, database: IdbDatabase) -> Rc<Self> {
         Rc::new_cyclic(|this| Self {
             name,
             identity: opening::identity(&database),
             state: RefCell::new(State::Open(Connection::new(database, Weak::clone(this)))),
-            tell: RefCell::default(),
+            loss_sender: RefCell::default(),
             stores: store.into(),
-            strictly: durability("strict"),
+            strict_durability: durability("strict"),
         })
     }
 
@@ -116,8 +116,8 @@ impl Link {
         &self,
         connection: &Connection,
         mode: &JsValue,
-    ) -> Result<(Begun, IdbObjectStore), StorageError> {
-        started(&connection.database, &self.stores, mode, &self.strictly)
+    ) -> Result<(RawTransaction, IdbObjectStore), StorageError> {
+        begin_transaction(&connection.database, &self.stores, mode, &self.strict_durability)
     }
 
     /// Returns the connection, if it is open.
@@ -137,7 +137,7 @@ impl Link {
             State::Opening(opening) => opening.clone(),
             lost @ State::Lost => {
                 let (name, identity) = (self.name.clone(), self.identity.clone());
-                let opening = open_again(name, identity, Rc::downgrade(self));
+                let opening = reopen(name, identity, Rc::downgrade(self));
                 let opening = opening.boxed_local().shared();
                 *lost = State::Opening(opening.clone());
                 opening
@@ -156,76 +156,78 @@ impl Link {
     }
 
     /// Closes a connection that is unusable.
-    fn lose(&self, lost: &Rc<Connection>) {
+    fn close_connection(&self, lost: &Rc<Connection>) {
         lost.database.close();
-        // Dropping the sender notifies the users that wait in `answer`.
-        drop(lost.lose.take());
+        // Dropping the sender notifies the users that wait in `wait_for`.
+        drop(lost.close_sender.take());
         let state = &mut *self.state.borrow_mut();
         if matches!(state, State::Open(connection) if Rc::ptr_eq(connection, lost)) {
             *state = State::Lost;
-            if let Some(tell) = self.tell.take() {
+            if let Some(loss_sender) = self.loss_sender.take() {
                 // Fails only if the receiver was dropped.
-                let _ = tell.send(());
+                let _ = loss_sender.send(());
             }
         }
     }
 
     /// Handles a failed request. Browsers report a lost connection by many different errors, and a
     /// new connection is cheap, so every failure closes it.
-    pub(super) fn failed(&self, connection: &Rc<Connection>, error: StorageError) -> StorageError {
+    pub(super) fn on_request_failed(&self, connection: &Rc<Connection>, error: StorageError) -> StorageError {
         match error {
             StorageError::Failed { reason } => {
-                self.lose(connection);
+                self.close_connection(connection);
                 StorageError::Disconnected { reason }
             }
             other => other,
         }
     }
 
-    /// Reads from the database, and tries once more if the connection is lost. If it is open, `ask`
-    /// makes its request at once, even if the future is polled later.
+    /// Reads from the database, and tries once more if the connection is lost. If it is open,
+    /// `make_request` makes its request at once, even if the future is polled later.
     pub(super) fn read<T: 'static, F: Future<Output = Result<T, StorageError>> + 'static>(
         self: &Rc<Self>,
         mode: &JsValue,
-        ask: impl Fn(&IdbObjectStore) -> Result<F, JsValue> + 'static,
+        make_request: impl Fn(&IdbObjectStore) -> Result<F, JsValue> + 'static,
     ) -> Pending<Result<T, StorageError>> {
         let mode = mode.clone();
-        let ask = move |link: &Self, connection: &Connection| -> Result<F, StorageError> {
-            let (begun, records) = link.begin(connection, &mode)?;
-            let asked = ask(&records).map_err(|error| failed(&error))?;
-            begun.end();
-            Ok(asked)
+        let make_request = move |database: &Self, connection: &Connection| -> Result<F, StorageError> {
+            let (raw, records) = database.begin(connection, &mode)?;
+            let request = make_request(&records).map_err(|error| storage_error(&error))?;
+            raw.end();
+            Ok(request)
         };
-        let asked = self.connected().map(|connection| (ask(self, &connection), connection));
+        let request = self
+            .connected()
+            .map(|connection| (make_request(self, &connection), connection));
         // Keeps the database open until the result has arrived.
-        let link = Rc::clone(self);
+        let database = Rc::clone(self);
         Box::pin(async move {
-            if let Ok((asked, connection)) = asked {
-                match connection.answer(asked).await {
-                    Err(error @ StorageError::Failed { .. }) => _ = link.failed(&connection, error),
-                    answered => return answered,
+            if let Ok((request, connection)) = request {
+                match connection.wait_for(request).await {
+                    Err(error @ StorageError::Failed { .. }) => _ = database.on_request_failed(&connection, error),
+                    result => return result,
                 }
             }
-            let connection = link.connect().await?;
-            let asked = ask(&link, &connection);
-            let answered = connection.answer(asked).await;
-            answered.map_err(|error| link.failed(&connection, error))
+            let connection = database.connect().await?;
+            let request = make_request(&database, &connection);
+            let result = connection.wait_for(request).await;
+            result.map_err(|error| database.on_request_failed(&connection, error))
         })
     }
 
     /// Resolves when the connection is lost and cannot be restored.
     pub(super) fn lost(self: &Rc<Self>) -> Pending<StorageError> {
-        let (tell, mut told) = oneshot::channel();
-        *self.tell.borrow_mut() = Some(tell);
-        let link = Rc::downgrade(self);
+        let (loss_sender, mut loss_receiver) = oneshot::channel();
+        *self.loss_sender.borrow_mut() = Some(loss_sender);
+        let database = Rc::downgrade(self);
         Box::pin(async move {
-            while told.await.is_ok()
-                && let Some(link) = link.upgrade()
+            while loss_receiver.await.is_ok()
+                && let Some(database) = database.upgrade()
             {
                 let next;
-                (next, told) = oneshot::channel();
-                *link.tell.borrow_mut() = Some(next);
-                if let Err(error) = link.connect().await {
+                (next, loss_receiver) = oneshot::channel();
+                *database.loss_sender.borrow_mut() = Some(next);
+                if let Err(error) = database.connect().await {
                     return error;
                 }
             }
@@ -235,7 +237,7 @@ impl Link {
     }
 }
 
-async fn open_again(name: String, identity: String, link: Weak<Link>) -> Result<Rc<Connection>, StorageError> {
+async fn reopen(name: String, identity: String, owner: Weak<Database>) -> Result<Rc<Connection>, StorageError> {
     let gone = || StorageError::Gone {
         reason: "the database was deleted by the browser or the user".into(),
     };
@@ -243,7 +245,7 @@ async fn open_again(name: String, identity: String, link: Weak<Link>) -> Result<
         Ok(Some(database)) => {
             let is_same = opening::identity(&database) == identity;
             // The connection is closed when it is dropped.
-            let connection = Connection::new(database, link);
+            let connection = Connection::new(database, owner);
             if is_same { Ok(connection) } else { Err(gone()) }
         }
         Ok(None) => Err(gone()),
@@ -256,7 +258,7 @@ async fn open_again(name: String, identity: String, link: Weak<Link>) -> Result<
     }
 }
 
-impl fmt::Debug for Link {
+impl fmt::Debug for Database {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Link").field("name", &self.name).finish_non_exhaustive()
     }

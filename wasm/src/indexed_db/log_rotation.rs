@@ -29,28 +29,28 @@ use wasm_bindgen::{JsCast, JsValue, closure::Closure};
 use wasm_bindgen_futures::spawn_local;
 use web_sys::{IdbDatabase, IdbObjectStore};
 
-use super::{durability, failed, opening, outcome, started};
+use super::{begin_transaction, durability, opening, request_result, storage_error};
 
 /// The shared database, whose name no store's database can have, and its object store. It contains
 /// the marks, each under a random name, and temporarily the filler.
 const DATABASE: &str = "gossipstore";
 const MARKS: &str = "upkeep";
 
-/// A mark is set after this many writes in a row, each within `SOON_MS` of the previous one.
+/// A mark is set after this many writes in a row, each within `BURST_GAP_MS` of the previous one.
 /// Occasional writes by a user stay below that, and a kill seldom hits one of them unless the disk
 /// is slow.
-const MANY: u32 = 16;
-const SOON_MS: f64 = 250.0;
+const BURST_WRITES: u32 = 16;
+const BURST_GAP_MS: f64 = 250.0;
 
 /// The pause without writes after which the mark is removed.
-const REST: Duration = Duration::from_millis(1_500);
+const IDLE_AFTER: Duration = Duration::from_millis(1_500);
 
-/// The size of a filler record, and their number: `FILLED` rounds of `FILLERS` records. Together
-/// they are a little more than LevelDB needs to begin a new log. Larger records would not help,
-/// because Chromium puts them into files of their own.
+/// The size of a filler record, and their number: `FILLER_ROUNDS` rounds of `FILLERS_PER_ROUND`
+/// records. Together they are a little more than LevelDB needs to begin a new log. Larger records
+/// would not help, because Chromium puts them into files of their own.
 const FILLER_BYTES: u32 = 32 * 1024;
-const FILLERS: u32 = 16;
-const FILLED: u32 = 9;
+const FILLERS_PER_ROUND: u32 = 16;
+const FILLER_ROUNDS: u32 = 9;
 
 /// Makes LevelDB begin a new log when one store requires it.
 #[derive(Debug)]
@@ -62,10 +62,9 @@ struct State {
     shared: RefCell<Option<Shared>>,
     mark: String,
     /// The time of the last write, in milliseconds since 1970.
-    last: Cell<f64>,
-    /// The number of writes in the current row.
-    row: Cell<u32>,
-    is_restless: Cell<bool>,
+    last_write_ms: Cell<f64>,
+    burst_writes: Cell<u32>,
+    is_marked: Cell<bool>,
 }
 
 /// The database that all stores share.
@@ -73,7 +72,7 @@ struct State {
 struct Shared {
     database: IdbDatabase,
     /// Closes the database when another tab wants to delete it.
-    _given_up: Closure<dyn FnMut()>,
+    _on_version_change: Closure<dyn FnMut()>,
 }
 
 impl LogRotation {
@@ -83,14 +82,14 @@ impl LogRotation {
             let state = Rc::new(State {
                 shared: RefCell::default(),
                 mark: format!("{:x}", (Math::random() * (1_u64 << 52) as f64) as u64),
-                last: Cell::default(),
-                row: Cell::default(),
-                is_restless: Cell::new(false),
+                last_write_ms: Cell::default(),
+                burst_writes: Cell::default(),
+                is_marked: Cell::new(false),
             });
-            let waiting = Rc::downgrade(&state);
+            let weak_state = Rc::downgrade(&state);
             spawn_local(async move {
                 // A failure leaves the log as it is, which is rarely harmful.
-                if let Err(error) = prepare(waiting).await {
+                if let Err(error) = prepare(weak_state).await {
                     tracing::debug!(%error, "could not start a new log");
                 }
             });
@@ -99,16 +98,18 @@ impl LogRotation {
     }
 
     /// Counts a write that is about to begin, and sets the mark if there are many in a row.
-    pub(super) fn writes(&self) {
+    pub(super) fn on_write(&self) {
         let state = &self.0;
         let now = Date::now();
-        let is_soon = now - state.last.replace(now) < SOON_MS;
-        state
-            .row
-            .set(if is_soon { state.row.get().saturating_add(1) } else { 1 });
-        if state.row.get() >= MANY && !state.is_restless.replace(true) {
-            state.say();
-            spawn_local(until_rest(Rc::downgrade(state)));
+        let is_in_burst = now - state.last_write_ms.replace(now) < BURST_GAP_MS;
+        state.burst_writes.set(if is_in_burst {
+            state.burst_writes.get().saturating_add(1)
+        } else {
+            1
+        });
+        if state.burst_writes.get() >= BURST_WRITES && !state.is_marked.replace(true) {
+            state.set_mark();
+            spawn_local(renew_mark_until_idle(Rc::downgrade(state)));
         }
     }
 }
@@ -116,7 +117,7 @@ impl LogRotation {
 impl Drop for LogRotation {
     /// Removes the mark, because the store writes nothing more.
     fn drop(&mut self) {
-        self.0.rest();
+        self.0.clear_mark();
     }
 }
 
@@ -128,37 +129,37 @@ async fn prepare(state: Weak<State>) -> Result<(), StorageError> {
         database.close();
         return Ok(());
     };
-    let given_up = {
+    let on_version_change = {
         let database = database.clone();
         Closure::<dyn FnMut()>::new(move || database.close())
     };
-    database.set_onversionchange(Some(given_up.as_ref().unchecked_ref()));
+    database.set_onversionchange(Some(on_version_change.as_ref().unchecked_ref()));
     *state.shared.borrow_mut() = Some(Shared {
         database,
-        _given_up: given_up,
+        _on_version_change: on_version_change,
     });
-    let asked = state.ask("readonly", IdbObjectStore::get_all_keys)?;
-    if state.is_restless.get() {
-        state.say();
+    let result = state.request("readonly", IdbObjectStore::get_all_keys)?;
+    if state.is_marked.get() {
+        state.set_mark();
     }
-    let marks = Array::from(&outcome(asked).await?);
+    let marks = Array::from(&request_result(result).await?);
     if marks.length() == 0 {
         return Ok(());
     }
     let filler = Uint8Array::new_with_length(FILLER_BYTES);
-    for round in 0..FILLED {
-        let filled = state.ask("readwrite", |store| {
-            for n in round * FILLERS..(round + 1) * FILLERS {
+    for round in 0..FILLER_ROUNDS {
+        let filled = state.request("readwrite", |store| {
+            for n in round * FILLERS_PER_ROUND..(round + 1) * FILLERS_PER_ROUND {
                 store.put_with_key(&filler, &n.into())?;
             }
             // Requests are answered in order, so this one is answered after the writes.
             store.count()
         })?;
-        outcome(filled).await?;
+        request_result(filled).await?;
     }
     // Removes all marks, too. Stores that are writing at this moment set theirs again.
-    state.ask("readwrite", |store| {
-        let fillers = (0..FILLED * FILLERS).map(JsValue::from);
+    state.request("readwrite", |store| {
+        let fillers = (0..FILLER_ROUNDS * FILLERS_PER_ROUND).map(JsValue::from);
         fillers
             .chain(marks.iter())
             .try_for_each(|key| store.delete(&key).map(|_| ()))
@@ -166,48 +167,52 @@ async fn prepare(state: Weak<State>) -> Result<(), StorageError> {
 }
 
 /// Renews the mark until the store pauses, and then removes it.
-async fn until_rest(state: Weak<State>) {
+async fn renew_mark_until_idle(state: Weak<State>) {
     loop {
-        Delay::new(REST).await;
-        let Some(state) = state.upgrade().filter(|state| state.is_restless.get()) else {
+        Delay::new(IDLE_AFTER).await;
+        let Some(state) = state.upgrade().filter(|state| state.is_marked.get()) else {
             return;
         };
-        if Date::now() - state.last.get() >= REST.as_millis() as f64 {
-            state.rest();
+        if Date::now() - state.last_write_ms.get() >= IDLE_AFTER.as_millis() as f64 {
+            state.clear_mark();
             return;
         }
-        state.say();
+        state.set_mark();
     }
 }
 
 impl State {
     /// Sets the mark before more is written.
-    fn say(&self) {
+    fn set_mark(&self) {
         // Fails if the database has been closed. Then there is nothing to protect.
-        let _ = self.ask("readwrite", |store| {
+        let _ = self.request("readwrite", |store| {
             store.put_with_key(&true.into(), &(&*self.mark).into()).map(|_| ())
         });
     }
 
-    fn rest(&self) {
-        if self.is_restless.replace(false) {
-            // May fail for the same reason as in `say`.
-            let _ = self.ask("readwrite", |store| store.delete(&(&*self.mark).into()).map(|_| ()));
+    fn clear_mark(&self) {
+        if self.is_marked.replace(false) {
+            // May fail for the same reason as in `set_mark`.
+            let _ = self.request("readwrite", |store| store.delete(&(&*self.mark).into()).map(|_| ()));
         }
     }
 
     /// Makes a request to the object store, in a transaction of its own. The durability is relaxed:
     /// data that was handed to the operating system survives a killed browser.
-    fn ask<T>(&self, mode: &str, ask: impl FnOnce(&IdbObjectStore) -> Result<T, JsValue>) -> Result<T, StorageError> {
+    fn request<T>(
+        &self,
+        mode: &str,
+        request: impl FnOnce(&IdbObjectStore) -> Result<T, JsValue>,
+    ) -> Result<T, StorageError> {
         let shared = self.shared.borrow();
         let Some(Shared { database, .. }) = &*shared else {
             let reason = "the shared database is not open yet".into();
             return Err(StorageError::Failed { reason });
         };
-        let (begun, store) = started(database, &MARKS.into(), &mode.into(), &durability("relaxed"))?;
-        let asked = ask(&store).map_err(|error| failed(&error));
-        begun.end();
-        asked
+        let (raw, store) = begin_transaction(database, &MARKS.into(), &mode.into(), &durability("relaxed"))?;
+        let result = request(&store).map_err(|error| storage_error(&error));
+        raw.end();
+        result
     }
 }
 

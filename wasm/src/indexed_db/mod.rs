@@ -36,19 +36,19 @@ use web_sys::{
 };
 
 pub use self::opening::Creation;
-use self::{database::Link, log_rotation::LogRotation, opening::Opened, pending_write::Writing};
+use self::{database::Database, log_rotation::LogRotation, opening::Opened, pending_write::PendingWrite};
 use crate::{error::message_of, listener::first_of};
 
 /// The object store of the records.
 const RECORDS: &str = "records";
 
 /// The name of the browser's error for a full disk or quota.
-const FULL: &str = "QuotaExceededError";
+const QUOTA_ERROR_NAME: &str = "QuotaExceededError";
 
 /// How many records are read in one call. The first number is small, because the length of the
 /// records is unknown and the first ones are needed soon.
-const READ_FIRST: usize = 8;
-const READ_MAX: usize = 512;
+const READ_COUNT_INITIAL: usize = 8;
+const READ_COUNT_MAX: usize = 512;
 
 /// Bindings that web-sys has only behind its flag for unstable APIs. All browsers have supported
 /// the options since 2024, and older ones ignore them. The parameters are `JsValue`, because a
@@ -56,23 +56,28 @@ const READ_MAX: usize = 512;
 #[wasm_bindgen]
 extern "C" {
     #[wasm_bindgen(extends = IdbDatabase)]
-    type Database;
+    type RawDatabase;
 
     #[wasm_bindgen(method, catch, js_name = transaction)]
-    fn transact(this: &Database, stores: &JsValue, mode: &JsValue, options: &JsValue) -> Result<Begun, JsValue>;
+    fn transact(
+        this: &RawDatabase,
+        stores: &JsValue,
+        mode: &JsValue,
+        options: &JsValue,
+    ) -> Result<RawTransaction, JsValue>;
 
     #[wasm_bindgen(extends = IdbTransaction)]
     #[derive(Clone, Debug)]
-    type Begun;
+    type RawTransaction;
 
     #[wasm_bindgen(method, catch, js_name = objectStore)]
-    fn object_store(this: &Begun, name: &JsValue) -> Result<IdbObjectStore, JsValue>;
+    fn object_store(this: &RawTransaction, name: &JsValue) -> Result<IdbObjectStore, JsValue>;
 
     #[wasm_bindgen(method, catch)]
-    fn commit(this: &Begun) -> Result<(), JsValue>;
+    fn commit(this: &RawTransaction) -> Result<(), JsValue>;
 }
 
-impl Begun {
+impl RawTransaction {
     /// Tells the browser that all requests are made. The transaction then commits even if this page
     /// is frozen or closed.
     fn end(&self) {
@@ -85,12 +90,12 @@ impl Begun {
 /// elsewhere on which one writes.
 #[derive(Debug)]
 pub struct IndexedDb {
-    link: Rc<Link>,
-    reading: JsValue,
-    writing: JsValue,
+    database: Rc<Database>,
+    read_mode: JsValue,
+    write_mode: JsValue,
     /// How many records the next call reads.
     count: Rc<Cell<usize>>,
-    endings: Endings,
+    completion: CompletionListener,
     log_rotation: Option<LogRotation>,
     creation: Option<Creation>,
 }
@@ -125,11 +130,11 @@ impl IndexedDb {
         Self {
             log_rotation: LogRotation::begin(),
             creation,
-            link: Link::new(name, RECORDS, database),
-            reading: "readonly".into(),
-            writing: "readwrite".into(),
-            count: Rc::new(Cell::new(READ_FIRST)),
-            endings: Endings::new(),
+            database: Database::new(name, RECORDS, database),
+            read_mode: "readonly".into(),
+            write_mode: "readwrite".into(),
+            count: Rc::new(Cell::new(READ_COUNT_INITIAL)),
+            completion: CompletionListener::new(),
         }
     }
 
@@ -144,13 +149,13 @@ impl IndexedDb {
     /// If the browser refuses it.
     pub async fn delete(store: &str) -> Result<(), StorageError> {
         let request = factory()?.delete_database(&Self::name_of(store));
-        let request: IdbOpenDbRequest = request.map_err(|error| failed(&error))?;
-        outcome(request.into()).await.map(|_| ())
+        let request: IdbOpenDbRequest = request.map_err(|error| storage_error(&error))?;
+        request_result(request.into()).await.map(|_| ())
     }
 }
 
 /// Requests the next records after a key.
-fn ask_next(records: &IdbObjectStore, after: Option<&[u8]>, count: usize) -> Result<[IdbRequest; 2], JsValue> {
+fn request_next(records: &IdbObjectStore, after: Option<&[u8]>, count: usize) -> Result<[IdbRequest; 2], JsValue> {
     let count = u32::try_from(count).unwrap_or(u32::MAX);
     let range = match after {
         Some(key) => IdbKeyRange::lower_bound_with_open(&bytes_to_js(key), true)?.into(),
@@ -163,30 +168,31 @@ fn ask_next(records: &IdbObjectStore, after: Option<&[u8]>, count: usize) -> Res
 }
 
 /// Requests the last record at or before a key.
-fn ask_last(records: &IdbObjectStore, upto: &[u8]) -> Result<IdbRequest, JsValue> {
+fn request_last(records: &IdbObjectStore, upto: &[u8]) -> Result<IdbRequest, JsValue> {
     let range = IdbKeyRange::upper_bound(&bytes_to_js(upto))?;
     records.open_cursor_with_range_and_direction(&range, IdbCursorDirection::Prev)
 }
 
 /// Returns the options for a transaction with this durability.
-fn durability(how: &str) -> JsValue {
+fn durability(level: &str) -> JsValue {
     let options = js_sys::Object::new();
     // Setting a property of a new object cannot fail.
-    let _ = Reflect::set(&options, &"durability".into(), &how.into());
+    let _ = Reflect::set(&options, &"durability".into(), &level.into());
     options.into()
 }
 
-/// Begins a transaction on one object store.
-fn started(
+fn begin_transaction(
     database: &IdbDatabase,
     name: &JsValue,
     mode: &JsValue,
     options: &JsValue,
-) -> Result<(Begun, IdbObjectStore), StorageError> {
-    let database: &Database = database.unchecked_ref();
-    let begun = database.transact(name, mode, options).map_err(|error| failed(&error))?;
-    let store = begun.object_store(name).map_err(|error| failed(&error))?;
-    Ok((begun, store))
+) -> Result<(RawTransaction, IdbObjectStore), StorageError> {
+    let database: &RawDatabase = database.unchecked_ref();
+    let raw = database
+        .transact(name, mode, options)
+        .map_err(|error| storage_error(&error))?;
+    let store = raw.object_store(name).map_err(|error| storage_error(&error))?;
+    Ok((raw, store))
 }
 
 impl Storage for IndexedDb {
@@ -196,9 +202,9 @@ impl Storage for IndexedDb {
 
     fn read(&mut self, after: Option<&[u8]>) -> Pending<Result<Vec<Record>, StorageError>> {
         let (after, count) = (after.map(<[u8]>::to_vec), Rc::clone(&self.count));
-        let read = self.link.read(&self.reading, move |records| {
-            let [keys, values] = ask_next(records, after.as_deref(), count.get())?;
-            Ok(try_join(outcome(keys), outcome(values)))
+        let read = self.database.read(&self.read_mode, move |records| {
+            let [keys, values] = request_next(records, after.as_deref(), count.get())?;
+            Ok(try_join(request_result(keys), request_result(values)))
         });
         let count = Rc::clone(&self.count);
         Box::pin(async move {
@@ -210,7 +216,7 @@ impl Storage for IndexedDb {
             let read: usize = records.iter().map(|(key, record)| key.len() + record.len()).sum();
             let fitting = (records.len() * READ_BYTES).checked_div(read);
             if let Some(fitting) = fitting.filter(|_| records.len() == count.get()) {
-                count.set(fitting.clamp(1, READ_MAX.min(2 * count.get())));
+                count.set(fitting.clamp(1, READ_COUNT_MAX.min(2 * count.get())));
             }
             Ok(records)
         })
@@ -218,59 +224,59 @@ impl Storage for IndexedDb {
 
     fn write(&mut self, transaction: Arc<Transaction>) -> Pending<Result<(), StorageError>> {
         if let Some(log_rotation) = &self.log_rotation {
-            log_rotation.writes();
+            log_rotation.on_write();
         }
-        let connection = match self.link.connected() {
+        let connection = match self.database.connected() {
             Ok(connection) => connection,
             Err(error) => return Box::pin(ready(Err(error))),
         };
-        let begin = || self.link.begin(&connection, &self.writing);
-        let begun = Writing::begin(begin, transaction);
-        let ended = begun.map(|writing| self.endings.of(writing));
-        let link = Rc::clone(&self.link);
+        let begin = || self.database.begin(&connection, &self.write_mode);
+        let write = PendingWrite::begin(begin, transaction);
+        let completed = write.map(|writing| self.completion.watch(writing));
+        let database = Rc::clone(&self.database);
         Box::pin(async move {
-            let written = connection.answer(ended).await;
-            written.map_err(|error| link.failed(&connection, error))
+            let written = connection.wait_for(completed).await;
+            written.map_err(|error| database.on_request_failed(&connection, error))
         })
     }
 
     fn reader(&self) -> Box<dyn StorageReader> {
         Box::new(Reader {
-            link: Rc::clone(&self.link),
-            reading: self.reading.clone(),
+            database: Rc::clone(&self.database),
+            read_mode: self.read_mode.clone(),
         })
     }
 
     fn lost(&mut self) -> Pending<StorageError> {
-        self.link.lost()
+        self.database.lost()
     }
 }
 
 /// Reads single records.
 #[derive(Debug)]
 struct Reader {
-    link: Rc<Link>,
-    reading: JsValue,
+    database: Rc<Database>,
+    read_mode: JsValue,
 }
 
 impl StorageReader for Reader {
     fn last(&self, upto: &[u8]) -> Pending<Result<Option<Record>, StorageError>> {
         let upto = upto.to_vec();
-        let read = self
-            .link
-            .read(&self.reading, move |records| ask_last(records, &upto).map(outcome));
+        let read = self.database.read(&self.read_mode, move |records| {
+            request_last(records, &upto).map(request_result)
+        });
         Box::pin(async move {
             // The cursor is null if there is no record.
             let cursor = read.await?.dyn_into::<IdbCursorWithValue>().ok();
             let record = cursor.map(|cursor| Ok((bytes_of(&cursor.key()?), bytes_of(&cursor.value()?))));
-            record.transpose().map_err(|error: JsValue| failed(&error))
+            record.transpose().map_err(|error: JsValue| storage_error(&error))
         })
     }
 }
 
 fn factory() -> Result<IdbFactory, StorageError> {
-    let here = Reflect::get(&js_sys::global(), &"indexedDB".into());
-    let factory = here.ok().and_then(|factory| factory.dyn_into::<IdbFactory>().ok());
+    let global = Reflect::get(&js_sys::global(), &"indexedDB".into());
+    let factory = global.ok().and_then(|factory| factory.dyn_into::<IdbFactory>().ok());
     factory.ok_or_else(|| StorageError::Failed {
         reason: "there is no IndexedDB here".into(),
     })
@@ -286,13 +292,13 @@ fn bytes_to_js(bytes: &[u8]) -> JsValue {
 
 /// Returns the result of a request. The listeners are added at once, even if the future is polled
 /// later.
-fn outcome(request: IdbRequest) -> impl Future<Output = Result<JsValue, StorageError>> {
-    let (ended, listeners) = first_of(&request, ["success", "error"]);
+fn request_result(request: IdbRequest) -> impl Future<Output = Result<JsValue, StorageError>> {
+    let (completed, listeners) = first_of(&request, ["success", "error"]);
     async move {
         let _listeners = listeners;
-        match ended.await {
-            Ok("success") => request.result().map_err(|error| failed(&error)),
-            _ => Err(refused(request.error().ok().flatten()).await),
+        match completed.await {
+            Ok("success") => request.result().map_err(|error| storage_error(&error)),
+            _ => Err(request_error(request.error().ok().flatten()).await),
         }
     }
 }
@@ -301,26 +307,26 @@ fn outcome(request: IdbRequest) -> impl Future<Output = Result<JsValue, StorageE
 /// closures are created once: creating a function that the browser can call costs as much as a
 /// request.
 #[derive(Debug)]
-struct Endings {
-    tell: Rc<RefCell<Option<oneshot::Sender<bool>>>>,
+struct CompletionListener {
+    sender: Rc<RefCell<Option<oneshot::Sender<bool>>>>,
     complete: Closure<dyn FnMut()>,
     abort: Closure<dyn FnMut()>,
     /// The error of the first request that failed, which is why the transaction aborts. After
     /// `commit`, WebKit reports the reason only on that request.
     reason: Rc<RefCell<Option<DomException>>>,
     error: Closure<dyn FnMut(JsValue)>,
-    under_way: Option<Begun>,
+    current: Option<RawTransaction>,
 }
 
-impl Endings {
+impl CompletionListener {
     fn new() -> Self {
-        let tell = Rc::new(RefCell::new(None::<oneshot::Sender<bool>>));
-        let hear = |is_complete| {
-            let tell = Rc::clone(&tell);
+        let sender = Rc::new(RefCell::new(None::<oneshot::Sender<bool>>));
+        let listener = |is_complete| {
+            let sender = Rc::clone(&sender);
             Closure::<dyn FnMut()>::new(move || {
-                if let Some(tell) = tell.borrow_mut().take() {
+                if let Some(sender) = sender.borrow_mut().take() {
                     // Fails only if the receiver was dropped.
-                    let _ = tell.send(is_complete);
+                    let _ = sender.send(is_complete);
                 }
             })
         };
@@ -337,36 +343,36 @@ impl Endings {
             })
         };
         Self {
-            complete: hear(true),
-            abort: hear(false),
+            complete: listener(true),
+            abort: listener(false),
             reason,
             error,
-            under_way: None,
-            tell,
+            current: None,
+            sender,
         }
     }
 
     /// Resolves with the result of a transaction. The listeners are set at once, even if the future
     /// is polled later.
-    fn of(&mut self, writing: Rc<Writing>) -> impl Future<Output = Result<(), StorageError>> + use<> {
-        let (tell, told) = oneshot::channel();
-        let begun = writing.begun();
-        *self.tell.borrow_mut() = Some(tell);
+    fn watch(&mut self, writing: Rc<PendingWrite>) -> impl Future<Output = Result<(), StorageError>> + use<> {
+        let (sender, receiver) = oneshot::channel();
+        let raw = writing.raw();
+        *self.sender.borrow_mut() = Some(sender);
         *self.reason.borrow_mut() = None;
-        self.under_way = Some(begun.clone());
-        begun.set_oncomplete(Some(self.complete.as_ref().unchecked_ref()));
-        begun.set_onabort(Some(self.abort.as_ref().unchecked_ref()));
-        begun.set_onerror(Some(self.error.as_ref().unchecked_ref()));
+        self.current = Some(raw.clone());
+        raw.set_oncomplete(Some(self.complete.as_ref().unchecked_ref()));
+        raw.set_onabort(Some(self.abort.as_ref().unchecked_ref()));
+        raw.set_onerror(Some(self.error.as_ref().unchecked_ref()));
         let reason = Rc::clone(&self.reason);
         async move {
-            if let Ok(true) = told.await {
+            if let Ok(true) = receiver.await {
                 return Ok(());
             }
             Err(match writing.failure() {
                 Some(failure) => failure,
                 None => {
-                    let reason = reason.take().or_else(|| writing.begun().error());
-                    refused(reason).await
+                    let reason = reason.take().or_else(|| writing.raw().error());
+                    request_error(reason).await
                 }
             })
         }
@@ -379,37 +385,37 @@ fn error_of(event: &JsValue) -> Option<DomException> {
     request.dyn_ref::<IdbRequest>()?.error().ok()?
 }
 
-impl Drop for Endings {
+impl Drop for CompletionListener {
     fn drop(&mut self) {
-        if let Some(begun) = &self.under_way {
-            begun.set_oncomplete(None);
-            begun.set_onabort(None);
-            begun.set_onerror(None);
+        if let Some(raw) = &self.current {
+            raw.set_oncomplete(None);
+            raw.set_onabort(None);
+            raw.set_onerror(None);
         }
     }
 }
 
 /// Converts an exception of the browser.
-fn failed(error: &JsValue) -> StorageError {
-    let words = match error.dyn_ref::<DomException>() {
-        Some(error) if error.name() == FULL => {
+fn storage_error(error: &JsValue) -> StorageError {
+    let reason = match error.dyn_ref::<DomException>() {
+        Some(error) if error.name() == QUOTA_ERROR_NAME => {
             let (used, quota) = (None, None);
             return StorageError::Full { used, quota };
         }
         Some(error) => format!("{}: {}", error.name(), error.message()),
         None => message_of(error),
     };
-    StorageError::Failed { reason: words }
+    StorageError::Failed { reason }
 }
 
 /// Converts the error of a failed request or an aborted transaction.
-async fn refused(error: Option<DomException>) -> StorageError {
+async fn request_error(error: Option<DomException>) -> StorageError {
     match error {
-        Some(error) if error.name() == FULL => {
+        Some(error) if error.name() == QUOTA_ERROR_NAME => {
             let (used, quota) = estimate().await.unzip();
             StorageError::Full { used, quota }
         }
-        Some(error) => failed(&error),
+        Some(error) => storage_error(&error),
         None => StorageError::Failed {
             reason: "the browser aborted it without giving a reason".into(),
         },
@@ -424,9 +430,9 @@ pub(crate) async fn estimate() -> Option<(u64, u64)> {
     };
     let navigator = property(&js_sys::global(), "navigator")?;
     let storage = property(&navigator, "storage")?;
-    let ask: Function = property(&storage, "estimate")?.dyn_into().ok()?;
-    let asked: Promise = ask.call0(&storage).ok()?.dyn_into().ok()?;
-    let answer = JsFuture::from(asked).await.ok()?;
-    let number = |name| Some(property(&answer, name)?.as_f64()? as u64);
+    let estimate: Function = property(&storage, "estimate")?.dyn_into().ok()?;
+    let promise: Promise = estimate.call0(&storage).ok()?.dyn_into().ok()?;
+    let result = JsFuture::from(promise).await.ok()?;
+    let number = |name| Some(property(&result, name)?.as_f64()? as u64);
     Some((number("usage")?, number("quota")?))
 }

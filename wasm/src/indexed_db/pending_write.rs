@@ -1,7 +1,7 @@
 //! Writes a transaction to a database.
 //!
-//! A long transaction is requested in pieces, each in a task of its own: the browser copies the
-//! data of each request, and copying everything at once would block the page. Until the last piece
+//! A long transaction is requested in chunks, each in a task of its own: the browser copies the
+//! data of each request, and copying everything at once would block the page. Until the last chunk
 //! is requested, the transaction stays open and blocks others. So a short one, as nearly all are,
 //! is requested at once and told to commit.
 
@@ -18,163 +18,164 @@ use js_sys::Reflect;
 use wasm_bindgen::{JsCast as _, JsValue, closure::Closure};
 use web_sys::{IdbObjectStore, IdbRequest};
 
-use super::{Begun, bytes_to_js, failed};
+use super::{RawTransaction, bytes_to_js, storage_error};
 
 /// How many bytes are requested in one task, unless a single record is longer. Takes a few
 /// milliseconds.
-const PIECE_BYTES: usize = 1024 * 1024;
+const CHUNK_BYTES: usize = 1024 * 1024;
 
 /// A request of a few bytes takes as long as copying this many bytes.
-const REQUEST_AS_BYTES: usize = 1024;
+const REQUEST_COST_BYTES: usize = 1024;
 
 /// A transaction that has begun. It is aborted if this is dropped before all requests are made.
 #[derive(Debug)]
-pub(super) struct Writing {
+pub(super) struct PendingWrite {
     transaction: Arc<Transaction>,
-    begun: Begun,
+    raw: RawTransaction,
     records: IdbObjectStore,
-    course: RefCell<Course>,
+    progress: RefCell<Progress>,
     this: Weak<Self>,
-    /// Requests the next piece when the previous one is done.
+    /// Requests the next chunk when the previous one is done.
     next: OnceCell<Closure<dyn FnMut()>>,
 }
 
 /// The progress of the transaction.
 #[derive(Debug, Default)]
-struct Course {
-    /// The last request of the current piece, and its key, if more pieces follow.
+struct Progress {
+    /// The last request of the current chunk, and its key, if more chunks follow.
     last: Option<(IdbRequest, Vec<u8>)>,
-    is_asked: bool,
+    is_fully_requested: bool,
     /// The request that adds the guard. It fails if a record exists under the guard's key.
-    guarding: Option<IdbRequest>,
+    guard_request: Option<IdbRequest>,
     failure: Option<StorageError>,
 }
 
 /// The requests of one task, with their data already converted for the browser: that takes time, so
 /// it is done before the transaction begins to block others.
-struct Piece {
+struct Chunk {
     changes: Vec<(JsValue, Option<JsValue>)>,
-    /// The last key of this piece, if more pieces follow.
+    /// The last key of this chunk, if more chunks follow.
     upto: Option<Vec<u8>>,
-    /// The guard's key and record, in the piece that adds the guard. Without a record, the guard is
+    /// The guard's key and record, in the chunk that adds the guard. Without a record, the guard is
     /// deleted again.
     guard: Option<(JsValue, Option<JsValue>)>,
 }
 
-impl Writing {
+impl PendingWrite {
     pub(super) fn begin(
-        begin: impl FnOnce() -> Result<(Begun, IdbObjectStore), StorageError>,
+        begin: impl FnOnce() -> Result<(RawTransaction, IdbObjectStore), StorageError>,
         transaction: Arc<Transaction>,
     ) -> Result<Rc<Self>, StorageError> {
-        let first = Piece::behind(None, &transaction);
+        let first = Chunk::after(None, &transaction);
         // The transaction blocks others until all requests are made, so nothing else is done in
         // between.
-        let (begun, records) = begin()?;
+        let (raw, records) = begin()?;
         let writing = Rc::new_cyclic(|this| Self {
             transaction,
-            begun,
+            raw,
             records,
-            course: RefCell::default(),
+            progress: RefCell::default(),
             this: Weak::clone(this),
             next: OnceCell::new(),
         });
-        writing.ask(&first);
+        writing.request(&first);
         Ok(writing)
     }
 
-    pub(super) fn begun(&self) -> &Begun {
-        &self.begun
+    pub(super) fn raw(&self) -> &RawTransaction {
+        &self.raw
     }
 
     /// Returns why the transaction was aborted, as far as that is known here.
     pub(super) fn failure(&self) -> Option<StorageError> {
-        let course = &mut *self.course.borrow_mut();
+        let progress = &mut *self.progress.borrow_mut();
         // Firefox reports the reason only on the request; the transaction itself only says that it
         // was aborted.
-        let guarding = course
-            .guarding
+        let guard_request = progress
+            .guard_request
             .take()
-            .and_then(|guarding| guarding.error().ok().flatten());
-        let is_superseded = guarding.is_some_and(|error| error.name() == "ConstraintError");
+            .and_then(|guard_request| guard_request.error().ok().flatten());
+        let is_superseded = guard_request.is_some_and(|error| error.name() == "ConstraintError");
         let superseded = is_superseded.then_some(StorageError::Superseded);
-        superseded.or_else(|| course.failure.take())
+        superseded.or_else(|| progress.failure.take())
     }
 
-    fn ask(&self, piece: &Piece) {
-        if let Err(error) = self.try_ask(piece) {
-            self.course.borrow_mut().failure = Some(failed(&error));
+    fn request(&self, chunk: &Chunk) {
+        if let Err(error) = self.try_request(chunk) {
+            self.progress.borrow_mut().failure = Some(storage_error(&error));
             // Fails only if the transaction has already ended.
-            let _ = self.begun.abort();
+            let _ = self.raw.abort();
         }
     }
 
-    fn try_ask(&self, piece: &Piece) -> Result<(), JsValue> {
-        let course = &mut *self.course.borrow_mut();
-        if let Some((key, None)) = &piece.guard {
-            course.guarding = Some(self.records.add_with_key(key, key)?);
+    fn try_request(&self, chunk: &Chunk) -> Result<(), JsValue> {
+        let progress = &mut *self.progress.borrow_mut();
+        if let Some((key, None)) = &chunk.guard {
+            progress.guard_request = Some(self.records.add_with_key(key, key)?);
             self.records.delete(key)?;
         }
         let mut last = None;
-        for (key, change) in &piece.changes {
+        for (key, change) in &chunk.changes {
             last = Some(match change {
                 Some(record) => self.records.put_with_key(record, key)?,
                 None => self.records.delete(key)?,
             });
         }
-        if let Some((request, upto)) = last.zip(piece.upto.clone()) {
-            let next = self.next.get_or_init(|| self.go_on());
+        if let Some((request, upto)) = last.zip(chunk.upto.clone()) {
+            let next = self.next.get_or_init(|| self.next_chunk_callback());
             request.set_onsuccess(Some(next.as_ref().unchecked_ref()));
-            course.last = Some((request, upto));
+            progress.last = Some((request, upto));
             return Ok(());
         }
-        if let Some((key, Some(record))) = &piece.guard {
-            course.guarding = Some(self.records.add_with_key(record, key)?);
+        if let Some((key, Some(record))) = &chunk.guard {
+            progress.guard_request = Some(self.records.add_with_key(record, key)?);
         }
-        course.is_asked = true;
-        if heeds_errors_while_committing() || may_end_heedlessly(&self.transaction) && self.next.get().is_none() {
-            self.begun.end();
+        progress.is_fully_requested = true;
+        if aborts_on_error_after_commit() || only_last_request_can_fail(&self.transaction) && self.next.get().is_none()
+        {
+            self.raw.end();
         }
         Ok(())
     }
 
-    fn go_on(&self) -> Closure<dyn FnMut()> {
+    fn next_chunk_callback(&self) -> Closure<dyn FnMut()> {
         let this = Weak::clone(&self.this);
         Closure::new(move || {
             if let Some(this) = this.upgrade() {
-                let last = this.course.borrow_mut().last.take();
+                let last = this.progress.borrow_mut().last.take();
                 if let Some((_, upto)) = last {
-                    this.ask(&Piece::behind(Some(&upto), &this.transaction));
+                    this.request(&Chunk::after(Some(&upto), &this.transaction));
                 }
             }
         })
     }
 }
 
-impl Drop for Writing {
+impl Drop for PendingWrite {
     fn drop(&mut self) {
-        let course = self.course.get_mut();
-        if let Some((request, _)) = &course.last {
+        let progress = self.progress.get_mut();
+        if let Some((request, _)) = &progress.last {
             request.set_onsuccess(None);
         }
         // Nobody waits for the result any longer.
-        self.begun.set_oncomplete(None);
-        self.begun.set_onabort(None);
-        self.begun.set_onerror(None);
-        if !course.is_asked {
+        self.raw.set_oncomplete(None);
+        self.raw.set_onabort(None);
+        self.raw.set_onerror(None);
+        if !progress.is_fully_requested {
             // Otherwise the browser would commit the requests that were made, without the rest.
             // Fails only if the transaction has already ended.
-            let _ = self.begun.abort();
+            let _ = self.raw.abort();
         }
     }
 }
 
-impl Piece {
-    /// Returns the piece that follows a key, or the first piece.
-    fn behind(key: Option<&[u8]>, transaction: &Transaction) -> Self {
+impl Chunk {
+    /// Returns the chunk that follows a key, or the first chunk.
+    fn after(key: Option<&[u8]>, transaction: &Transaction) -> Self {
         let Transaction { changes, guard } = transaction;
         let guard = guard.as_deref();
         let to_js = |bytes: &Option<Vec<u8>>| bytes.as_deref().map(bytes_to_js);
-        let mut piece = Self {
+        let mut chunk = Self {
             changes: Vec::new(),
             upto: None,
             guard: None,
@@ -185,24 +186,24 @@ impl Piece {
             if change.is_some() && guard == Some(key) {
                 continue;
             }
-            bytes += REQUEST_AS_BYTES + change.as_ref().map_or(0, Vec::len);
-            if bytes > PIECE_BYTES && upto.is_some() {
-                piece.upto = upto.map(<[u8]>::to_vec);
+            bytes += REQUEST_COST_BYTES + change.as_ref().map_or(0, Vec::len);
+            if bytes > CHUNK_BYTES && upto.is_some() {
+                chunk.upto = upto.map(<[u8]>::to_vec);
                 break;
             }
-            piece.changes.push((bytes_to_js(key), to_js(change)));
+            chunk.changes.push((bytes_to_js(key), to_js(change)));
             upto = Some(&key[..]);
         }
         // A guard whose record stays is added last. A guard without a record is added and deleted
         // again first.
-        let is_asked = match guards_by_record(transaction) {
-            true => piece.upto.is_none(),
+        let includes_guard = match guards_by_record(transaction) {
+            true => chunk.upto.is_none(),
             false => key.is_none(),
         };
-        if let Some(guard) = guard.filter(|_| is_asked) {
-            piece.guard = Some((bytes_to_js(guard), changes.get(guard).and_then(to_js)));
+        if let Some(guard) = guard.filter(|_| includes_guard) {
+            chunk.guard = Some((bytes_to_js(guard), changes.get(guard).and_then(to_js)));
         }
-        piece
+        chunk
     }
 }
 
@@ -213,7 +214,7 @@ fn guards_by_record(transaction: &Transaction) -> bool {
 }
 
 /// Returns whether only the last request can fail, provided that all are made at once.
-fn may_end_heedlessly(transaction: &Transaction) -> bool {
+fn only_last_request_can_fail(transaction: &Transaction) -> bool {
     transaction.guard.is_none() || guards_by_record(transaction)
 }
 
@@ -223,11 +224,11 @@ fn may_end_heedlessly(transaction: &Transaction) -> bool {
 /// Firefox aborts it only if the last request fails, unless `commit` is called in the handler of
 /// another request's result. Otherwise it commits the remaining requests, which the guard should
 /// have prevented. So in Firefox the guard is added last. If that is impossible, because no record
-/// stays under its key or because the requests are made in pieces, `commit` is not called, and the
+/// stays under its key or because the requests are made in chunks, `commit` is not called, and the
 /// transaction commits by itself a moment later.
 ///
 /// Firefox is detected by a class that only its engine has. Testing the behaviour itself would take
 /// two transactions at each opening.
-fn heeds_errors_while_committing() -> bool {
+fn aborts_on_error_after_commit() -> bool {
     !Reflect::has(&js_sys::global(), &"InternalError".into()).unwrap_or(false)
 }

@@ -51,11 +51,11 @@ pub struct WasmStore {
 #[derive(Debug)]
 struct Loading {
     /// Reads single keys. `None` when the store is loaded.
-    early: Rc<RefCell<Option<Rc<PartialStore>>>>,
+    partial: Rc<RefCell<Option<Rc<PartialStore>>>>,
     /// Resolves when the store is loaded.
     done: Promise,
     /// Whether another tab has taken the store over during loading.
-    is_over: Rc<Cell<bool>>,
+    is_superseded: Rc<Cell<bool>>,
 }
 
 #[wasm_bindgen]
@@ -80,40 +80,44 @@ impl WasmStore {
         }
     }
 
-    /// Returns a store that is still being loaded. `early` reads single keys until then.
+    /// Returns a store that is still being loaded. `partial` reads single keys until then.
     #[cfg(target_arch = "wasm32")]
-    pub(crate) fn load(early: PartialStore, opening: Opening, listener: Function, lost: Option<String>) -> Self {
+    pub(crate) fn load(partial: PartialStore, opening: Opening, listener: Function, lost: Option<String>) -> Self {
         let handle = Rc::new(OnceCell::new());
         let watched = WatchedPrefixes::default();
-        let early = Rc::new(RefCell::new(Some(Rc::new(early))));
-        let is_over = Rc::new(Cell::new(false));
+        let partial = Rc::new(RefCell::new(Some(Rc::new(partial))));
+        let is_superseded = Rc::new(Cell::new(false));
         let done = promise({
             let handle = Rc::clone(&handle);
             let watched = watched.clone();
-            let early = Rc::clone(&early);
-            let is_over = Rc::clone(&is_over);
+            let partial = Rc::clone(&partial);
+            let is_superseded = Rc::clone(&is_superseded);
             async move {
                 let (node, loaded) = opening.finish().await?;
-                if !is_over.get() {
+                if !is_superseded.get() {
                     run(node, &loaded, &watched, listener);
                 }
                 // Fails only if it is already set, and this runs once.
                 let _ = handle.set(loaded);
-                *early.borrow_mut() = None;
+                *partial.borrow_mut() = None;
                 Ok(JsValue::UNDEFINED)
             }
         });
         Self {
             handle,
-            loading: Some(Loading { early, done, is_over }),
+            loading: Some(Loading {
+                partial,
+                done,
+                is_superseded,
+            }),
             watched,
             lost,
             mailboxes: OnceCell::new(),
         }
     }
 
-    fn early(&self) -> Option<Rc<PartialStore>> {
-        self.loading.as_ref()?.early.borrow().clone()
+    fn partial(&self) -> Option<Rc<PartialStore>> {
+        self.loading.as_ref()?.partial.borrow().clone()
     }
 
     pub(crate) fn handle(&self) -> Result<&Handle, Failure> {
@@ -143,12 +147,12 @@ impl WasmStore {
     /// write.
     #[wasm_bindgen(js_name = getEarly)]
     pub fn get_early(&self, key: String) -> Result<Promise, Failure> {
-        let key = convert::checked(&key)?;
-        let early = self
-            .early()
+        let key = convert::parse_key(&key)?;
+        let partial = self
+            .partial()
             .ok_or_else(|| Failure::internal("`get_early` was called after the store was loaded"))?;
         Ok(promise(async move {
-            let value = early.get(&key).await?;
+            let value = partial.get(&key).await?;
             Ok(convert::optional_to_js(value.as_ref()))
         }))
     }
@@ -163,8 +167,8 @@ impl WasmStore {
     /// this device.
     #[wasm_bindgen(getter)]
     pub fn me(&self) -> Result<String, Failure> {
-        Ok(match self.early() {
-            Some(early) => early.replica(),
+        Ok(match self.partial() {
+            Some(partial) => partial.replica(),
             None => self.handle()?.replica(),
         }
         .to_string())
@@ -173,9 +177,9 @@ impl WasmStore {
     /// The number of keys that have a value.
     #[wasm_bindgen(getter)]
     pub fn size(&self) -> usize {
-        match (self.handle.get(), self.early()) {
+        match (self.handle.get(), self.partial()) {
             (Some(handle), _) => handle.read(Replica::len),
-            (None, early) => early.map_or(0, |early| early.totals().keys),
+            (None, partial) => partial.map_or(0, |partial| partial.totals().keys),
         }
     }
 
@@ -188,8 +192,8 @@ impl WasmStore {
     /// The store's id, in hexadecimal, the same for all members.
     #[wasm_bindgen(getter)]
     pub fn id(&self) -> Result<String, Failure> {
-        Ok(match self.early() {
-            Some(early) => early.store(),
+        Ok(match self.partial() {
+            Some(partial) => partial.store(),
             None => self.handle()?.store(),
         }
         .to_string())
@@ -204,8 +208,8 @@ impl WasmStore {
     /// Returns where the data is stored, which members are connected, and why something does not
     /// work.
     pub fn status(&self) -> Result<JsValue, Failure> {
-        let status = match self.early() {
-            Some(early) => early.status(),
+        let status = match self.partial() {
+            Some(partial) => partial.status(),
             None => self.handle()?.status(),
         };
         Ok(serde_wasm_bindgen::to_value(&status)?)
@@ -239,7 +243,7 @@ impl WasmStore {
     pub fn supersede(&self) {
         match (&self.loading, self.handle.get()) {
             (_, Some(handle)) => handle.supersede(),
-            (Some(loading), None) => loading.is_over.set(true),
+            (Some(loading), None) => loading.is_superseded.set(true),
             (None, None) => {}
         }
     }

@@ -19,16 +19,16 @@ impl WasmStore {
     /// Reads a key: bytes, or `undefined`; `null` if the storage has lost the value. Returns a
     /// promise if the value must be read from the storage.
     pub fn get(&self, key: String) -> Result<JsValue, Failure> {
-        let key = convert::checked(&key)?;
+        let key = convert::parse_key(&key)?;
         let read = self
             .handle()?
             .read_values(move |replica, values| value_of(replica, values, &key));
-        Ok(answer(read, read_to_js))
+        Ok(result_or_promise(read, read_to_js))
     }
 
     /// Returns whether a key has a value.
     pub fn has(&self, key: String) -> Result<bool, Failure> {
-        let key = convert::checked(&key)?;
+        let key = convert::parse_key(&key)?;
         self.read(|replica| replica.get(&key).is_some())
     }
 
@@ -40,7 +40,7 @@ impl WasmStore {
             let read = keys.iter().map(|key| value_of(replica, values, key));
             read.collect::<Vec<_>>()
         });
-        Ok(answer(read, |read| {
+        Ok(result_or_promise(read, |read| {
             read.into_iter().map(read_to_js).collect::<Array>().into()
         }))
     }
@@ -48,16 +48,16 @@ impl WasmStore {
     /// Returns all siblings of a key, the winner first, and their context. Values as in
     /// [`WasmStore::get`].
     pub fn siblings(&self, key: String) -> Result<JsValue, Failure> {
-        let key = convert::checked(&key)?;
+        let key = convert::parse_key(&key)?;
         let read = self.handle()?.read_values(move |replica, values| {
             let siblings = replica.siblings(&key);
             let read = siblings.values.iter();
             let read = read
-                .map(|sibling| values.of(sibling.dot, &key, &sibling.body))
+                .map(|sibling| values.get(sibling.dot, &key, &sibling.body))
                 .collect();
             (siblings, read)
         });
-        Ok(answer(read, |(siblings, read): (Siblings, Vec<_>)| {
+        Ok(result_or_promise(read, |(siblings, read): (Siblings, Vec<_>)| {
             let values = siblings.values.iter().zip(&read).map(|(sibling, value)| {
                 convert::object([
                     ("value", convert::found_to_js(value.as_ref())),
@@ -80,7 +80,7 @@ impl WasmStore {
         let read = self
             .handle()?
             .read_values(move |replica, values| options.page(replica, values));
-        Ok(answer(
+        Ok(result_or_promise(
             read,
             move |Page {
                       keys,
@@ -125,7 +125,7 @@ impl WasmStore {
 /// the value.
 fn value_of(replica: &Replica, values: &mut Values, key: &Key) -> Option<Option<Value>> {
     let (dot, body) = replica.winner(key)?;
-    Some(values.of(dot, key, body))
+    Some(values.get(dot, key, body))
 }
 
 fn read_to_js(read: Option<Option<Value>>) -> JsValue {
@@ -133,12 +133,12 @@ fn read_to_js(read: Option<Option<Value>>) -> JsValue {
 }
 
 /// Converts a result that is available now, or returns a promise of it.
-fn answer<T: 'static>(read: Read<T>, to_js: impl FnOnce(T) -> JsValue + 'static) -> JsValue {
+fn result_or_promise<T: 'static>(read: Read<T>, to_js: impl FnOnce(T) -> JsValue + 'static) -> JsValue {
     match read {
         Read::Now(read) => to_js(read),
         later @ Read::Later(_) => promise(async move {
             let read = later
-                .whole()
+                .resolve()
                 .await
                 .map_err(|error| Failure::from(StoreError::from(error)))?;
             Ok(to_js(read))

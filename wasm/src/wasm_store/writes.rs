@@ -59,7 +59,7 @@ impl WasmStore {
         caller: Option<f64>,
         n: Option<f64>,
     ) -> Result<Option<Promise>, Failure> {
-        let (key, value, context) = (convert::checked(key)?, value.into(), None);
+        let (key, value, context) = (convert::parse_key(key)?, value.into(), None);
         self.command(Command::Transact(vec![Write::Put { key, value, context }]), caller, n)
     }
 
@@ -111,8 +111,8 @@ impl WasmStore {
 /// Returns a promise for the end of a change, or `undefined` if it has ended, as in memory.
 fn settle(done: impl Future<Output = Result<(), StoreError>> + 'static) -> Result<Option<Promise>, Failure> {
     let mut done = Box::pin(done);
-    if let Some(ended) = done.as_mut().now_or_never() {
-        return Ok(ended.map(|()| None)?);
+    if let Some(result) = done.as_mut().now_or_never() {
+        return Ok(result.map(|()| None)?);
     }
     Ok(Some(promise(async move {
         done.await?;

@@ -65,8 +65,8 @@ async fn fulfils_the_contract_when_the_browser_closes_the_connection() {
 async fn detects_that_a_database_was_deleted_and_created_again() {
     let mut store = open("made anew").await;
     store.write(one(b"key", b"record")).await.expect("it is written");
-    let anew = join(IndexedDb::delete("made anew"), open("made anew"));
-    let (deleted, mut again) = anew.await;
+    let recreated = join(IndexedDb::delete("made anew"), open("made anew"));
+    let (deleted, mut again) = recreated.await;
     deleted.expect("it is deleted");
     assert_eq!(again.read(None).await, Ok(Vec::new()));
     again.write(one(b"key", b"another")).await.expect("it is written");
@@ -165,7 +165,7 @@ async fn hold(store: &str) -> (Function, Promise) {
 
 #[wasm_bindgen_test]
 async fn a_cancelled_opening_writes_nothing() {
-    let (release, asked) = hold("given up").await;
+    let (release, requested) = hold("given up").await;
     let open = |superseding: &AbortController| {
         let options = JSON::parse(r#"{ "name": "given up", "relays": [] }"#).expect("JSON");
         WasmStore::open_stored(options, true, superseding.signal(), Function::new_no_args(""))
@@ -176,7 +176,9 @@ async fn a_cancelled_opening_writes_nothing() {
     };
     let superseding = AbortController::new().expect("this is a browser");
     let abort = async {
-        JsFuture::from(asked).await.expect("the opening waits for the database");
+        JsFuture::from(requested)
+            .await
+            .expect("the opening waits for the database");
         superseding.abort();
     };
     assert_eq!(code(join(open(&superseding), abort).await.0), "Superseded");

@@ -31,8 +31,8 @@ fn options(name: &str, relays: &[&str]) -> JsValue {
 
 fn open(name: &str) -> Store {
     let events: Rc<RefCell<Vec<JsValue>>> = Rc::default();
-    let heard = events.clone();
-    let listener = Closure::<dyn FnMut(JsValue)>::new(move |event| heard.borrow_mut().push(event));
+    let recorded = events.clone();
+    let listener = Closure::<dyn FnMut(JsValue)>::new(move |event| recorded.borrow_mut().push(event));
     let wasm = WasmStore::open(options(name, &[]), listener.into_js_value().unchecked_into())
         .unwrap_or_else(|failure| panic!("{failure:?}"));
     Store { wasm, events }
@@ -80,7 +80,7 @@ async fn written(write: Result<Option<Promise>, impl Into<JsValue>>) -> Result<(
 }
 
 impl Store {
-    /// Waits until `count` events with changes were heard.
+    /// Waits until `count` events with changes have arrived.
     async fn until_changed(&self, count: usize) {
         while self.events("changed").len() < count {
             let timer = js_sys::Function::new_no_args("return new Promise((resolve) => setTimeout(resolve))");
@@ -303,10 +303,10 @@ async fn rejects_invalid_entries_with_a_code_and_stores_nothing() {
 
 #[wasm_bindgen_test]
 fn rejects_invalid_options() {
-    let deaf = || Function::new_no_args("");
-    let unusable = WasmStore::open(options("s", &["/ip4/127.0.0.1"]), deaf()).expect_err("not a relay");
+    let no_listener = || Function::new_no_args("");
+    let unusable = WasmStore::open(options("s", &["/ip4/127.0.0.1"]), no_listener()).expect_err("not a relay");
     assert_eq!(code(unusable), "InvalidRelayAddress");
-    let nameless = WasmStore::open(options("", &[]), deaf()).expect_err("no name");
+    let nameless = WasmStore::open(options("", &[]), no_listener()).expect_err("no name");
     assert_eq!(code(nameless), "InvalidOptions");
 }
 

@@ -17,7 +17,7 @@ async fn the_other_side_notices_a_close_at_once() {
     let start = Instant::now();
     pair.listener
         .node
-        .tell(move |swarm| assert!(swarm.close_connection(connection)));
+        .execute(move |swarm| assert!(swarm.close_connection(connection)));
     assert_eq!(pair.listener.closed(pair.dialler.node.peer, true).await, None);
     let cause = pair.dialler.closed(pair.listener.node.peer, true).await;
     console_log!("a close was noticed after {:?}: {cause:?}", start.elapsed());
@@ -54,12 +54,12 @@ async fn acknowledged_data_survives_the_end_of_the_connection() {
 }
 
 /// Counts the open peer connections of the page while it exists.
-struct Census {
+struct ConnectionCounter {
     real: JsValue,
     live: Function,
 }
 
-impl Census {
+impl ConnectionCounter {
     fn begin() -> Self {
         let real = Reflect::get(&js_sys::global(), &"RTCPeerConnection".into()).unwrap();
         let live = Function::new_no_args(
@@ -76,7 +76,7 @@ impl Census {
     }
 }
 
-impl Drop for Census {
+impl Drop for ConnectionCounter {
     fn drop(&mut self) {
         Reflect::set(&js_sys::global(), &"RTCPeerConnection".into(), &self.real).unwrap();
     }
@@ -84,18 +84,18 @@ impl Drop for Census {
 
 #[wasm_bindgen_test]
 async fn releases_all_peer_connections() {
-    let census = Census::begin();
+    let counter = ConnectionCounter::begin();
     let mut pair = Pair::connect().await;
     let streams = pair.stream().await;
-    assert_eq!(census.live(), 2.0);
+    assert_eq!(counter.live(), 2.0);
     let (dialler, listener) = (pair.dialler.node.peer, pair.listener.node.peer);
     let connection = pair.dialler.connections(listener, true)[0];
     pair.dialler
         .node
-        .tell(move |swarm| assert!(swarm.close_connection(connection)));
+        .execute(move |swarm| assert!(swarm.close_connection(connection)));
     pair.dialler.closed(listener, true).await;
     pair.listener.closed(dialler, true).await;
-    assert_eq!(census.live(), 0.0);
+    assert_eq!(counter.live(), 0.0);
     drop(streams);
 
     // A dial that times out during the handshake must not leave a peer connection either.
@@ -106,9 +106,9 @@ async fn releases_all_peer_connections() {
     dialler.dial(pair.relay.direct_to(silent.node.peer));
     let (_, mut offer) = within("an offer", offers.next()).await.unwrap();
     within("an offer", offer.read_exact(&mut [0; 1])).await.unwrap();
-    assert_eq!(census.live(), 1.0);
+    assert_eq!(counter.live(), 1.0);
     dialler.dial_error().await;
-    assert_eq!(census.live(), 0.0);
+    assert_eq!(counter.live(), 0.0);
     drop(offer);
 }
 
@@ -164,14 +164,17 @@ async fn a_late_listener_announces_existing_circuits() {
 
     let listener = client
         .node
-        .ask(|swarm| swarm.listen_on(Protocol::WebRTC.into()).unwrap())
+        .query(|swarm| swarm.listen_on(Protocol::WebRTC.into()).unwrap())
         .await;
     let address = client.announced().await;
     assert_eq!(address, relay.direct_to(client.node.peer));
-    let again = client.node.ask(|swarm| swarm.listen_on(Protocol::WebRTC.into())).await;
+    let again = client
+        .node
+        .query(|swarm| swarm.listen_on(Protocol::WebRTC.into()))
+        .await;
     assert!(format!("{again:?}").contains("AlreadyListening"), "{again:?}");
 
-    assert!(client.node.ask(move |swarm| swarm.remove_listener(listener)).await);
+    assert!(client.node.query(move |swarm| swarm.remove_listener(listener)).await);
     let withdrawn = client
         .node
         .event("the listener's end", |event| match event {

@@ -87,7 +87,7 @@ async fn connects_two_peers_through_a_third_browser() {
     // the member can use it.
     member
         .node
-        .tell(|swarm| swarm.add_external_address(Protocol::WebRTC.into()));
+        .execute(|swarm| swarm.add_external_address(Protocol::WebRTC.into()));
     let through = direct_to(&member).with(Protocol::P2pCircuit);
     two.listen(through.clone());
     two.listen(Protocol::WebRTC.into());

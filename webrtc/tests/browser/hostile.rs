@@ -197,9 +197,9 @@ async fn a_dial_fails_without_a_circuit() {
 }
 
 /// Removes the browser's WebRTC while it exists.
-struct Without(JsValue);
+struct WithoutWebRtc(JsValue);
 
-impl Without {
+impl WithoutWebRtc {
     fn webrtc() -> Self {
         let name = "RTCPeerConnection".into();
         let real = Reflect::get(&js_sys::global(), &name).unwrap();
@@ -208,7 +208,7 @@ impl Without {
     }
 }
 
-impl Drop for Without {
+impl Drop for WithoutWebRtc {
     fn drop(&mut self) {
         Reflect::set(&js_sys::global(), &"RTCPeerConnection".into(), &self.0).unwrap();
     }
@@ -218,12 +218,15 @@ impl Drop for Without {
 async fn reports_missing_webrtc_support() {
     let relay = Relay::start();
     let (listener, address) = Client::listening(&relay).await;
-    let without = Without::webrtc();
+    let without = WithoutWebRtc::webrtc();
     let mut client = Client::start();
     client.dial(address.clone());
     let error = client.dial_error().await;
     assert!(error.contains("Unsupported"), "{error}");
-    let error = client.node.ask(|swarm| swarm.listen_on(Protocol::WebRTC.into())).await;
+    let error = client
+        .node
+        .query(|swarm| swarm.listen_on(Protocol::WebRTC.into()))
+        .await;
     assert!(format!("{error:?}").contains("Unsupported"), "{error:?}");
 
     // WebRTC may also disappear after a listener was started.
@@ -339,9 +342,9 @@ impl RawPeer {
 
 /// Returns the multistream handshake for the tests' protocol, in one frame.
 fn negotiation() -> JsValue {
-    let words = b"\x13/multistream/1.0.0\n\x08/echo/1\n";
-    let mut frame = vec![words.len() as u8 + 2, 18, words.len() as u8];
-    frame.extend(words);
+    let bytes = b"\x13/multistream/1.0.0\n\x08/echo/1\n";
+    let mut frame = vec![bytes.len() as u8 + 2, 18, bytes.len() as u8];
+    frame.extend(bytes);
     Uint8Array::from(&frame[..]).into()
 }
 
@@ -361,9 +364,9 @@ async fn invalid_data_resets_only_its_own_stream() {
         Uint8Array::new_with_length(100_000).fill(0x81, 0, 100_000).into(),
     ] {
         let closed = peer.send(&js_sys::Array::of2(&negotiation(), &garbage));
-        let (came, stream) = within("the reset", futures::future::join(closed, incoming.next())).await;
-        let came = came.unwrap().as_string().unwrap();
-        assert!(came.ends_with(RESET), "{garbage:?}: {came}");
+        let (received, stream) = within("the reset", futures::future::join(closed, incoming.next())).await;
+        let received = received.unwrap().as_string().unwrap();
+        assert!(received.ends_with(RESET), "{garbage:?}: {received}");
         let (_, mut stream) = stream.unwrap();
         let error = stream.read_to_end(&mut Vec::new()).await.unwrap_err();
         assert_eq!(error.kind(), std::io::ErrorKind::InvalidData);
@@ -386,8 +389,8 @@ async fn resets_a_stream_with_too_much_unread_data() {
         messages.push(&frame);
     }
     let closed = peer.send(&messages);
-    let (came, stream) = within("the reset", futures::future::join(closed, incoming.next())).await;
-    assert!(came.unwrap().as_string().unwrap().ends_with(RESET));
+    let (received, stream) = within("the reset", futures::future::join(closed, incoming.next())).await;
+    assert!(received.unwrap().as_string().unwrap().ends_with(RESET));
     let error = stream.unwrap().1.read(&mut [0; 1]).await.unwrap_err();
     assert_eq!(error.kind(), std::io::ErrorKind::ConnectionAborted);
 }

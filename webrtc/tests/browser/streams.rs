@@ -72,10 +72,14 @@ async fn request(pair: &Pair, bytes: &[u8]) -> io::Result<Vec<u8>> {
 async fn transfers_ten_megabytes_in_both_directions_at_once() {
     let mut pair = Pair::connect().await;
     let (ours, theirs) = pair.stream().await;
-    let (there, back) = (noise(10 * MIB), noise(10 * MIB - 1));
-    let (received, arrived) = within("the exchange", join(exchange(ours, &there), exchange(theirs, &back))).await;
-    assert_eq!(received.unwrap(), blake3::hash(&back));
-    assert_eq!(arrived.unwrap(), blake3::hash(&there));
+    let (outbound, inbound) = (noise(10 * MIB), noise(10 * MIB - 1));
+    let (received, arrived) = within(
+        "the exchange",
+        join(exchange(ours, &outbound), exchange(theirs, &inbound)),
+    )
+    .await;
+    assert_eq!(received.unwrap(), blake3::hash(&inbound));
+    assert_eq!(arrived.unwrap(), blake3::hash(&outbound));
 }
 
 #[wasm_bindgen_test]
@@ -86,10 +90,10 @@ async fn opens_a_thousand_streams_in_a_row() {
     let start = Instant::now();
     for round in 0..1_000_u32 {
         let sent = round.to_be_bytes();
-        let began = Instant::now();
+        let round_start = Instant::now();
         let answer = within("an answer", request(&pair, &sent)).await;
         let answer = answer.unwrap_or_else(|error| panic!("stream {round}: {error}"));
-        longest = longest.max(began.elapsed().as_secs_f64());
+        longest = longest.max(round_start.elapsed().as_secs_f64());
         assert_eq!(answer, sent);
     }
     console_log!(

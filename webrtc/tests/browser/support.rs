@@ -42,16 +42,16 @@ pub(crate) const ECHO: StreamProtocol = StreamProtocol::new("/echo/1");
 pub(crate) const SIGNALING: StreamProtocol = StreamProtocol::new("/webrtc-signaling/0.0.1");
 
 /// Timeout of a step, with a reserve for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The handshake timeout of tests that wait for it. Long enough to make an offer on a busy machine.
 const SHORT_HANDSHAKE: Duration = Duration::from_secs(3);
 
-/// Runs a step, and panics with its name after [`PATIENCE`].
-pub(crate) async fn within<T>(what: &str, step: impl Future<Output = T>) -> T {
-    match select(pin!(step), Delay::new(PATIENCE)).await {
+/// Runs a step, and panics with its name after [`TIMEOUT`].
+pub(crate) async fn within<T>(description: &str, step: impl Future<Output = T>) -> T {
+    match select(pin!(step), Delay::new(TIMEOUT)).await {
         Either::Left((value, _)) => value,
-        Either::Right(_) => panic!("timeout after {PATIENCE:?} while waiting for: {what}"),
+        Either::Right(_) => panic!("timeout after {TIMEOUT:?} while waiting for: {description}"),
     }
 }
 
@@ -88,7 +88,7 @@ impl Relay {
         let behaviour = ServerBehaviour {
             relay: relay::Behaviour::new(peer, relay::Config::default()),
         };
-        let mut swarm = Swarm::new(transport, behaviour, peer, config_of_swarm());
+        let mut swarm = Swarm::new(transport, behaviour, peer, swarm_config());
         let address = Multiaddr::from(Protocol::Memory(NEXT.fetch_add(1, Ordering::Relaxed)));
         swarm.listen_on(address.clone()).unwrap();
         swarm.add_external_address(address.clone());
@@ -125,7 +125,7 @@ type Connections = Rc<RefCell<Vec<(PeerId, ConnectionId, ConnectedPoint)>>>;
 impl<B: NetworkBehaviour> Node<B> {
     fn run(mut swarm: Swarm<B>) -> Self {
         let (commands, mut received) = mpsc::unbounded::<Command<B>>();
-        let (told, events) = mpsc::unbounded();
+        let (sender, events) = mpsc::unbounded();
         let peer = *swarm.local_peer_id();
         let connections = Connections::default();
         let known = connections.clone();
@@ -137,8 +137,8 @@ impl<B: NetworkBehaviour> Node<B> {
                         None => return,
                     },
                     event = swarm.select_next_some() => {
-                        note(&mut known.borrow_mut(), &event);
-                        drop(told.unbounded_send(event));
+                        track_connections(&mut known.borrow_mut(), &event);
+                        drop(sender.unbounded_send(event));
                     }
                 }
             }
@@ -151,33 +151,37 @@ impl<B: NetworkBehaviour> Node<B> {
         }
     }
 
-    pub(crate) fn tell(&self, command: impl FnOnce(&mut Swarm<B>) + 'static) {
+    pub(crate) fn execute(&self, command: impl FnOnce(&mut Swarm<B>) + 'static) {
         self.commands
             .unbounded_send(Box::new(command))
             .expect("the node has stopped");
     }
 
-    pub(crate) async fn ask<T: 'static>(&self, question: impl FnOnce(&mut Swarm<B>) -> T + 'static) -> T {
-        let (answer, answered) = futures::channel::oneshot::channel();
-        self.tell(|swarm| drop(answer.send(question(swarm))));
-        answered.await.expect("the node has stopped")
+    pub(crate) async fn query<T: 'static>(&self, command: impl FnOnce(&mut Swarm<B>) -> T + 'static) -> T {
+        let (sender, receiver) = futures::channel::oneshot::channel();
+        self.execute(|swarm| drop(sender.send(command(swarm))));
+        receiver.await.expect("the node has stopped")
     }
 
-    /// Returns the first event for which `wanted` returns a value.
-    pub(crate) async fn event<T>(&mut self, what: &str, wanted: impl Fn(SwarmEvent<B::ToSwarm>) -> Option<T>) -> T {
+    /// Returns the first event for which `filter` returns a value.
+    pub(crate) async fn event<T>(
+        &mut self,
+        description: &str,
+        filter: impl Fn(SwarmEvent<B::ToSwarm>) -> Option<T>,
+    ) -> T {
         let found = async {
             loop {
                 let event = self.events.next().await.expect("the node has stopped");
-                if let Some(found) = wanted(event) {
+                if let Some(found) = filter(event) {
                     return found;
                 }
             }
         };
-        within(what, found).await
+        within(description, found).await
     }
 }
 
-fn note<E>(known: &mut Vec<(PeerId, ConnectionId, ConnectedPoint)>, event: &SwarmEvent<E>) {
+fn track_connections<E>(known: &mut Vec<(PeerId, ConnectionId, ConnectedPoint)>, event: &SwarmEvent<E>) {
     match event {
         SwarmEvent::ConnectionEstablished {
             peer_id,
@@ -231,7 +235,7 @@ impl Client {
             streams,
         };
         Self {
-            node: Node::run(Swarm::new(transport, behaviour, peer, config_of_swarm())),
+            node: Node::run(Swarm::new(transport, behaviour, peer, swarm_config())),
             streams: control,
         }
     }
@@ -246,7 +250,7 @@ impl Client {
     }
 
     pub(crate) fn listen(&self, address: Multiaddr) {
-        self.node.tell(|swarm| {
+        self.node.execute(|swarm| {
             swarm.listen_on(address).unwrap();
         });
     }
@@ -272,12 +276,12 @@ impl Client {
             .addresses(vec![address])
             .condition(PeerCondition::Always);
         // Immediate errors are also reported as events.
-        self.node.tell(move |swarm| drop(swarm.dial(dial.build())));
+        self.node.execute(move |swarm| drop(swarm.dial(dial.build())));
     }
 
     /// Waits until the node has executed all previous commands.
     pub(crate) async fn settle(&self) {
-        self.node.ask(|_| ()).await;
+        self.node.query(|_| ()).await;
     }
 
     /// Returns the direct connections to `peer`, or the others.
@@ -352,7 +356,7 @@ impl Client {
 
     pub(crate) async fn external_addresses(&self) -> Vec<Multiaddr> {
         self.node
-            .ask(|swarm| swarm.external_addresses().cloned().collect())
+            .query(|swarm| swarm.external_addresses().cloned().collect())
             .await
     }
 
@@ -392,7 +396,9 @@ impl Pair {
         // Streams are opened on any connection. Close the circuit, so that only the direct
         // connection remains.
         for circuit in dialler.connections(listener.node.peer, false) {
-            dialler.node.tell(move |swarm| assert!(swarm.close_connection(circuit)));
+            dialler
+                .node
+                .execute(move |swarm| assert!(swarm.close_connection(circuit)));
             dialler.closed(listener.node.peer, false).await;
             listener.closed(dialler.node.peer, false).await;
         }
@@ -424,6 +430,6 @@ pub(crate) fn is_direct(endpoint: &ConnectedPoint) -> bool {
     address.iter().any(|part| part == Protocol::WebRTC) && !is_circuit(address)
 }
 
-fn config_of_swarm() -> swarm::Config {
+fn swarm_config() -> swarm::Config {
     swarm::Config::with_wasm_executor().with_idle_connection_timeout(Duration::from_secs(60))
 }

@@ -2,51 +2,51 @@ use rand::SeedableRng as _;
 
 use super::*;
 
-struct Bench {
+struct Fixture {
     members: Members,
     local: PeerId,
     relay: PeerId,
     now: Timestamp,
-    random: SmallRng,
+    rng: SmallRng,
 }
 
-impl Bench {
+impl Fixture {
     /// A node with a reservation at one relay, which has reported these members.
-    fn told_of(members: &[PeerId]) -> Self {
+    fn with_reported(members: &[PeerId]) -> Self {
         let [local, relay] = [(); 2].map(|()| PeerId::random());
         let now = Timestamp(1_000_000);
-        let mut bench = Self {
+        let mut fixture = Self {
             members: Members::new(local),
             local,
             relay,
             now,
-            random: SmallRng::seed_from_u64(11),
+            rng: SmallRng::seed_from_u64(11),
         };
-        bench.members.relay_reached(relay, now);
-        bench.tell(members);
-        bench
+        fixture.members.on_relay_connected(relay, now);
+        fixture.report(members);
+        fixture
     }
 
-    fn tell(&mut self, members: &[PeerId]) {
-        let members = members.iter().map(|member| (*member, REGISTERED_FOR_SECONDS));
-        self.members.discovered(&self.relay, members, self.now);
+    fn report(&mut self, members: &[PeerId]) {
+        let members = members.iter().map(|member| (*member, REGISTRATION_TTL_SECONDS));
+        self.members.on_discovered(&self.relay, members, self.now);
     }
 
     fn tick(&mut self) -> Vec<MemberAction> {
-        self.members.tick(self.now, &mut self.random)
+        self.members.tick(self.now, &mut self.rng)
     }
 
     /// Advances the time to the next deadline. Returns how long that was, and the actions due
     /// then.
     fn wait(&mut self) -> (Duration, Vec<MemberAction>) {
-        let until = self.members.timeout().expect("something is due").max(self.now);
+        let until = self.members.poll_timeout().expect("something is due").max(self.now);
         let waited = Duration::from_millis(until.0 - self.now.0);
         self.now = until;
         (waited, self.tick())
     }
 
-    fn disconnected(&mut self, member: &PeerId) {
-        self.members.disconnected(member, self.now, &mut self.random);
+    fn on_disconnected(&mut self, member: &PeerId) {
+        self.members.on_disconnected(member, self.now, &mut self.rng);
     }
 }
 
@@ -61,217 +61,219 @@ fn dialled(actions: &[MemberAction]) -> Vec<PeerId> {
 #[test]
 fn dials_a_bounded_random_set_of_members_and_refills_it() {
     let members = [(); 40].map(|()| PeerId::random());
-    let mut bench = Bench::told_of(&members);
-    let chosen = dialled(&bench.tick());
-    assert_eq!(chosen.len(), MEMBERS_WANTED);
-    assert_eq!(bench.tick(), []);
+    let mut fixture = Fixture::with_reported(&members);
+    let chosen = dialled(&fixture.tick());
+    assert_eq!(chosen.len(), MEMBERS_TARGET);
+    assert_eq!(fixture.tick(), []);
     for member in &chosen[1..] {
-        bench.members.connected(*member, None, bench.now);
+        fixture.members.on_connected(*member, None, fixture.now);
     }
-    bench.disconnected(&chosen[0]);
-    let refill = dialled(&bench.tick());
+    fixture.on_disconnected(&chosen[0]);
+    let refill = dialled(&fixture.tick());
     assert_eq!(refill.len(), 1);
     assert!(!chosen.contains(&refill[0]), "a failed member is retried after a delay");
-    bench.members.connected(refill[0], None, bench.now);
+    fixture.members.on_connected(refill[0], None, fixture.now);
     // A member that connected to this node counts as well.
-    bench.members.connected(PeerId::random(), Some(bench.relay), bench.now);
-    bench.disconnected(&chosen[1]);
-    assert_eq!(bench.tick(), []);
-
-    let again = Bench::told_of(&members)
+    fixture
         .members
-        .tick(bench.now, &mut SmallRng::seed_from_u64(12));
+        .on_connected(PeerId::random(), Some(fixture.relay), fixture.now);
+    fixture.on_disconnected(&chosen[1]);
+    assert_eq!(fixture.tick(), []);
+
+    let again = Fixture::with_reported(&members)
+        .members
+        .tick(fixture.now, &mut SmallRng::seed_from_u64(12));
     assert_ne!(dialled(&again), chosen, "another seed chooses another set");
 }
 
 #[test]
 fn closes_surplus_links_but_never_the_newest() {
-    let mut bench = Bench::told_of(&[]);
+    let mut fixture = Fixture::with_reported(&[]);
     let members = [(); MEMBERS_MAX + 8].map(|()| PeerId::random());
     let mut linked = Vec::new();
     for member in members {
-        bench.members.connected(member, Some(bench.relay), bench.now);
+        fixture.members.on_connected(member, Some(fixture.relay), fixture.now);
         linked.push(member);
-        for action in bench.tick() {
+        for action in fixture.tick() {
             let MemberAction::Disconnect { member: pruned } = action else {
                 panic!("unexpected action: {action:?}");
             };
             assert_ne!(pruned, member);
             linked.retain(|other| *other != pruned);
-            bench.disconnected(&pruned);
+            fixture.on_disconnected(&pruned);
         }
         assert!(linked.len() <= MEMBERS_MAX);
     }
     assert_eq!(linked.len(), MEMBERS_MAX);
     // Members whose surplus link was just closed are not dialled at once when others leave.
     for member in linked {
-        bench.disconnected(&member);
+        fixture.on_disconnected(&member);
     }
-    assert_eq!(dialled(&bench.tick()), []);
-    bench.now = bench.now + BACKOFF.base;
-    let sought = dialled(&bench.tick());
-    assert_eq!(sought.len(), MEMBERS_WANTED);
+    assert_eq!(dialled(&fixture.tick()), []);
+    fixture.now = fixture.now + BACKOFF.base;
+    let redialled = dialled(&fixture.tick());
+    assert_eq!(redialled.len(), MEMBERS_TARGET);
 }
 
 #[test]
 fn dials_neither_itself_nor_through_a_lost_relay() {
     let member = PeerId::random();
-    let mut bench = Bench::told_of(&[member]);
-    bench.tell(&[bench.local]);
-    bench.members.relay_gone(&bench.relay);
-    assert_eq!(bench.tick(), []);
-    assert_eq!(bench.members.timeout(), None);
-    bench.members.relay_is_back(&bench.relay, bench.now);
-    assert_eq!(bench.tick(), []);
-    bench.members.relay_reached(bench.relay, bench.now);
+    let mut fixture = Fixture::with_reported(&[member]);
+    fixture.report(&[fixture.local]);
+    fixture.members.on_relay_lost(&fixture.relay);
+    assert_eq!(fixture.tick(), []);
+    assert_eq!(fixture.members.poll_timeout(), None);
+    fixture.members.on_relay_ready(&fixture.relay, fixture.now);
+    assert_eq!(fixture.tick(), []);
+    fixture.members.on_relay_connected(fixture.relay, fixture.now);
     let expected = MemberAction::Dial {
         member,
-        through: vec![bench.relay],
+        through: vec![fixture.relay],
     };
-    assert_eq!(bench.tick(), [expected]);
+    assert_eq!(fixture.tick(), [expected]);
 }
 
 #[test]
 fn dials_introduced_members_through_their_introducer_when_no_relay_works() {
-    let [friend, member, other] = [(); 3].map(|()| PeerId::random());
-    let mut bench = Bench::told_of(&[member]);
+    let [introducer, member, other] = [(); 3].map(|()| PeerId::random());
+    let mut fixture = Fixture::with_reported(&[member]);
     let dial = |member, through: PeerId| MemberAction::Dial {
         member,
         through: vec![through],
     };
-    bench.members.introduced(&friend, vec![other], bench.now);
+    fixture.members.on_introduced(&introducer, vec![other], fixture.now);
     assert_eq!(
-        bench.tick(),
-        [dial(member, bench.relay)],
+        fixture.tick(),
+        [dial(member, fixture.relay)],
         "introductions by a peer that is not linked are ignored"
     );
-    bench.members.connected(friend, None, bench.now);
-    bench
+    fixture.members.on_connected(introducer, None, fixture.now);
+    fixture
         .members
-        .introduced(&friend, vec![member, other, bench.local, friend], bench.now);
-    assert_eq!(bench.tick(), [dial(other, friend)]);
+        .on_introduced(&introducer, vec![member, other, fixture.local, introducer], fixture.now);
+    assert_eq!(fixture.tick(), [dial(other, introducer)]);
 
     // The dial through the relay failed, so both ways are tried. Then the relay is lost.
-    bench.disconnected(&member);
+    fixture.on_disconnected(&member);
     let expected = MemberAction::Dial {
         member,
-        through: vec![bench.relay, friend],
+        through: vec![fixture.relay, introducer],
     };
-    assert_eq!(bench.wait().1, [expected]);
-    bench.members.relay_gone(&bench.relay);
+    assert_eq!(fixture.wait().1, [expected]);
+    fixture.members.on_relay_lost(&fixture.relay);
     for _ in 0..2 * FAILURES_MAX {
-        bench.disconnected(&member);
-        let (waited, due) = bench.wait();
-        assert_eq!(due, [dial(member, friend)], "an introduced member is not forgotten");
+        fixture.on_disconnected(&member);
+        let (waited, due) = fixture.wait();
+        assert_eq!(due, [dial(member, introducer)], "an introduced member is not forgotten");
         assert!(waited <= BACKOFF.cap);
     }
 
     // While a circuit through the introducer exists, the member counts as connecting. If no
     // link follows, it is dialled again.
-    bench.members.met(member, bench.now);
-    assert_eq!(bench.tick(), []);
-    bench.disconnected(&member);
-    assert_eq!(bench.wait().1, [dial(member, friend)]);
-    bench.disconnected(&member);
+    fixture.members.on_signalling_circuit(member, fixture.now);
+    assert_eq!(fixture.tick(), []);
+    fixture.on_disconnected(&member);
+    assert_eq!(fixture.wait().1, [dial(member, introducer)]);
+    fixture.on_disconnected(&member);
 
     // A new list of introductions replaces the previous one, and ends with the link to the
     // introducer.
-    bench.members.introduced(&friend, vec![other], bench.now);
-    assert_eq!(bench.members.timeout(), None);
-    bench.members.introduced(&friend, vec![member], bench.now);
-    assert!(bench.members.timeout().is_some());
-    bench.disconnected(&friend);
-    assert_eq!(bench.members.timeout(), None);
+    fixture.members.on_introduced(&introducer, vec![other], fixture.now);
+    assert_eq!(fixture.members.poll_timeout(), None);
+    fixture.members.on_introduced(&introducer, vec![member], fixture.now);
+    assert!(fixture.members.poll_timeout().is_some());
+    fixture.on_disconnected(&introducer);
+    assert_eq!(fixture.members.poll_timeout(), None);
 }
 
 #[test]
 fn a_network_change_retries_unreachable_members_but_not_those_whose_link_was_surplus() {
     let [failed, pruned] = [(); 2].map(|()| PeerId::random());
-    let mut bench = Bench::told_of(&[failed, pruned]);
-    bench.tick();
+    let mut fixture = Fixture::with_reported(&[failed, pruned]);
+    fixture.tick();
     for _ in 0..3 {
-        bench.disconnected(&failed);
-        bench.members.met(failed, bench.now);
+        fixture.on_disconnected(&failed);
+        fixture.members.on_signalling_circuit(failed, fixture.now);
     }
-    bench.disconnected(&failed);
-    let member = bench.members.members.get_mut(&pruned).unwrap();
-    (member.state, member.not_before) = (State::Idle, bench.now + PRUNE_BACKOFF);
-    assert_eq!(bench.tick(), []);
-    bench.members.retry_now(bench.now);
-    assert_eq!(dialled(&bench.tick()), [failed]);
+    fixture.on_disconnected(&failed);
+    let member = fixture.members.members.get_mut(&pruned).unwrap();
+    (member.state, member.not_before) = (State::Idle, fixture.now + PRUNE_BACKOFF);
+    assert_eq!(fixture.tick(), []);
+    fixture.members.retry_now(fixture.now);
+    assert_eq!(dialled(&fixture.tick()), [failed]);
 }
 
 #[test]
 fn does_not_dial_a_member_that_is_already_connecting() {
-    let [met, known] = [(); 2].map(|()| PeerId::random());
-    let mut bench = Bench::told_of(&[known]);
-    for member in [met, known] {
-        bench.members.met(member, bench.now);
+    let [signalling, entry] = [(); 2].map(|()| PeerId::random());
+    let mut fixture = Fixture::with_reported(&[entry]);
+    for member in [signalling, entry] {
+        fixture.members.on_signalling_circuit(member, fixture.now);
     }
-    assert_eq!(bench.tick(), []);
-    bench.members.connected(met, None, bench.now);
-    bench.disconnected(&known);
-    assert_eq!(dialled(&bench.wait().1), [known]);
+    assert_eq!(fixture.tick(), []);
+    fixture.members.on_connected(signalling, None, fixture.now);
+    fixture.on_disconnected(&entry);
+    assert_eq!(dialled(&fixture.wait().1), [entry]);
 }
 
 #[test]
 fn a_relay_that_invents_members_does_not_block_those_of_another() {
-    let mut bench = Bench::told_of(&[]);
+    let mut fixture = Fixture::with_reported(&[]);
     let honest = PeerId::random();
-    bench.members.relay_reached(honest, bench.now);
+    fixture.members.on_relay_connected(honest, fixture.now);
     for _ in 0..4 {
         let invented: Vec<_> = (0..256).map(|_| PeerId::random()).collect();
-        bench.tell(&invented);
+        fixture.report(&invented);
     }
-    assert!(bench.members.members.len() <= MEMBERS_KNOWN_MAX / 2);
+    assert!(fixture.members.members.len() <= MEMBERS_KNOWN_MAX / 2);
     let members = [(); 3].map(|()| PeerId::random());
-    let told = members.iter().map(|member| (*member, REGISTERED_FOR_SECONDS));
-    bench.members.discovered(&honest, told, bench.now);
-    let dialled = dialled(&bench.tick());
-    assert_eq!(dialled.len(), MEMBERS_WANTED);
+    let reported = members.iter().map(|member| (*member, REGISTRATION_TTL_SECONDS));
+    fixture.members.on_discovered(&honest, reported, fixture.now);
+    let dialled = dialled(&fixture.tick());
+    assert_eq!(dialled.len(), MEMBERS_TARGET);
     assert!(members.iter().all(|member| dialled.contains(member)));
 }
 
 #[test]
 fn backs_off_from_an_unreachable_member_then_forgets_it_until_it_registers_again() {
     let member = PeerId::random();
-    let mut bench = Bench::told_of(&[member]);
-    assert_eq!(dialled(&bench.tick()), [member]);
+    let mut fixture = Fixture::with_reported(&[member]);
+    assert_eq!(dialled(&fixture.tick()), [member]);
     let mut waits = Vec::new();
     for _ in 1..FAILURES_MAX {
-        bench.disconnected(&member);
-        let (waited, due) = bench.wait();
+        fixture.on_disconnected(&member);
+        let (waited, due) = fixture.wait();
         assert_eq!(dialled(&due), [member]);
         waits.push(waited.as_millis());
     }
     assert!(waits[0] <= 500 && waits[waits.len() - 1] >= 4_000, "{waits:?}");
-    bench.disconnected(&member);
-    assert_eq!((bench.tick(), bench.members.timeout()), (vec![], None));
-    bench.tell(&[member]);
-    assert_eq!(dialled(&bench.tick()), [member]);
+    fixture.on_disconnected(&member);
+    assert_eq!((fixture.tick(), fixture.members.poll_timeout()), (vec![], None));
+    fixture.report(&[member]);
+    assert_eq!(dialled(&fixture.tick()), [member]);
 }
 
 #[test]
 fn redials_a_lost_member_and_forgets_it_when_its_registration_expires() {
     let member = PeerId::random();
-    let mut bench = Bench::told_of(&[]);
-    bench.members.connected(member, Some(bench.relay), bench.now);
-    bench.disconnected(&member);
-    let (waited, due) = bench.wait();
+    let mut fixture = Fixture::with_reported(&[]);
+    fixture.members.on_connected(member, Some(fixture.relay), fixture.now);
+    fixture.on_disconnected(&member);
+    let (waited, due) = fixture.wait();
     assert_eq!(dialled(&due), [member]);
     assert!(waited <= BACKOFF.base);
-    bench.disconnected(&member);
-    bench.now = bench.now + Duration::from_secs(REGISTERED_FOR_SECONDS + 1);
-    assert_eq!(dialled(&bench.tick()), []);
-    assert!(bench.members.members.is_empty());
+    fixture.on_disconnected(&member);
+    fixture.now = fixture.now + Duration::from_secs(REGISTRATION_TTL_SECONDS + 1);
+    assert_eq!(dialled(&fixture.tick()), []);
+    assert!(fixture.members.members.is_empty());
 }
 
 #[test]
 fn bounds_the_number_of_remembered_members() {
-    let mut bench = Bench::told_of(&[]);
+    let mut fixture = Fixture::with_reported(&[]);
     let members = (0..MEMBERS_KNOWN_MAX + 100)
         .map(|_| PeerId::random())
         .collect::<Vec<_>>();
-    bench.tell(&members);
-    assert_eq!(bench.members.members.len(), MEMBERS_KNOWN_MAX);
+    fixture.report(&members);
+    assert_eq!(fixture.members.members.len(), MEMBERS_KNOWN_MAX);
 }

@@ -5,15 +5,15 @@ use crate::transport::address;
 
 const ADDRESS: &str = "/ip4/127.0.0.1/tcp/9091/ws/p2p/12D3KooWPjceQrSwdWXPyLLeABRXmuqt69Rg3sBYbU1Nft9HyQ6X";
 
-struct Bench {
+struct Fixture {
     relays: Relays,
     address: RelayAddress,
     peer: PeerId,
     now: Timestamp,
-    random: SmallRng,
+    rng: SmallRng,
 }
 
-impl Bench {
+impl Fixture {
     fn new() -> Self {
         let addresses = address::parse(&[ADDRESS.to_owned()]).unwrap();
         let address = addresses[0].clone();
@@ -23,16 +23,16 @@ impl Bench {
             peer: address.peer.unwrap(),
             address,
             now,
-            random: SmallRng::seed_from_u64(7),
+            rng: SmallRng::seed_from_u64(7),
         }
     }
 
     /// Advances the time to the next deadline and returns how long that was.
     fn wait(&mut self) -> Duration {
-        let until = self.relays.timeout().expect("something is due").max(self.now);
+        let until = self.relays.poll_timeout().expect("something is due").max(self.now);
         let waited = Duration::from_millis(until.0 - self.now.0);
         self.now = until;
-        self.relays.tick(self.now, &mut self.random);
+        self.relays.tick(self.now, &mut self.rng);
         waited
     }
 
@@ -50,11 +50,11 @@ impl Bench {
     fn reserve(&mut self) -> ListenerId {
         let listener = ListenerId::next();
         self.relays
-            .connected(&self.peer, ConnectionId::new_unchecked(0), self.now);
-        let expected = [self.reserve_action(), RelayAction::Reached(self.peer)];
+            .on_connected(&self.peer, ConnectionId::new_unchecked(0), self.now);
+        let expected = [self.reserve_action(), RelayAction::Connected(self.peer)];
         assert_eq!(self.actions(), expected);
-        self.relays.reserving(&self.peer, listener);
-        self.relays.reserved(&self.peer, self.now);
+        self.relays.on_reserving(&self.peer, listener);
+        self.relays.on_reserved(&self.peer, self.now);
         assert_eq!(self.actions(), [RelayAction::Ready(self.peer)]);
         listener
     }
@@ -67,157 +67,161 @@ impl Bench {
 
 #[test]
 fn dials_a_relay_and_makes_a_reservation() {
-    let mut bench = Bench::new();
-    assert_eq!(bench.wait(), Duration::ZERO);
-    assert_eq!(bench.actions(), [RelayAction::Dial(bench.address.clone())]);
-    assert_eq!(bench.state(), (RelayState::Connecting, None));
-    bench.reserve();
-    assert_eq!(bench.state(), (RelayState::Connected, None));
-    assert_eq!(bench.relays.timeout(), None);
-    bench.relays.reserved(&bench.peer.clone(), bench.now);
-    assert_eq!(bench.actions(), [], "a renewal causes no action");
+    let mut fixture = Fixture::new();
+    assert_eq!(fixture.wait(), Duration::ZERO);
+    assert_eq!(fixture.actions(), [RelayAction::Dial(fixture.address.clone())]);
+    assert_eq!(fixture.state(), (RelayState::Connecting, None));
+    fixture.reserve();
+    assert_eq!(fixture.state(), (RelayState::Connected, None));
+    assert_eq!(fixture.relays.poll_timeout(), None);
+    fixture.relays.on_reserved(&fixture.peer.clone(), fixture.now);
+    assert_eq!(fixture.actions(), [], "a renewal causes no action");
 }
 
 #[test]
 fn a_network_change_retries_a_failed_relay_at_once() {
-    let mut bench = Bench::new();
-    bench.wait();
-    bench.actions();
-    bench
+    let mut fixture = Fixture::new();
+    fixture.wait();
+    fixture.actions();
+    fixture
         .relays
-        .failed(&bench.peer.clone(), "refused".into(), bench.now, &mut bench.random);
-    assert!(bench.relays.timeout() > Some(bench.now));
-    bench.relays.retry_now(bench.now);
-    assert_eq!(bench.wait(), Duration::ZERO);
-    assert_eq!(bench.actions(), [RelayAction::Dial(bench.address.clone())]);
-    let listener = bench.reserve();
-    bench.relays.retry_now(bench.now);
-    bench.relays.tick(bench.now, &mut bench.random);
-    assert_eq!(bench.actions(), [], "a relay with a reservation is left alone");
-    assert!(matches!(bench.relays.relays[0].state, State::Reserved { listener: held, .. } if held == listener));
+        .on_failed(&fixture.peer.clone(), "refused".into(), fixture.now, &mut fixture.rng);
+    assert!(fixture.relays.poll_timeout() > Some(fixture.now));
+    fixture.relays.retry_now(fixture.now);
+    assert_eq!(fixture.wait(), Duration::ZERO);
+    assert_eq!(fixture.actions(), [RelayAction::Dial(fixture.address.clone())]);
+    let listener = fixture.reserve();
+    fixture.relays.retry_now(fixture.now);
+    fixture.relays.tick(fixture.now, &mut fixture.rng);
+    assert_eq!(fixture.actions(), [], "a relay with a reservation is left alone");
+    assert!(matches!(fixture.relays.relays[0].state, State::Reserved { listener: current, .. } if current == listener));
 }
 
 #[test]
 fn retries_for_ever_with_a_bounded_backoff() {
-    let mut bench = Bench::new();
+    let mut fixture = Fixture::new();
     let mut longest = Duration::ZERO;
     for attempt in 0..200 {
-        let waited = bench.wait();
+        let waited = fixture.wait();
         assert_eq!(
-            bench.actions(),
-            [RelayAction::Dial(bench.address.clone())],
+            fixture.actions(),
+            [RelayAction::Dial(fixture.address.clone())],
             "attempt {attempt}"
         );
-        let cap = if attempt < AWAY_AFTER as usize {
+        let cap = if attempt < OUTAGE_FAILURES as usize {
             BACKOFF.cap
         } else {
-            BACKOFF_AWAY.cap
+            OUTAGE_BACKOFF.cap
         };
         assert!(waited <= cap, "attempt {attempt}: {waited:?}");
         longest = longest.max(waited);
         let dial = ConnectionId::new_unchecked(attempt);
-        bench.relays.dialling(&bench.address, dial);
-        bench.relays.dial_failed(
+        fixture.relays.on_dial_started(&fixture.address, dial);
+        fixture.relays.on_dial_failed(
             ConnectionId::new_unchecked(9_999),
             "not ours".into(),
-            bench.now,
-            &mut bench.random,
+            fixture.now,
+            &mut fixture.rng,
         );
-        bench
+        fixture
             .relays
-            .dial_failed(dial, "refused".into(), bench.now, &mut bench.random);
-        assert_eq!(bench.state(), (RelayState::Waiting, Some("refused".into())));
+            .on_dial_failed(dial, "refused".into(), fixture.now, &mut fixture.rng);
+        assert_eq!(fixture.state(), (RelayState::Waiting, Some("refused".into())));
     }
     assert!(longest > BACKOFF.cap);
-    bench.wait();
-    bench.actions();
+    fixture.wait();
+    fixture.actions();
     assert_eq!(
-        bench.state(),
+        fixture.state(),
         (RelayState::Connecting, Some("refused".into())),
         "the status still shows the last failure"
     );
-    bench.reserve();
-    assert_eq!(bench.state(), (RelayState::Connected, None));
+    fixture.reserve();
+    assert_eq!(fixture.state(), (RelayState::Connected, None));
 }
 
 #[test]
 fn disconnects_from_a_lost_relay_and_dials_it_again_soon() {
-    let mut bench = Bench::new();
-    bench.wait();
-    bench.actions();
-    let listener = bench.reserve();
-    bench.now = bench.now + SOUND_AFTER;
-    let peer = bench.peer;
-    bench
+    let mut fixture = Fixture::new();
+    fixture.wait();
+    fixture.actions();
+    let listener = fixture.reserve();
+    fixture.now = fixture.now + STABLE_AFTER;
+    let peer = fixture.peer;
+    fixture
         .relays
-        .failed(&peer, "it closed the connection".into(), bench.now, &mut bench.random);
-    let expected = [RelayAction::Gone(peer), RelayAction::Disconnect(peer)];
-    assert_eq!(bench.actions(), expected);
+        .on_failed(&peer, "it closed the connection".into(), fixture.now, &mut fixture.rng);
+    let expected = [RelayAction::Lost(peer), RelayAction::Disconnect(peer)];
+    assert_eq!(fixture.actions(), expected);
     assert_eq!(
-        bench.state(),
+        fixture.state(),
         (RelayState::Waiting, Some("it closed the connection".into()))
     );
     // The listener reports the same loss too.
-    bench
+    fixture
         .relays
-        .listener_closed(listener, "again".into(), bench.now, &mut bench.random);
-    assert_eq!(bench.actions(), []);
-    assert!(bench.wait() <= BACKOFF.base);
-    assert_eq!(bench.actions(), [RelayAction::Dial(bench.address.clone())]);
+        .on_listener_closed(listener, "again".into(), fixture.now, &mut fixture.rng);
+    assert_eq!(fixture.actions(), []);
+    assert!(fixture.wait() <= BACKOFF.base);
+    assert_eq!(fixture.actions(), [RelayAction::Dial(fixture.address.clone())]);
 }
 
 #[test]
 fn disconnects_after_a_refused_or_unanswered_reservation() {
-    let mut bench = Bench::new();
-    let peer = bench.peer;
+    let mut fixture = Fixture::new();
+    let peer = fixture.peer;
     for refused in [true, false] {
-        bench.wait();
-        bench.actions();
-        bench.relays.connected(&peer, ConnectionId::new_unchecked(0), bench.now);
-        bench.actions();
+        fixture.wait();
+        fixture.actions();
+        fixture
+            .relays
+            .on_connected(&peer, ConnectionId::new_unchecked(0), fixture.now);
+        fixture.actions();
         let listener = ListenerId::next();
-        bench.relays.reserving(&peer, listener);
+        fixture.relays.on_reserving(&peer, listener);
         if refused {
-            bench
+            fixture
                 .relays
-                .listener_closed(listener, "full".into(), bench.now, &mut bench.random);
+                .on_listener_closed(listener, "full".into(), fixture.now, &mut fixture.rng);
         } else {
-            assert_eq!(bench.wait(), TIMEOUT);
+            assert_eq!(fixture.wait(), CONNECT_TIMEOUT);
         }
-        let expected = [RelayAction::Gone(peer), RelayAction::Disconnect(peer)];
-        assert_eq!(bench.actions(), expected);
-        assert_eq!(bench.state().0, RelayState::Waiting);
+        let expected = [RelayAction::Lost(peer), RelayAction::Disconnect(peer)];
+        assert_eq!(fixture.actions(), expected);
+        assert_eq!(fixture.state().0, RelayState::Waiting);
     }
 }
 
 #[test]
 fn backs_off_from_a_relay_that_drops_every_connection() {
-    let mut bench = Bench::new();
-    let peer = bench.peer;
+    let mut fixture = Fixture::new();
+    let peer = fixture.peer;
     let mut waited = Duration::ZERO;
     for _ in 0..10 {
-        waited = bench.wait();
-        bench.actions();
-        bench.reserve();
-        bench.relays.failed(&peer, "bye".into(), bench.now, &mut bench.random);
-        bench.actions();
+        waited = fixture.wait();
+        fixture.actions();
+        fixture.reserve();
+        fixture
+            .relays
+            .on_failed(&peer, "bye".into(), fixture.now, &mut fixture.rng);
+        fixture.actions();
     }
     assert!(waited >= BACKOFF.cap / 2, "{waited:?}");
 }
 
 #[test]
 fn shows_a_refused_service_only_while_the_relay_is_connected() {
-    let mut bench = Bench::new();
-    let peer = bench.peer;
-    bench.relays.note(&peer, Some("early".into()));
-    assert_eq!(bench.state().1, None);
-    bench.wait();
-    bench.actions();
-    bench.reserve();
-    bench.relays.note(&peer, Some("no rendezvous".into()));
-    assert_eq!(bench.state(), (RelayState::Connected, Some("no rendezvous".into())));
-    bench.relays.note(&peer, None);
-    assert_eq!(bench.state(), (RelayState::Connected, None));
+    let mut fixture = Fixture::new();
+    let peer = fixture.peer;
+    fixture.relays.set_error(&peer, Some("early".into()));
+    assert_eq!(fixture.state().1, None);
+    fixture.wait();
+    fixture.actions();
+    fixture.reserve();
+    fixture.relays.set_error(&peer, Some("no rendezvous".into()));
+    assert_eq!(fixture.state(), (RelayState::Connected, Some("no rendezvous".into())));
+    fixture.relays.set_error(&peer, None);
+    assert_eq!(fixture.state(), (RelayState::Connected, None));
 }
 
 #[test]
@@ -228,18 +232,18 @@ fn one_relay_at_two_urls_is_used_once() {
     relays.tick(now, &mut SmallRng::seed_from_u64(7));
     for (address, connection) in addresses.iter().zip([1, 2]) {
         assert_eq!(relays.next_action(), Some(RelayAction::Dial(address.clone())));
-        relays.dialling(address, ConnectionId::new_unchecked(connection));
+        relays.on_dial_started(address, ConnectionId::new_unchecked(connection));
     }
     for (address, connection) in addresses.iter().zip([1, 2]) {
-        known.answered(&address.address, peer);
-        relays.connected(&peer, ConnectionId::new_unchecked(connection), now);
+        known.set_identity(&address.address, peer);
+        relays.on_connected(&peer, ConnectionId::new_unchecked(connection), now);
     }
     let circuit = addresses[0].circuit(peer);
     assert_eq!(
         relays.next_action(),
         Some(RelayAction::Reserve { relay: peer, circuit })
     );
-    assert_eq!(relays.next_action(), Some(RelayAction::Reached(peer)));
+    assert_eq!(relays.next_action(), Some(RelayAction::Connected(peer)));
     assert_eq!(relays.next_action(), None);
     let status = relays.status(now, Instant::now());
     assert_eq!(

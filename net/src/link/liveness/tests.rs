@@ -13,8 +13,8 @@ fn id(n: usize) -> ConnectionId {
 /// Returns a node whose relay and whose member have answered a ping at time 0.
 fn connected(kind: fn(PeerId) -> Kind) -> Liveness {
     let (mut liveness, relay) = (Liveness::default(), PeerId::random());
-    liveness.connected(relay, id(RELAY), Kind::Relay, Timestamp(0));
-    liveness.connected(PeerId::random(), id(MEMBER), kind(relay), Timestamp(0));
+    liveness.on_connected(relay, id(RELAY), Kind::Relay, Timestamp(0));
+    liveness.on_connected(PeerId::random(), id(MEMBER), kind(relay), Timestamp(0));
     assert_eq!(
         run(&mut liveness, 0, &[RELAY, MEMBER]),
         [(0, RELAY, Ping), (0, MEMBER, Ping)]
@@ -32,10 +32,10 @@ fn tick(liveness: &mut Liveness, ms: u64) -> Vec<(u64, usize, LivenessAction)> {
 /// Returns all actions until a time. The connections in `alive` answer at once.
 fn run(liveness: &mut Liveness, until: u64, alive: &[usize]) -> Vec<(u64, usize, LivenessAction)> {
     let mut actions = Vec::new();
-    while let Some(now) = liveness.timeout().filter(|due| due.0 <= until) {
+    while let Some(now) = liveness.poll_timeout().filter(|due| due.0 <= until) {
         for action in tick(liveness, now.0) {
             if alive.contains(&action.1) {
-                liveness.answered(id(action.1), RTT, now);
+                liveness.on_pong(id(action.1), RTT, now);
             }
             actions.push(action);
         }
@@ -65,7 +65,7 @@ fn reports_a_vanished_member_long_before_it_is_closed() {
 #[test]
 fn a_write_without_an_answer_reveals_a_new_address() {
     let mut liveness = connected(Kind::Circuit);
-    liveness.sent(id(MEMBER), Timestamp(0));
+    liveness.on_sent(id(MEMBER), Timestamp(0));
     assert_eq!(
         run(&mut liveness, 1_500, &[]),
         [
@@ -75,17 +75,17 @@ fn a_write_without_an_answer_reveals_a_new_address() {
             (1_500, RELAY, Unresponsive(true))
         ]
     );
-    liveness.received(id(MEMBER), Timestamp(1_600));
+    liveness.on_received(id(MEMBER), Timestamp(1_600));
     assert_eq!(tick(&mut liveness, 1_600), [(1_600, RELAY, Unresponsive(false))]);
 }
 
 #[test]
 fn pings_when_steady_data_stops_but_not_after_single_messages() {
-    for (every, pings) in [(100, 1), (1_000, 0)] {
+    for (interval, pings) in [(100, 1), (1_000, 0)] {
         let mut liveness = connected(Kind::Circuit);
         (0..=2_000)
-            .step_by(every)
-            .for_each(|ms| liveness.received(id(MEMBER), Timestamp(ms)));
+            .step_by(interval)
+            .for_each(|ms| liveness.on_received(id(MEMBER), Timestamp(ms)));
         assert_eq!(run(&mut liveness, 2_500, &[]).len(), pings);
     }
 }
@@ -107,8 +107,8 @@ fn pings_all_connections_after_sleep() {
 fn each_replacement_gives_the_relay_more_time() {
     for (replacements, ms) in [(0, 500), (1, 800), (3, 2_600)] {
         let mut liveness = connected(|_| Kind::Direct);
-        (0..replacements).for_each(|_| liveness.replaced(Timestamp(0)));
-        liveness.network_changed(Timestamp(0));
+        (0..replacements).for_each(|_| liveness.on_relay_replaced(Timestamp(0)));
+        liveness.on_network_changed(Timestamp(0));
         assert!(run(&mut liveness, ms, &[MEMBER]).contains(&(ms, RELAY, Unresponsive(true))));
     }
 }

@@ -19,7 +19,7 @@ struct Line {
 struct Pair {
     links: [Link; 2],
     lines: Vec<Line>,
-    made: usize,
+    line_count: usize,
     now: Instant,
     sent: u64,
     received: u64,
@@ -32,7 +32,7 @@ impl Pair {
         Self {
             links,
             lines: Vec::new(),
-            made: 0,
+            line_count: 0,
             now: Instant::now(),
             sent: 0,
             received: 0,
@@ -41,10 +41,13 @@ impl Pair {
     }
 
     fn connect(&mut self, path: Path, bytes_per_second: u64, rtt_ms: u64) -> ConnectionId {
-        self.made += 1;
-        let (id, rtt) = (ConnectionId::new_unchecked(self.made), Duration::from_millis(rtt_ms));
+        self.line_count += 1;
+        let (id, rtt) = (
+            ConnectionId::new_unchecked(self.line_count),
+            Duration::from_millis(rtt_ms),
+        );
         for end in 0..2 {
-            let theirs = self.links[1 - end].id;
+            let remote_id = self.links[1 - end].id;
             let link = &mut self.links[end];
             link.add(Connection::new(
                 id,
@@ -52,8 +55,8 @@ impl Pair {
                 end == 0,
                 self.now,
             ));
-            link.handle(id, FromLink::Opened(theirs), self.now);
-            link.handle(id, FromLink::Pinged(Answer::Pong { rtt }), self.now);
+            link.handle(id, FromHandler::Opened(remote_id), self.now);
+            link.handle(id, FromHandler::Pinged(PingResult::Pong { rtt }), self.now);
         }
         self.lines.push(Line {
             id,
@@ -90,13 +93,13 @@ impl Pair {
         for line in &mut self.lines {
             let due = line.frames[1 - end].partition_point(|(at, _)| *at <= self.now);
             for (_, frame) in line.frames[1 - end].drain(..due) {
-                self.links[end].handle(line.id, FromLink::Received(frame), self.now);
+                self.links[end].handle(line.id, FromHandler::Received(frame), self.now);
             }
         }
         self.links[end].advance(self.now);
         while let Some(output) = self.links[end].outputs.pop_front() {
             match output {
-                Output::Tell(id, ToLink::Send(frame)) => self.carry(end, id, frame),
+                Output::Command(id, ToHandler::Send(frame)) => self.transmit(end, id, frame),
                 Output::Close(id) => self.cut(id),
                 Output::Report(LinkEvent::Received { frame: Some(frame), .. }) => {
                     assert_eq!(frame[..8], self.received.to_be_bytes());
@@ -109,12 +112,12 @@ impl Pair {
         }
     }
 
-    fn carry(&mut self, end: usize, id: ConnectionId, frame: Vec<u8>) {
+    fn transmit(&mut self, end: usize, id: ConnectionId, frame: Vec<u8>) {
         let line = self.lines.iter_mut().find(|line| line.id == id).unwrap();
-        let takes = Duration::from_micros(frame.len() as u64 * 1_000_000 / line.bytes_per_second);
-        line.free_at[end] = line.free_at[end].max(self.now) + takes;
+        let duration = Duration::from_micros(frame.len() as u64 * 1_000_000 / line.bytes_per_second);
+        line.free_at[end] = line.free_at[end].max(self.now) + duration;
         line.frames[end].push_back((line.free_at[end] + line.rtt / 2, frame));
-        self.links[end].handle(id, FromLink::Written(1), self.now);
+        self.links[end].handle(id, FromHandler::Written(1), self.now);
     }
 
     fn paths(&self) -> Vec<Path> {
@@ -129,19 +132,19 @@ impl Pair {
 #[test]
 fn each_frame_arrives_once_and_in_order_while_connections_come_and_go() {
     for seed in 0..200 {
-        let (mut pair, mut random) = (Pair::new(), SmallRng::seed_from_u64(seed));
+        let (mut pair, mut rng) = (Pair::new(), SmallRng::seed_from_u64(seed));
         pair.connect(Path::Relayed, 1_000_000, 100);
         for _ in 0..40 {
-            let line = pair.lines[random.random_range(..pair.lines.len())].id;
-            let (rate, rtt) = (random.random_range(500_000..9_000_000), random.random_range(1..300));
-            match random.random_range(0..6) {
+            let line = pair.lines[rng.random_range(..pair.lines.len())].id;
+            let (rate, rtt) = (rng.random_range(500_000..9_000_000), rng.random_range(1..300));
+            match rng.random_range(0..6) {
                 0 => drop(pair.connect(Path::Relayed, rate, rtt)),
                 1 => drop(pair.connect(Path::Direct, rate, rtt)),
                 2 if pair.lines.len() > 1 => pair.cut(line),
-                3 => pair.links[0].set_unresponsive(line, random.random()),
-                _ => pair.send(random.random_range(1..10), 1 << random.random_range(3..=16)),
+                3 => pair.links[0].set_unresponsive(line, rng.random()),
+                _ => pair.send(rng.random_range(1..10), 1 << rng.random_range(3..=16)),
             }
-            pair.run(random.random_range(1..200));
+            pair.run(rng.random_range(1..200));
         }
         pair.run(10_000);
         assert_eq!((pair.received, pair.lost), (pair.sent, 0), "seed {seed}");
@@ -202,7 +205,7 @@ fn keeps_the_queue_of_a_slow_line_short() {
 }
 
 #[test]
-fn gossip_stays_on_the_circuit_until_the_direct_connection_is_proven() {
+fn gossip_stays_on_the_circuit_until_the_direct_connection_is_authenticated() {
     let mut pair = Pair::new();
     let circuit = pair.connect(Path::Relayed, 1_000_000, 100);
     pair.links[0].add(Connection::new(ConnectionId::new_unchecked(99), None, true, pair.now));
@@ -211,7 +214,7 @@ fn gossip_stays_on_the_circuit_until_the_direct_connection_is_proven() {
 }
 
 #[test]
-fn begins_anew_if_the_other_end_has_given_up_the_link() {
+fn restarts_if_the_other_end_has_dropped_the_link() {
     let mut pair = Pair::new();
     pair.connect(Path::Direct, 1_000_000, 10);
     pair.send(3, FRAME_BYTES);
@@ -231,7 +234,7 @@ fn closes_a_connection_that_names_frames_which_were_never_sent() {
     {
         let mut pair = Pair::new();
         let id = pair.connect(Path::Direct, 1_000_000, 10);
-        pair.links[0].handle(id, FromLink::Received(control.encode()), pair.now);
+        pair.links[0].handle(id, FromHandler::Received(control.encode()), pair.now);
         assert_eq!(pair.paths(), []);
     }
 }

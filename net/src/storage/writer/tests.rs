@@ -38,12 +38,12 @@ impl Storage for Scripted {
 
 const NOW: Timestamp = Timestamp(1_000_000);
 
-struct Bench {
+struct Fixture {
     replica: Replica,
     writer: StorageWriter,
 }
 
-impl Bench {
+impl Fixture {
     /// Makes a replica on a storage whose writes give these results. Each key has a page of its
     /// own, and a checkpoint writes one page at a time.
     fn new<const N: usize>(results: [Result<(), StorageError>; N]) -> Self {
@@ -98,27 +98,27 @@ impl Bench {
 
 #[test]
 fn runs_one_transaction_at_a_time_and_writes_a_checkpoint_when_idle() {
-    let mut bench = Bench::new([(); 4].map(Ok));
-    bench.write("a", NOW);
-    bench.write("b", NOW);
-    assert_eq!(bench.writer.timeout(), None);
+    let mut fixture = Fixture::new([(); 4].map(Ok));
+    fixture.write("a", NOW);
+    fixture.write("b", NOW);
+    assert_eq!(fixture.writer.poll_timeout(), None);
     assert_eq!(
-        bench.written(),
+        fixture.written(),
         Some(BatchId(0)),
         "the second write waits for the first"
     );
-    assert!(bench.poll().is_pending());
-    bench.plan(NOW);
-    assert_eq!(bench.written(), Some(BatchId(1)));
-    bench.plan(NOW);
-    assert!(bench.writer.is_free(), "the store is not idle yet");
+    assert!(fixture.poll().is_pending());
+    fixture.plan(NOW);
+    assert_eq!(fixture.written(), Some(BatchId(1)));
+    fixture.plan(NOW);
+    assert!(fixture.writer.is_free(), "the store is not idle yet");
     // A checkpoint does not count as activity, so the next part of it can follow at once.
     for _ in 0..2 {
-        assert_eq!(bench.writer.timeout(), Some(NOW + IDLE_AFTER));
-        bench.plan(NOW + IDLE_AFTER);
-        assert_eq!(bench.written(), None);
+        assert_eq!(fixture.writer.poll_timeout(), Some(NOW + IDLE_AFTER));
+        fixture.plan(NOW + IDLE_AFTER);
+        assert_eq!(fixture.written(), None);
     }
-    assert_eq!(bench.writer.timeout(), None);
+    assert_eq!(fixture.writer.poll_timeout(), None);
 }
 
 #[test]
@@ -127,18 +127,18 @@ fn retries_a_failed_transaction_before_any_other() {
         used: None,
         quota: None,
     };
-    let mut bench = Bench::new([Err(full.clone()), Err(full.clone()), Ok(())]);
-    bench.write("a", NOW);
-    assert_eq!(bench.poll(), Poll::Ready(StorageEvent::Failed(full.clone())));
-    assert_eq!(bench.writer.timeout(), Some(NOW + RETRY_AFTER));
-    bench.write("b", NOW);
-    assert!(bench.poll().is_pending());
-    bench.plan(NOW + RETRY_AFTER);
-    assert_eq!(bench.poll(), Poll::Ready(StorageEvent::Failed(full)));
-    assert_eq!(bench.writer.timeout(), Some(NOW + 2 * RETRY_AFTER));
-    bench.plan(NOW + 2 * RETRY_AFTER);
+    let mut fixture = Fixture::new([Err(full.clone()), Err(full.clone()), Ok(())]);
+    fixture.write("a", NOW);
+    assert_eq!(fixture.poll(), Poll::Ready(StorageEvent::Failed(full.clone())));
+    assert_eq!(fixture.writer.poll_timeout(), Some(NOW + RETRY_DELAY));
+    fixture.write("b", NOW);
+    assert!(fixture.poll().is_pending());
+    fixture.plan(NOW + RETRY_DELAY);
+    assert_eq!(fixture.poll(), Poll::Ready(StorageEvent::Failed(full)));
+    assert_eq!(fixture.writer.poll_timeout(), Some(NOW + 2 * RETRY_DELAY));
+    fixture.plan(NOW + 2 * RETRY_DELAY);
     assert_eq!(
-        bench.written(),
+        fixture.written(),
         Some(BatchId(1)),
         "changes made in the meantime are added to the retry"
     );
@@ -147,10 +147,10 @@ fn retries_a_failed_transaction_before_any_other() {
 #[test]
 fn writes_nothing_after_a_permanent_failure() {
     let error = StorageError::Gone { reason: "wiped".into() };
-    let mut bench = Bench::new([Err(error.clone())]);
-    bench.write("a", NOW);
-    assert_eq!(bench.poll(), Poll::Ready(StorageEvent::Failed(error)));
-    bench.write("b", NOW + IDLE_AFTER);
-    assert!(bench.poll().is_pending());
-    assert_eq!((bench.writer.timeout(), bench.writer.is_free()), (None, false));
+    let mut fixture = Fixture::new([Err(error.clone())]);
+    fixture.write("a", NOW);
+    assert_eq!(fixture.poll(), Poll::Ready(StorageEvent::Failed(error)));
+    fixture.write("b", NOW + IDLE_AFTER);
+    assert!(fixture.poll().is_pending());
+    assert_eq!((fixture.writer.poll_timeout(), fixture.writer.is_free()), (None, false));
 }

@@ -4,7 +4,7 @@ use futures::{Stream, StreamExt as _};
 use gossipstore_core::cache::Limits;
 use gossipstore_net::{NodeEvent, Options, Secret};
 
-use super::support::{Member, PATIENCE, RunningRelay, next_changes, put};
+use super::support::{Member, RunningRelay, TIMEOUT, next_changes, put};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_member_receives_everything_in_one_change() {
@@ -12,7 +12,7 @@ async fn a_new_member_receives_everything_in_one_change() {
     let old = Member::open("newcomer", &[&relay]);
     old.put_many(0..1_000, "value").await;
 
-    let (new, mut events) = Member::listening("newcomer", &relay);
+    let (new, mut events) = Member::subscribed("newcomer", &relay);
     assert_eq!(next_changes(&mut events).await.len(), 1_000);
     assert_eq!(new.len(), 1_000);
     new.until_in_sync_with(1).await;
@@ -30,22 +30,22 @@ async fn answers_callers_while_a_large_store_is_synchronised() {
         old.handle.transact(writes.collect()).await.unwrap();
     }
 
-    let (new, events) = Member::listening("large", &relay);
-    let mut answered = 0;
-    let whole = tokio::time::timeout(PATIENCE, async {
+    let (new, events) = Member::subscribed("large", &relay);
+    let mut completed = 0;
+    let synced = tokio::time::timeout(TIMEOUT, async {
         until_progress(events).await;
         while new.len() < KEYS {
-            new.put(&format!("meanwhile {answered}"), "value").await;
-            answered += 1;
+            new.put(&format!("meanwhile {completed}"), "value").await;
+            completed += 1;
             // Merging a session causes no events between its steps, so yield to let the node
             // continue.
             tokio::task::yield_now().await;
         }
     });
-    whole.await.expect("the large store is synchronised");
+    synced.await.expect("the large store is synchronised");
     assert!(
-        answered > 1,
-        "{answered} writes were answered during the synchronisation"
+        completed > 1,
+        "{completed} writes were answered during the synchronisation"
     );
     old.until("what was written meanwhile", |member| member.len() == new.len())
         .await;
@@ -87,7 +87,7 @@ async fn a_new_member_sees_all_keys_first_and_reads_wait_for_values() {
         .secret(Secret::of_name("larger than memory"))
         .relays([relay.address.clone()])
         .cache(Limits::new(None, Some(1024 * 1024)).unwrap());
-    let (new, mut events) = Member::listening_with(options);
+    let (new, mut events) = Member::subscribed_with(options);
     let changes = next_changes(&mut events).await;
     let missing = changes.iter().filter(|change| {
         let value = change.value.as_ref().expect("nothing is deleted");
@@ -125,15 +125,15 @@ async fn until_progress(mut events: impl Stream<Item = NodeEvent> + Unpin) {
 async fn a_sender_killed_during_a_session_leaves_no_partial_data() {
     let relay = RunningRelay::start().await;
     let sender = Member::open("sender killed", &[&relay]);
-    let keeper = Member::open("sender killed", &[&relay]);
+    let bystander = Member::open("sender killed", &[&relay]);
     fill(&sender).await;
-    keeper.until_in_sync_with(1).await;
-    keeper.close().await;
+    bystander.until_in_sync_with(1).await;
+    bystander.close().await;
     sender
         .until_status("being alone", |status| status.peers.is_empty())
         .await;
 
-    let (receiver, events) = Member::listening("sender killed", &relay);
+    let (receiver, events) = Member::subscribed("sender killed", &relay);
     until_progress(events).await;
     sender.kill().await;
     receiver
@@ -158,7 +158,7 @@ async fn a_receiver_killed_during_a_session_does_not_affect_the_sender() {
     let relay = RunningRelay::start().await;
     let sender = Member::open("receiver killed", &[&relay]);
     fill(&sender).await;
-    let (receiver, events) = Member::listening("receiver killed", &relay);
+    let (receiver, events) = Member::subscribed("receiver killed", &relay);
     until_progress(events).await;
     receiver.kill().await;
     sender

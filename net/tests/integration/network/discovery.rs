@@ -8,8 +8,8 @@ use super::support::{Member, RunningRelay, put};
 async fn three_members_and_a_relay_converge() {
     let relay = RunningRelay::start().await;
     let members = [(); 3].map(|()| Member::open("three", &[&relay]));
-    for (at, member) in members.iter().enumerate() {
-        member.put(&format!("from {at}"), &format!("value {at}")).await;
+    for (index, member) in members.iter().enumerate() {
+        member.put(&format!("from {index}"), &format!("value {index}")).await;
     }
     for member in &members {
         member.until("all three values", |member| member.len() == 3).await;
@@ -79,8 +79,8 @@ async fn many_members_that_start_at_once_all_connect() {
     // Each pair must end with one link.
     let relay = RunningRelay::start().await;
     let members = (0..6).map(|_| Member::open("many", &[&relay])).collect::<Vec<_>>();
-    for (at, member) in members.iter().enumerate() {
-        member.put(&format!("from {at}"), "here").await;
+    for (index, member) in members.iter().enumerate() {
+        member.put(&format!("from {index}"), "here").await;
     }
     for member in &members {
         member.until("all values", |member| member.len() == members.len()).await;
@@ -132,7 +132,7 @@ async fn a_store_without_relays_works_offline() {
 async fn long_commands_finish_without_any_peer() {
     let alone = Member::open("alone", &[]);
     let writes = (0..3_000)
-        .map(|at| put(&format!("key {at:05}"), "value", None))
+        .map(|index| put(&format!("key {index:05}"), "value", None))
         .collect();
     alone.handle.transact(writes).await.unwrap();
     assert_eq!(alone.len(), 3_000);

@@ -11,11 +11,11 @@ use gossipstore_core::{
 use gossipstore_net::{NodeEvent, Refusals};
 
 #[cfg(target_os = "linux")]
-use super::member_process::Alone;
+use super::member_process::MemberProcess;
 use super::{
-    hostile_peer::{Hostile, SYNC, Seen, frame, hello, invented, send, txn},
-    presence::{present, says},
-    support::{Member, PATIENCE, RunningRelay},
+    hostile_peer::{HostileEvent, HostilePeer, SYNC, fake_presence, frame, hello, send, txn},
+    presence::{presences, set_presence},
+    support::{Member, RunningRelay, TIMEOUT},
 };
 
 /// Starts a relay and two members that are in sync.
@@ -30,7 +30,7 @@ async fn two_members(store: &str) -> (RunningRelay, Member, Member) {
 
 /// Checks that the two members are still in sync, have only their own data, and exchange new
 /// writes.
-async fn nothing_is_broken(friend: &Member, victim: &Member) {
+async fn assert_healthy(friend: &Member, victim: &Member) {
     assert_eq!((friend.len(), victim.len()), (1, 1));
     victim.put("after", "value").await;
     friend.until("the value", |member| member.get("after").is_some()).await;
@@ -43,11 +43,11 @@ async fn disconnects_after_a_frame_with_an_invalid_length() {
     for length in [FRAME_BYTES_MAX as u32 + 1, u32::MAX] {
         let store = &format!("length {length}");
         let (relay, friend, victim) = two_members(store).await;
-        let mut hostile = Hostile::attack(store, &relay, &friend).await;
+        let mut hostile = HostilePeer::attack(store, &relay, &friend).await;
         let mut stream = hostile.open_stream_as_member().await;
         stream.write_all(&frame(length, &[])).await.unwrap();
         stream.flush().await.unwrap();
-        hostile.until(Seen::HungUpOn).await;
+        hostile.until(HostileEvent::Disconnected).await;
         assert_eq!(
             victim.handle.status().refused,
             Refusals {
@@ -55,18 +55,18 @@ async fn disconnects_after_a_frame_with_an_invalid_length() {
                 ..Refusals::default()
             }
         );
-        nothing_is_broken(&friend, &victim).await;
+        assert_healthy(&friend, &victim).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_after_a_second_stream() {
     let (relay, friend, victim) = two_members("second stream").await;
-    let mut hostile = Hostile::attack("second stream", &relay, &friend).await;
+    let mut hostile = HostilePeer::attack("second stream", &relay, &friend).await;
     let _first = hostile.open_stream_as_member().await;
     // The connection may already be closed when this call returns, so its result does not matter.
     let _second = hostile.control.open_stream(hostile.victim, SYNC).await;
-    hostile.until(Seen::HungUpOn).await;
+    hostile.until(HostileEvent::Disconnected).await;
     assert_eq!(
         victim.handle.status().refused,
         Refusals {
@@ -74,32 +74,32 @@ async fn disconnects_after_a_second_stream() {
             ..Refusals::default()
         }
     );
-    nothing_is_broken(&friend, &victim).await;
+    assert_healthy(&friend, &victim).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_after_a_truncated_frame() {
     let (relay, friend, victim) = two_members("cut").await;
-    let mut hostile = Hostile::attack("cut", &relay, &friend).await;
+    let mut hostile = HostilePeer::attack("cut", &relay, &friend).await;
     let mut stream = hostile.open_stream_as_member().await;
     stream.write_all(&frame(1_000, b"only the beginning")).await.unwrap();
     stream.close().await.unwrap();
-    hostile.until(Seen::HungUpOn).await;
-    nothing_is_broken(&friend, &victim).await;
+    hostile.until(HostileEvent::Disconnected).await;
+    assert_healthy(&friend, &victim).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_after_an_acknowledgement_of_data_never_sent() {
     let store = "overdrawn";
     let (relay, friend, victim) = two_members(store).await;
-    let (mut hostile, mut stream) = Hostile::join(store, &relay, &friend, &victim).await;
-    let mut acknowledging = hostile.acknowledging.recv().await.expect("the victim's stream");
-    acknowledging.write_all(&[255]).await.unwrap();
-    acknowledging.flush().await.unwrap();
+    let (mut hostile, mut stream) = HostilePeer::join(store, &relay, &friend, &victim).await;
+    let mut ack_streams = hostile.ack_streams.recv().await.expect("the victim's stream");
+    ack_streams.write_all(&[255]).await.unwrap();
+    ack_streams.flush().await.unwrap();
     for hello in hello(&hostile, 1, [(AuthorId([7; 16]), 1)]) {
         send(&mut stream, &hello).await;
     }
-    hostile.until(Seen::HungUpOn).await;
+    hostile.until(HostileEvent::Disconnected).await;
     let refused = victim.handle.status().refused;
     assert_eq!(
         refused,
@@ -108,25 +108,27 @@ async fn disconnects_after_an_acknowledgement_of_data_never_sent() {
             ..Refusals::default()
         }
     );
-    nothing_is_broken(&friend, &victim).await;
+    assert_healthy(&friend, &victim).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reports_invalid_frames_and_disconnects_after_several() {
     let (relay, friend, victim) = two_members("garbage").await;
     let mut events = victim.handle.events();
-    let mut hostile = Hostile::attack("garbage", &relay, &friend).await;
+    let mut hostile = HostilePeer::attack("garbage", &relay, &friend).await;
     let mut stream = hostile.open_stream_as_member().await;
     for length in 0..200_u32 {
         // Frames of unknown kinds, and frames of known kinds with invalid contents.
-        let bytes = (0..length).map(|at| (at * 37 + length * 11) as u8).collect::<Vec<_>>();
+        let bytes = (0..length)
+            .map(|index| (index * 37 + length * 11) as u8)
+            .collect::<Vec<_>>();
         if stream.write_all(&frame(length, &bytes)).await.is_err() {
             break;
         }
     }
     // An error means that the victim has already disconnected, which the next line waits for.
     let _ = stream.flush().await;
-    hostile.until(Seen::HungUpOn).await;
+    hostile.until(HostileEvent::Disconnected).await;
     let failed = async {
         loop {
             if let NodeEvent::SessionFailed { error, .. } = events.next().await.expect("the node is running") {
@@ -135,48 +137,48 @@ async fn reports_invalid_frames_and_disconnects_after_several() {
         }
     };
     assert!(matches!(
-        tokio::time::timeout(PATIENCE, failed).await.unwrap(),
+        tokio::time::timeout(TIMEOUT, failed).await.unwrap(),
         SessionError::Wire(_)
     ));
     assert!(victim.handle.status().refused.frames >= 8);
-    nothing_is_broken(&friend, &victim).await;
+    assert_healthy(&friend, &victim).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_after_invalid_gossip_and_forwards_none_of_it() {
     let (relay, friend, victim) = two_members("gossip").await;
     let friend_before = friend.handle.status().peers[0].bytes_in;
-    let (mut hostile, _stream) = Hostile::join("gossip", &relay, &friend, &victim).await;
-    for at in 0..100_u8 {
-        hostile.gossip(&vec![at; 10_000]).await;
+    let (mut hostile, _stream) = HostilePeer::join("gossip", &relay, &friend, &victim).await;
+    for index in 0..100_u8 {
+        hostile.gossip(&vec![index; 10_000]).await;
     }
-    hostile.until(Seen::HungUpOn).await;
+    hostile.until(HostileEvent::Disconnected).await;
     assert!(victim.handle.status().refused.messages >= 8);
-    nothing_is_broken(&friend, &victim).await;
-    let friend_heard = friend.handle.status().peers[0].bytes_in - friend_before;
-    assert!(friend_heard < 10_000, "{friend_heard} bytes were forwarded");
+    assert_healthy(&friend, &victim).await;
+    let forwarded = friend.handle.status().peers[0].bytes_in - friend_before;
+    assert!(forwarded < 10_000, "{forwarded} bytes were forwarded");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn forwards_gossip_to_members_that_are_not_linked_to_its_author() {
     let (relay, friend, victim) = two_members("forwarded").await;
-    let (mut hostile, _stream) = Hostile::join("forwarded", &relay, &friend, &victim).await;
+    let (mut hostile, _stream) = HostilePeer::join("forwarded", &relay, &friend, &victim).await;
     // No session brings a presence.
     hostile
-        .gossip(&Gossip::present([invented(1)], 48 * 1024).remove(0))
+        .gossip(&Gossip::present([fake_presence(1)], 48 * 1024).remove(0))
         .await;
     friend
-        .until("the presence", |friend| present(friend).contains_key(&1))
+        .until("the presence", |friend| presences(friend).contains_key(&1))
         .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pauses_reading_from_a_member_that_floods_frames() {
     let (relay, friend, victim) = two_members("flood").await;
-    let (_hostile, mut stream) = Hostile::join("flood", &relay, &friend, &victim).await;
+    let (_hostile, mut stream) = HostilePeer::join("flood", &relay, &friend, &victim).await;
     // A valid frame, which members send after each change.
-    let said = Frame::Digest(Digest([7; 16]), 7).encode();
-    let flood = frame(said.len() as u32, &said).repeat(8_000);
+    let digest = Frame::Digest(Digest([7; 16]), 7).encode();
+    let flood = frame(digest.len() as u32, &digest).repeat(8_000);
     stream.write_all(&flood).await.unwrap();
     stream.flush().await.unwrap();
     victim
@@ -196,19 +198,19 @@ async fn pauses_reading_from_a_member_that_floods_frames() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_a_peer_that_stays_silent() {
     let (relay, friend, victim) = two_members("idle").await;
-    let mut hostile = Hostile::attack("idle", &relay, &friend).await;
-    hostile.until(Seen::HungUpOn).await;
-    nothing_is_broken(&friend, &victim).await;
+    let mut hostile = HostilePeer::attack("idle", &relay, &friend).await;
+    hostile.until(HostileEvent::Disconnected).await;
+    assert_healthy(&friend, &victim).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_a_peer_without_the_store_secret() {
     let (relay, friend, victim) = two_members("members only").await;
-    let mut stranger = Hostile::attack("the secret of another store", &relay, &friend).await;
+    let mut stranger = HostilePeer::attack("the secret of another store", &relay, &friend).await;
     let stream = stranger.open_stream_as_member().await;
     // Gossip goes to members only.
-    says(&victim, 1, "here");
-    stranger.until_sent_away().await;
+    set_presence(&victim, 1, "here");
+    stranger.until_rejected().await;
     drop(stream);
     assert_eq!(
         victim.handle.status().refused,
@@ -217,15 +219,15 @@ async fn disconnects_a_peer_without_the_store_secret() {
             ..Refusals::default()
         }
     );
-    nothing_is_broken(&friend, &victim).await;
+    assert_healthy(&friend, &victim).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rejects_a_man_in_the_middle_who_forwards_the_handshake() {
     let (relay, friend, victim) = two_members("in the middle").await;
     // The relay itself could do this, because it has a connection to both members.
-    let mut to_victim = Hostile::attack("nothing", &relay, &friend).await;
-    let mut to_friend = Hostile::attack("nothing", &relay, &victim).await;
+    let mut to_victim = HostilePeer::attack("nothing", &relay, &friend).await;
+    let mut to_friend = HostilePeer::attack("nothing", &relay, &victim).await;
     let (mut at_victim, mut at_friend) = (to_victim.open_stream().await, to_friend.open_stream().await);
     let (of_victim, of_friend) = (to_victim.challenge().await, to_friend.challenge().await);
     send(&mut at_victim, &of_friend).await;
@@ -233,8 +235,8 @@ async fn rejects_a_man_in_the_middle_who_forwards_the_handshake() {
     let (of_victim, of_friend) = (to_victim.proof().await, to_friend.proof().await);
     send(&mut at_victim, &of_friend).await;
     send(&mut at_friend, &of_victim).await;
-    to_victim.until_sent_away().await;
-    to_friend.until_sent_away().await;
+    to_victim.until_rejected().await;
+    to_friend.until_rejected().await;
     for member in [&victim, &friend] {
         assert_eq!(
             member.handle.status().refused,
@@ -244,15 +246,15 @@ async fn rejects_a_man_in_the_middle_who_forwards_the_handshake() {
             }
         );
     }
-    nothing_is_broken(&friend, &victim).await;
+    assert_healthy(&friend, &victim).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rejects_a_replayed_handshake() {
     let (relay, friend, victim) = two_members("replayed").await;
-    let mut member = Hostile::attack("replayed", &relay, &friend).await;
+    let mut member = HostilePeer::attack("replayed", &relay, &friend).await;
     let stream = member.open_stream_as_member().await;
-    let (theirs, own) = (member.proof().await, member.said);
+    let (theirs, own) = (member.proof().await, member.own_proof);
     victim
         .until_status("the member", |status| status.peers.len() == 2)
         .await;
@@ -263,29 +265,29 @@ async fn rejects_a_replayed_handshake() {
 
     // An attacker has recorded both proofs, that of the victim and that of the member.
     for recorded in [theirs, own] {
-        let mut stranger = Hostile::attack("nothing", &relay, &friend).await;
+        let mut stranger = HostilePeer::attack("nothing", &relay, &friend).await;
         let mut stream = stranger.open_stream().await;
         send(&mut stream, &[7; CHALLENGE_BYTES]).await;
         stranger.challenge().await;
         send(&mut stream, &recorded).await;
-        stranger.until_sent_away().await;
+        stranger.until_rejected().await;
     }
     assert_eq!(victim.handle.status().refused.unauthenticated, 2);
-    nothing_is_broken(&friend, &victim).await;
+    assert_healthy(&friend, &victim).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn transactions_with_missing_dependencies_do_not_block_others() {
     let (relay, friend, victim) = two_members("early").await;
-    let (mut hostile, _stream) = Hostile::join("early", &relay, &friend, &victim).await;
+    let (mut hostile, _stream) = HostilePeer::join("early", &relay, &friend, &victim).await;
     // Send until the limit is reached, however fast this machine is.
     let mut n = 0_u32;
     while victim.handle.status().refused.transactions == 0 {
         for _ in 0..1_000 {
             let mut author = [7; 16];
             author[..4].copy_from_slice(&n.to_be_bytes());
-            let invented = txn(author, 2, "invented", &[7; 1_000]);
-            hostile.gossip(&Gossip::encode(&invented, 48 * 1024)).await;
+            let fake_presence = txn(author, 2, "invented", &[7; 1_000]);
+            hostile.gossip(&Gossip::encode(&fake_presence, 48 * 1024)).await;
             n += 1;
         }
         let key = format!("meanwhile {n}");
@@ -299,15 +301,15 @@ async fn transactions_with_missing_dependencies_do_not_block_others() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bounds_a_flood_of_invented_presences_and_removes_them_after_disconnecting() {
     let (relay, friend, victim) = two_members("crowded").await;
-    says(&friend, 1, "friend");
-    victim.until("the friend", |victim| present(victim).len() == 1).await;
-    let (mut hostile, _stream) = Hostile::join("crowded", &relay, &friend, &victim).await;
+    set_presence(&friend, 1, "friend");
+    victim.until("the friend", |victim| presences(victim).len() == 1).await;
+    let (mut hostile, _stream) = HostilePeer::join("crowded", &relay, &friend, &victim).await;
     // Send until both limits are reached, however fast this machine is.
     let mut n = 0_u32;
     let refused = || victim.handle.status().refused;
     while refused().rate_limited == 0 || refused().presences == 0 {
         for _ in 0..5_000 {
-            let message = Gossip::present([invented(1_000 + u64::from(n))], 48 * 1024).remove(0);
+            let message = Gossip::present([fake_presence(1_000 + u64::from(n))], 48 * 1024).remove(0);
             hostile.gossip(&message).await;
             n += 1;
         }
@@ -315,17 +317,17 @@ async fn bounds_a_flood_of_invented_presences_and_removes_them_after_disconnecti
         friend.put(&key, "value").await;
         victim.until("the value", |member| member.get(&key).is_some()).await;
     }
-    assert_eq!((present(&victim).len(), &*present(&victim)[&1]), (256, "friend"));
+    assert_eq!((presences(&victim).len(), &*presences(&victim)[&1]), (256, "friend"));
     assert_eq!(
         victim.handle.status().peers.len(),
         2,
         "a flood of presences does not end the connection"
     );
     drop(hostile);
-    says(&friend, 1, "still here");
+    set_presence(&friend, 1, "still here");
     for member in [&victim, &friend] {
-        let is_over = |member: &Member| present(member).into_iter().eq([(1, "still here".to_owned())]);
-        member.until("the end of it", is_over).await;
+        let has_expired = |member: &Member| presences(member).into_iter().eq([(1, "still here".to_owned())]);
+        member.until("the end of it", has_expired).await;
     }
 }
 
@@ -333,20 +335,20 @@ async fn bounds_a_flood_of_invented_presences_and_removes_them_after_disconnecti
 async fn reports_an_equivocation_and_converges() {
     let (relay, friend, victim) = two_members("forked").await;
     let events = [&friend, &victim].map(|member| member.handle.events());
-    let (mut hostile, _stream) = Hostile::join("forked", &relay, &friend, &victim).await;
+    let (mut hostile, _stream) = HostilePeer::join("forked", &relay, &friend, &victim).await;
     for n in 0..2 {
         let one_of_two = txn([7; 16], 1, &format!("key {n}"), b"value");
         hostile.gossip(&Gossip::encode(&one_of_two, 48 * 1024)).await;
     }
     for mut events in events {
-        let told = async {
+        let reported = async {
             loop {
                 if let NodeEvent::Forked(fork) = events.next().await.expect("the node is running") {
                     return fork;
                 }
             }
         };
-        let fork = tokio::time::timeout(PATIENCE, told)
+        let fork = tokio::time::timeout(TIMEOUT, reported)
             .await
             .expect("the equivocation is reported");
         assert_eq!(fork.dot, Dot::new(AuthorId([7; 16]), 1));
@@ -354,14 +356,16 @@ async fn reports_an_equivocation_and_converges() {
     victim.put("after", "value").await;
     friend.until("the value", |member| member.get("after").is_some()).await;
     friend.until_in_sync_with(1).await;
-    let shown = |member: &Member| [0, 1].map(|n| member.get(&format!("key {n}")));
-    friend.until("the same", |member| shown(member) == shown(&victim)).await;
+    let values = |member: &Member| [0, 1].map(|n| member.get(&format!("key {n}")));
+    friend
+        .until("the same", |member| values(member) == values(&victim))
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slow_frame_does_not_block_other_members() {
     let (relay, friend, victim) = two_members("slow").await;
-    let (_hostile, mut stream) = Hostile::join("slow", &relay, &friend, &victim).await;
+    let (_hostile, mut stream) = HostilePeer::join("slow", &relay, &friend, &victim).await;
     for (n, byte) in frame(FRAME_BYTES_MAX as u32, &[1; 20]).into_iter().enumerate() {
         stream.write_all(&[byte]).await.unwrap();
         stream.flush().await.unwrap();
@@ -381,25 +385,25 @@ async fn limits_memory_use_under_floods_of_all_kinds() {
     let relay = RunningRelay::start_for_strangers().await;
     let friend = Member::open("flooded", &[&relay]);
     friend.put("before", "value").await;
-    let mut victim = Alone::open("flooded", &relay).await;
-    victim.ask("keys 1").await;
-    let (mut hostile, mut stream) = Hostile::join_one_of_two("flooded", &relay, &friend).await;
-    victim.ask("peers 2").await;
-    let before = victim.ask("memory").await;
+    let mut victim = MemberProcess::open("flooded", &relay).await;
+    victim.request("keys 1").await;
+    let (mut hostile, mut stream) = HostilePeer::join_without_waiting("flooded", &relay, &friend).await;
+    victim.request("peers 2").await;
+    let before = victim.request("memory").await;
     // Waiting transactions with 20 MB in all, presences of the same size, and 55 MB of version
     // vectors that are all different.
     for n in 0..5_000_u32 {
         let mut author = [7; 16];
         author[..4].copy_from_slice(&n.to_be_bytes());
-        let early = txn(author, 2, "invented", &[7; 4_000]);
-        hostile.gossip(&Gossip::encode(&early, 48 * 1024)).await;
-        let message = Gossip::present([invented(u64::from(n))], 48 * 1024).remove(0);
+        let pending_txn = txn(author, 2, "invented", &[7; 4_000]);
+        hostile.gossip(&Gossip::encode(&pending_txn, 48 * 1024)).await;
+        let message = Gossip::present([fake_presence(u64::from(n))], 48 * 1024).remove(0);
         hostile.gossip(&message).await;
         if n % 100 == 0 {
             friend.put(&format!("meanwhile {n}"), "value").await;
         }
     }
-    let many = Frame::present(PresenceHost(7), (0..15).map(|n| invented(10_000 + n)));
+    let many = Frame::present(PresenceHost(7), (0..15).map(|n| fake_presence(10_000 + n)));
     for frame_of_many in many.iter().cycle().take(200) {
         stream
             .write_all(&frame(frame_of_many.len() as u32, frame_of_many))
@@ -407,9 +411,9 @@ async fn limits_memory_use_under_floods_of_all_kinds() {
             .unwrap();
     }
     for n in 0..800_u32 {
-        let counts = (0..3_000_u32).map(|at| {
+        let counts = (0..3_000_u32).map(|index| {
             let mut author = [9; 16];
-            author[..8].copy_from_slice(&[n.to_be_bytes(), at.to_be_bytes()].concat());
+            author[..8].copy_from_slice(&[n.to_be_bytes(), index.to_be_bytes()].concat());
             (AuthorId(author), 1 << 40)
         });
         for hello in hello(&hostile, n as u16, counts) {
@@ -417,12 +421,12 @@ async fn limits_memory_use_under_floods_of_all_kinds() {
         }
     }
     stream.flush().await.unwrap();
-    victim.ask("keys 51").await;
-    victim.ask("put").await;
+    victim.request("keys 51").await;
+    victim.request("put").await;
     friend.until("the value", |member| member.get("after").is_some()).await;
     drop((hostile, stream));
-    victim.ask("peers 1").await;
-    let grown = victim.ask("memory").await - before;
+    victim.request("peers 1").await;
+    let grown = victim.request("memory").await - before;
     println!("grown by {} KiB", grown / 1024);
     assert!(grown < GROWTH_MAX, "grown by {grown} bytes");
     victim.end().await;

@@ -20,7 +20,7 @@ use libp2p::{
 };
 use tokio::sync::mpsc;
 
-use super::support::{Member, PATIENCE, RunningRelay};
+use super::support::{Member, RunningRelay, TIMEOUT};
 
 pub(crate) const SYNC: StreamProtocol = StreamProtocol::new("/gossipstore/sync/1");
 const GOSSIP: StreamProtocol = StreamProtocol::new("/gossipstore/gossip/1");
@@ -33,14 +33,14 @@ struct Behaviour {
 
 /// An event in the hostile peer's network.
 #[derive(PartialEq, Eq, Debug)]
-pub(crate) enum Seen {
+pub(crate) enum HostileEvent {
     Connected,
     /// The victim has sent a gossip message.
     Gossip,
-    HungUpOn,
+    Disconnected,
 }
 
-pub(crate) struct Hostile {
+pub(crate) struct HostilePeer {
     secret: Secret,
     local: PeerId,
     pub(crate) victim: PeerId,
@@ -48,16 +48,15 @@ pub(crate) struct Hostile {
     challenges: mpsc::UnboundedReceiver<[u8; CHALLENGE_BYTES]>,
     proofs: mpsc::UnboundedReceiver<[u8; PROOF_BYTES]>,
     /// The direction of the victim's stream that carries acknowledgements.
-    pub(crate) acknowledging: mpsc::UnboundedReceiver<WriteHalf<libp2p::Stream>>,
-    /// The proof that it has sent.
-    pub(crate) said: [u8; PROOF_BYTES],
+    pub(crate) ack_streams: mpsc::UnboundedReceiver<WriteHalf<libp2p::Stream>>,
+    pub(crate) own_proof: [u8; PROOF_BYTES],
     pub(crate) control: libp2p_stream::Control,
-    seen: mpsc::UnboundedReceiver<Seen>,
+    events: mpsc::UnboundedReceiver<HostileEvent>,
     /// Its stream for gossip, once it is open.
     gossip: Option<libp2p::Stream>,
 }
 
-impl Hostile {
+impl HostilePeer {
     /// Connects to the only peer of `friend`. The hostile peer has the secret of `store`.
     pub(crate) async fn attack(store: &str, relay: &RunningRelay, friend: &Member) -> Self {
         friend.until_in_sync_with(1).await;
@@ -68,25 +67,25 @@ impl Hostile {
         let mut control = swarm.behaviour().stream.new_control();
         let mut theirs = control.accept(SYNC).unwrap();
         let mut their_gossip = control.accept(GOSSIP).unwrap();
-        let (challenged, challenges) = mpsc::unbounded_channel();
-        let (proved, proofs) = mpsc::unbounded_channel();
-        let (accepted, acknowledging) = mpsc::unbounded_channel();
+        let (challenge_sender, challenges) = mpsc::unbounded_channel();
+        let (proof_sender, proofs) = mpsc::unbounded_channel();
+        let (ack_sender, ack_streams) = mpsc::unbounded_channel();
         tokio::spawn(async move {
             // Reads the frames of the victim, as a member would.
             while let Some((_, stream)) = theirs.next().await {
                 let (mut stream, writing) = stream.split();
-                let _ = accepted.send(writing);
-                let (challenged, proved) = (challenged.clone(), proved.clone());
+                let _ = ack_sender.send(writing);
+                let (challenge_sender, proof_sender) = (challenge_sender.clone(), proof_sender.clone());
                 tokio::spawn(async move {
                     let mut first = [0; 1 + CHALLENGE_BYTES];
                     if let Ok([length, challenge @ ..]) = stream.read_exact(&mut first).await.map(|()| first) {
                         assert_eq!(usize::from(length), CHALLENGE_BYTES);
-                        let _ = challenged.send(challenge);
+                        let _ = challenge_sender.send(challenge);
                     }
                     let mut second = [0; 1 + PROOF_BYTES];
                     if let Ok([length, proof @ ..]) = stream.read_exact(&mut second).await.map(|()| second) {
                         assert_eq!(usize::from(length), PROOF_BYTES);
-                        let _ = proved.send(proof);
+                        let _ = proof_sender.send(proof);
                     }
                     let mut buffer = [0; 1024];
                     while stream.read(&mut buffer).await.is_ok_and(|count| count > 0) {}
@@ -100,27 +99,27 @@ impl Hostile {
             .with(Protocol::P2pCircuit)
             .with(Protocol::P2p(victim));
         swarm.dial(circuit).unwrap();
-        let (tell, seen) = mpsc::unbounded_channel();
-        let told = tell.clone();
+        let (sender, events) = mpsc::unbounded_channel();
+        let gossip_sender = sender.clone();
         tokio::spawn(async move {
             while let Some((_, mut stream)) = their_gossip.next().await {
-                let told = told.clone();
+                let gossip_sender = gossip_sender.clone();
                 tokio::spawn(async move {
                     let mut buffer = [0; 1024];
                     while stream.read(&mut buffer).await.is_ok_and(|count| count > 0) {
-                        let _ = told.send(Seen::Gossip);
+                        let _ = gossip_sender.send(HostileEvent::Gossip);
                     }
                 });
             }
         });
         tokio::spawn(async move {
             loop {
-                let seen = match swarm.select_next_some().await {
-                    SwarmEvent::ConnectionEstablished { peer_id, .. } if peer_id == victim => Seen::Connected,
-                    SwarmEvent::ConnectionClosed { peer_id, .. } if peer_id == victim => Seen::HungUpOn,
+                let event = match swarm.select_next_some().await {
+                    SwarmEvent::ConnectionEstablished { peer_id, .. } if peer_id == victim => HostileEvent::Connected,
+                    SwarmEvent::ConnectionClosed { peer_id, .. } if peer_id == victim => HostileEvent::Disconnected,
                     _ => continue,
                 };
-                if tell.send(seen).is_err() {
+                if sender.send(event).is_err() {
                     return;
                 }
             }
@@ -131,13 +130,13 @@ impl Hostile {
             victim,
             challenges,
             proofs,
-            acknowledging,
-            said: [0; PROOF_BYTES],
+            ack_streams,
+            own_proof: [0; PROOF_BYTES],
             control,
-            seen,
+            events,
             gossip: None,
         };
-        hostile.until(Seen::Connected).await;
+        hostile.until(HostileEvent::Connected).await;
         hostile
     }
 
@@ -149,7 +148,7 @@ impl Hostile {
         friend: &Member,
         victim: &Member,
     ) -> (Self, libp2p::Stream) {
-        let (hostile, stream) = Self::join_one_of_two(store, relay, friend).await;
+        let (hostile, stream) = Self::join_without_waiting(store, relay, friend).await;
         victim
             .until_status("the hostile peer", |status| status.peers.len() == 2)
             .await;
@@ -157,17 +156,21 @@ impl Hostile {
     }
 
     /// Like [`Self::join`], for a victim in another process.
-    pub(crate) async fn join_one_of_two(store: &str, relay: &RunningRelay, friend: &Member) -> (Self, libp2p::Stream) {
+    pub(crate) async fn join_without_waiting(
+        store: &str,
+        relay: &RunningRelay,
+        friend: &Member,
+    ) -> (Self, libp2p::Stream) {
         let mut hostile = Self::attack(store, relay, friend).await;
         let stream = hostile.open_stream_as_member().await;
         (hostile, stream)
     }
 
-    pub(crate) async fn until(&mut self, awaited: Seen) {
-        let seen = async { while self.seen.recv().await.expect("the swarm is running") != awaited {} };
-        tokio::time::timeout(PATIENCE, seen)
+    pub(crate) async fn until(&mut self, expected: HostileEvent) {
+        let event = async { while self.events.recv().await.expect("the swarm is running") != expected {} };
+        tokio::time::timeout(TIMEOUT, event)
             .await
-            .unwrap_or_else(|_| panic!("timed out while waiting for {awaited:?}"));
+            .unwrap_or_else(|_| panic!("timed out while waiting for {expected:?}"));
     }
 
     pub(crate) async fn open_stream(&mut self) -> libp2p::Stream {
@@ -175,29 +178,29 @@ impl Hostile {
     }
 
     pub(crate) async fn challenge(&mut self) -> [u8; CHALLENGE_BYTES] {
-        let challenge = tokio::time::timeout(PATIENCE, self.challenges.recv()).await;
+        let challenge = tokio::time::timeout(TIMEOUT, self.challenges.recv()).await;
         challenge
             .expect("the victim sends a challenge")
             .expect("the swarm is running")
     }
 
     pub(crate) async fn proof(&mut self) -> [u8; PROOF_BYTES] {
-        let proof = tokio::time::timeout(PATIENCE, self.proofs.recv()).await;
+        let proof = tokio::time::timeout(TIMEOUT, self.proofs.recv()).await;
         proof.expect("the victim sends a proof").expect("the swarm is running")
     }
 
     /// Waits until the victim disconnects. It must not have gossiped anything to the hostile peer.
-    pub(crate) async fn until_sent_away(&mut self) {
-        let seen = async {
+    pub(crate) async fn until_rejected(&mut self) {
+        let event = async {
             loop {
-                match self.seen.recv().await.expect("the swarm is running") {
-                    Seen::HungUpOn => break,
-                    Seen::Gossip => panic!("the victim gossiped to the hostile peer"),
-                    Seen::Connected => {}
+                match self.events.recv().await.expect("the swarm is running") {
+                    HostileEvent::Disconnected => break,
+                    HostileEvent::Gossip => panic!("the victim gossiped to the hostile peer"),
+                    HostileEvent::Connected => {}
                 }
             }
         };
-        tokio::time::timeout(PATIENCE, seen)
+        tokio::time::timeout(TIMEOUT, event)
             .await
             .expect("the victim disconnects");
     }
@@ -209,17 +212,17 @@ impl Hostile {
         let ours = [7; CHALLENGE_BYTES];
         send(&mut stream, &ours).await;
         let theirs = self.challenge().await;
-        let (us, them) = (self.local.to_bytes(), self.victim.to_bytes());
-        let us = Side {
-            peer: &us,
+        let (local, remote) = (self.local.to_bytes(), self.victim.to_bytes());
+        let local = Side {
+            peer: &local,
             challenge: &ours,
         };
-        let them = Side {
-            peer: &them,
+        let remote = Side {
+            peer: &remote,
             challenge: &theirs,
         };
-        self.said = self.secret.prover().prove(us, them);
-        send(&mut stream, &self.said).await;
+        self.own_proof = self.secret.prover().prove(local, remote);
+        send(&mut stream, &self.own_proof).await;
         stream
     }
 
@@ -246,7 +249,7 @@ fn swarm() -> Swarm<Behaviour> {
         relay,
         stream: libp2p_stream::Behaviour::new(),
     };
-    let config = Config::with_tokio_executor().with_idle_connection_timeout(PATIENCE);
+    let config = Config::with_tokio_executor().with_idle_connection_timeout(TIMEOUT);
     Swarm::new(transport, behaviour, keypair.public().to_peer_id(), config)
 }
 
@@ -268,10 +271,14 @@ pub(crate) fn frame(length: u32, bytes: &[u8]) -> Vec<u8> {
 }
 
 /// Returns a HELLO that asks for all events that the vector does not cover.
-pub(crate) fn hello(hostile: &Hostile, tag: u16, vector: impl IntoIterator<Item = (AuthorId, u64)>) -> Vec<Vec<u8>> {
-    let (wishes, base) = (HelloFlags::default(), (Base::Empty, 7));
+pub(crate) fn hello(
+    hostile: &HostilePeer,
+    tag: u16,
+    vector: impl IntoIterator<Item = (AuthorId, u64)>,
+) -> Vec<Vec<u8>> {
+    let (flags, base) = (HelloFlags::default(), (Base::Empty, 7));
     let id = hostile.secret.store();
-    Hello::frames(id, Tag(tag), wishes, base, AuthorTable::default(), vector)
+    Hello::frames(id, Tag(tag), flags, base, AuthorTable::default(), vector)
 }
 
 /// Returns a transaction with one put.
@@ -293,7 +300,7 @@ pub(crate) fn txn(author: [u8; 16], first: u64, key: &str, value: &[u8]) -> Txn 
 
 /// Returns a presence of a tab that does not exist. Its value is short, so that many of them fit
 /// through the circuit of a relay.
-pub(crate) fn invented(id: u64) -> Presence {
+pub(crate) fn fake_presence(id: u64) -> Presence {
     Presence {
         id: PresenceId(id),
         home: PresenceHost(7),

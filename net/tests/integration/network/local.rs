@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use gossipstore_net::{LocalConnection, Network};
 
 use super::{
-    presence::{present, says},
+    presence::{presences, set_presence},
     support::Member,
 };
 
@@ -20,24 +20,24 @@ async fn exchange_everything_while_they_are_linked() {
     let [ann, ben] = [(); 2].map(|()| Member::open("local", &[]));
     ann.put_many(0..500, "ann").await;
     ben.put("ben", "here").await;
-    says(&ann, 1, "Ann");
+    set_presence(&ann, 1, "Ann");
     let linked = link(&ann, &ben);
     ann.until_in_sync_with(1).await;
     ben.until_in_sync_with(1).await;
     assert_eq!((ann.len(), ben.len()), (501, 501));
     assert_eq!(ann.handle.status().network, Network::Direct);
     ben.until("Ann's presence", |ben| {
-        present(ben).get(&1).is_some_and(|name| name == "Ann")
+        presences(ben).get(&1).is_some_and(|name| name == "Ann")
     })
     .await;
     // By gossip, without a session.
     ann.put("live", "1").await;
     ben.until("the live write", |ben| ben.get("live").is_some()).await;
     // Digests follow by a timer of the replica. Nothing else would wake the node for 30 seconds.
-    let begun = Instant::now();
+    let start = Instant::now();
     ann.until_in_sync_with(1).await;
     ben.until_in_sync_with(1).await;
-    assert!(begun.elapsed() < Duration::from_secs(10), "{:?}", begun.elapsed());
+    assert!(start.elapsed() < Duration::from_secs(10), "{:?}", start.elapsed());
 
     linked.end();
     assert!(

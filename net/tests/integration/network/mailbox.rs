@@ -15,7 +15,7 @@ use gossipstore_core::{
 };
 use gossipstore_net::{
     MailboxState, Options, Secret,
-    mailbox::{Http, Mailboxes, Post, PostError},
+    mailbox::{HttpClient, HttpError, Mailboxes, NativeHttpClient},
     storage::Pending,
 };
 
@@ -25,15 +25,15 @@ async fn start() -> RunningRelay {
     RunningRelay::start_with_mailboxes(|_| {}).await
 }
 
-fn keep(member: &Member) -> Mailboxes {
-    let mailboxes = member.handle.mailboxes(Http::default());
+fn spawn_sync(member: &Member) -> Mailboxes {
+    let mailboxes = member.handle.mailboxes(NativeHttpClient::default());
     tokio::spawn(mailboxes.clone().run());
     mailboxes
 }
 
 fn open(relay: &RunningRelay) -> Member {
     let member = Member::open("mailbox", &[relay]);
-    keep(&member);
+    spawn_sync(&member);
     member
 }
 
@@ -95,9 +95,9 @@ async fn a_member_who_is_alone_reads_what_others_have_left() {
 async fn the_last_write_of_a_closing_page_arrives_and_does_not_return_after_its_deletion() {
     let relay = start().await;
     let folder = tempfile::tempdir().unwrap();
-    let [file, at_the_end] = ["file", "at the end"].map(|name| folder.path().join(name));
+    let [file, final_copy] = ["file", "at the end"].map(|name| folder.path().join(name));
     let first = Member::stored("mailbox", &relay, &file).await;
-    let mailboxes = first.handle.mailboxes(Http::default());
+    let mailboxes = first.handle.mailboxes(NativeHttpClient::default());
     let task = tokio::spawn(mailboxes.clone().run());
     until_saved(&first).await;
     assert!(mailboxes.last_requests().is_empty());
@@ -105,10 +105,10 @@ async fn the_last_write_of_a_closing_page_arrives_and_does_not_return_after_its_
     first.put("last", "words").await;
     assert_eq!(first.handle.status().pending, 1);
     // A page that closes stores nothing after this.
-    fs::copy(&file, &at_the_end).unwrap();
+    fs::copy(&file, &final_copy).unwrap();
     let [(url, request)] = mailboxes.last_requests().try_into().unwrap();
     assert!(mailboxes.last_requests().is_empty(), "only once");
-    Http::default().post(&url, request, 100).await.unwrap();
+    NativeHttpClient::default().post(&url, request, 100).await.unwrap();
     first.kill().await;
 
     let second = visit(&relay).await;
@@ -117,8 +117,8 @@ async fn the_last_write_of_a_closing_page_arrives_and_does_not_return_after_its_
     until_saved(&second).await;
     second.close().await;
 
-    let first = Member::stored("mailbox", &relay, &at_the_end).await;
-    keep(&first);
+    let first = Member::stored("mailbox", &relay, &final_copy).await;
+    spawn_sync(&first);
     until_saved(&first).await;
     assert_eq!(first.get("last"), None);
 }
@@ -129,7 +129,7 @@ async fn writes_stay_pending_after_an_offline_opening_until_a_mailbox_has_acknow
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("file");
     let member = Member::stored("mailbox", &relay, &file).await;
-    let task = tokio::spawn(member.handle.mailboxes(Http::default()).run());
+    let task = tokio::spawn(member.handle.mailboxes(NativeHttpClient::default()).run());
     member.put("uploaded", "value").await;
     until_saved(&member).await;
     task.abort();
@@ -138,14 +138,14 @@ async fn writes_stay_pending_after_an_offline_opening_until_a_mailbox_has_acknow
     member.close().await;
 
     let member = Member::stored("mailbox", &relay, &file).await;
-    let mailboxes = member.handle.mailboxes(Http::default());
+    let mailboxes = member.handle.mailboxes(NativeHttpClient::default());
     assert_eq!(member.handle.status().pending, 1);
     tokio::spawn(mailboxes.run());
     until_saved(&member).await;
     member.close().await;
 
     let member = Member::stored("mailbox", &relay, &file).await;
-    let _unread = member.handle.mailboxes(Http::default());
+    let _unread = member.handle.mailboxes(NativeHttpClient::default());
     assert_eq!(member.handle.status().pending, 0);
 }
 
@@ -165,7 +165,7 @@ async fn members_repair_a_damaged_or_lost_copy() {
         let relay = start().await;
         let author = Member::open("mailbox", &[&relay]);
         author.put_many(0..1_000, "value").await;
-        keep(&author).flush().await;
+        spawn_sync(&author).flush().await;
         let backup = author.handle.export().await.unwrap();
         author.close().await;
         damage(&largest(relay.data.as_ref().unwrap().path()).unwrap().1);
@@ -178,7 +178,7 @@ async fn members_repair_a_damaged_or_lost_copy() {
 
         let author = Member::open("mailbox", &[&relay]);
         author.handle.import(backup).await.unwrap();
-        keep(&author).flush().await;
+        spawn_sync(&author).flush().await;
         author.close().await;
         assert_eq!(visit(&relay).await.len(), 1_001);
     }
@@ -204,7 +204,7 @@ async fn the_first_two_relays_with_mailboxes_keep_a_copy() {
     use MailboxState::{Saved, Waiting};
     let [without, first, second, third] = [RunningRelay::start().await, start().await, start().await, start().await];
     let member = Member::open("mailbox", &[&without, &first, &second, &third]);
-    keep(&member);
+    spawn_sync(&member);
     until_states(&member, &[Saved, Saved]).await;
     first.stop().await;
     member.put("key", "value").await;
@@ -219,7 +219,7 @@ async fn the_first_two_relays_with_mailboxes_keep_a_copy() {
 async fn an_erased_copy_is_gone() {
     let relay = start().await;
     let member = Member::open("mailbox", &[&relay]);
-    let mailboxes = keep(&member);
+    let mailboxes = spawn_sync(&member);
     member.put("key", "value").await;
     mailboxes.erase().await.unwrap();
     member.put("later", "value").await;
@@ -230,31 +230,31 @@ async fn an_erased_copy_is_gone() {
 
 /// Gives one answer to all requests for packs, and counts them.
 struct Withholding {
-    answer: Result<Vec<u8>, PostError>,
+    response: Result<Vec<u8>, HttpError>,
     attempts: Arc<AtomicUsize>,
 }
 
-impl Post for Withholding {
-    fn post(&self, url: &str, body: Vec<u8>, bytes_max: usize) -> Pending<Result<Vec<u8>, PostError>> {
+impl HttpClient for Withholding {
+    fn post(&self, url: &str, body: Vec<u8>, bytes_max: usize) -> Pending<Result<Vec<u8>, HttpError>> {
         if !matches!(Request::decode(&body).unwrap().action, Action::Get { .. }) {
-            return Http::default().post(url, body, bytes_max);
+            return NativeHttpClient::default().post(url, body, bytes_max);
         }
         self.attempts.fetch_add(1, Ordering::Relaxed);
-        Box::pin(std::future::ready(self.answer.clone()))
+        Box::pin(std::future::ready(self.response.clone()))
     }
 }
 
 #[tokio::test]
 async fn withheld_data_costs_few_requests_and_arrives_when_members_meet() {
-    let gone = PostError {
+    let gone = HttpError {
         status: Some(STATUS_OUTDATED),
         reason: "gone".into(),
     };
-    for (answer, expected) in [(Err(gone), 6), (Ok(Vec::new()), 1), (Ok("<h1>Log in</h1>".into()), 1)] {
+    for (response, expected) in [(Err(gone), 6), (Ok(Vec::new()), 1), (Ok("<h1>Log in</h1>".into()), 1)] {
         let relay = start().await;
         let author = Member::open("mailbox", &[&relay]);
         author.put("large", &"x".repeat(100_000)).await;
-        keep(&author).flush().await;
+        spawn_sync(&author).flush().await;
         author.close().await;
 
         let victim = Member::open("mailbox", &[&relay]);
@@ -263,7 +263,7 @@ async fn withheld_data_costs_few_requests_and_arrives_when_members_meet() {
             victim
                 .handle
                 .mailboxes(Withholding {
-                    answer,
+                    response,
                     attempts: Arc::clone(&attempts),
                 })
                 .run(),
@@ -283,7 +283,7 @@ async fn a_later_relay_stands_in_for_those_that_never_answer() {
         "mailbox",
         ["ws://127.0.0.1:1", "ws://127.0.0.1:2", &relay.address].map(Into::into),
     );
-    keep(&member);
+    spawn_sync(&member);
     until_states(&member, &[Waiting, Waiting, Saved]).await;
 }
 
@@ -298,13 +298,13 @@ async fn a_member_uploads_no_entries_whose_values_it_still_lacks() {
         .secret(Secret::of_name("mailbox"))
         .relays([&relay.address]);
     // The first session brings only 1 MiB of values.
-    let (newcomer, _) = Member::listening_with(options.cache(Limits::new(None, Some(1 << 20)).unwrap()));
+    let (newcomer, _) = Member::subscribed_with(options.cache(Limits::new(None, Some(1 << 20)).unwrap()));
     let (link, exchange) = newcomer.handle.connect(&author.handle).unwrap();
     tokio::select! {
         () = exchange => unreachable!(),
         () = newcomer.until("all keys", |member| member.len() == 100) => link.end(),
     }
-    keep(&newcomer).flush().await;
+    spawn_sync(&newcomer).flush().await;
     assert!(
         newcomer.handle.status().mailboxes[0]
             .error

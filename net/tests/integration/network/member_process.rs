@@ -7,21 +7,21 @@ use tokio::{
     process::{Child, ChildStdin, ChildStdout, Command},
 };
 
-use super::support::{Member, PATIENCE, RunningRelay};
+use super::support::{Member, RunningRelay, TIMEOUT};
 
 /// A member in a separate process.
-pub(crate) struct Alone {
+pub(crate) struct MemberProcess {
     process: Child,
-    asks: ChildStdin,
-    answers: Lines<BufReader<ChildStdout>>,
+    commands: ChildStdin,
+    responses: Lines<BufReader<ChildStdout>>,
 }
 
-impl Alone {
+impl MemberProcess {
     pub(crate) async fn open(store: &str, relay: &RunningRelay) -> Self {
         let mut process = Command::new(std::env::current_exe().unwrap())
             .args([
                 "--exact",
-                "network::member_process::member_alone",
+                "network::member_process::member_process",
                 "--ignored",
                 "--nocapture",
             ])
@@ -31,28 +31,40 @@ impl Alone {
             .kill_on_drop(true)
             .spawn()
             .unwrap();
-        let asks = process.stdin.take().unwrap();
-        let answers = BufReader::new(process.stdout.take().unwrap()).lines();
-        Self { process, asks, answers }
+        let commands = process.stdin.take().unwrap();
+        let responses = BufReader::new(process.stdout.take().unwrap()).lines();
+        Self {
+            process,
+            commands,
+            responses,
+        }
     }
 
-    /// Sends a command and returns the answer; see [`member_alone`].
-    pub(crate) async fn ask(&mut self, what: &str) -> usize {
-        self.asks.write_all(format!("{what}\n").as_bytes()).await.unwrap();
-        let answer = async {
+    /// Sends a command and returns the answer; see [`member_process`].
+    pub(crate) async fn request(&mut self, command: &str) -> usize {
+        self.commands
+            .write_all(format!("{command}\n").as_bytes())
+            .await
+            .unwrap();
+        let response = async {
             loop {
-                let line = self.answers.next_line().await.unwrap().expect("the process is running");
-                if let Some(answer) = line.strip_prefix("answer ") {
-                    return answer.parse().unwrap();
+                let line = self
+                    .responses
+                    .next_line()
+                    .await
+                    .unwrap()
+                    .expect("the process is running");
+                if let Some(response) = line.strip_prefix("answer ") {
+                    return response.parse().unwrap();
                 }
             }
         };
-        let answer = tokio::time::timeout(PATIENCE, answer).await;
-        answer.unwrap_or_else(|_| panic!("no answer to {what}"))
+        let response = tokio::time::timeout(TIMEOUT, response).await;
+        response.unwrap_or_else(|_| panic!("no answer to {command}"))
     }
 
     pub(crate) async fn end(mut self) {
-        drop(self.asks);
+        drop(self.commands);
         assert!(self.process.wait().await.unwrap().success());
     }
 }
@@ -61,7 +73,7 @@ impl Alone {
 /// number, `put` writes a key, and `memory` returns the highest memory use so far in bytes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "started by another test in a separate process"]
-async fn member_alone() {
+async fn member_process() {
     fn peak() -> usize {
         let status = std::fs::read_to_string("/proc/self/status").unwrap();
         let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
@@ -74,11 +86,11 @@ async fn member_alone() {
         return;
     };
     let member = Member::open_at(&store, [relay]);
-    let mut asked = BufReader::new(tokio::io::stdin()).lines();
-    while let Some(line) = asked.next_line().await.unwrap() {
-        let (what, count) = line.split_once(' ').unwrap_or((&line, "0"));
+    let mut commands = BufReader::new(tokio::io::stdin()).lines();
+    while let Some(line) = commands.next_line().await.unwrap() {
+        let (command, count) = line.split_once(' ').unwrap_or((&line, "0"));
         let count = count.parse().unwrap();
-        let answer = match what {
+        let response = match command {
             "peers" => {
                 member.until_status("peers", |status| status.peers.len() == count).await;
                 count
@@ -94,6 +106,6 @@ async fn member_alone() {
             "memory" => peak(),
             other => panic!("unknown command: {other}"),
         };
-        println!("answer {answer}");
+        println!("answer {response}");
     }
 }

@@ -1,7 +1,7 @@
 //! Tests with real sockets on 127.0.0.1. All nodes and relays run in one process.
 //!
 //! Each test has its own relay and store name. No test sleeps: it waits for a condition, which it
-//! checks at each event of a node. If the condition is not met within [`support::PATIENCE`], the
+//! checks at each event of a node. If the condition is not met within [`support::TIMEOUT`], the
 //! test fails and prints the node's status.
 
 mod catch_up;

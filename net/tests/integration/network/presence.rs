@@ -7,12 +7,12 @@ use gossipstore_net::StoreError;
 
 use super::support::{Member, RunningRelay};
 
-pub(crate) fn says(member: &Member, id: u64, value: &str) {
+pub(crate) fn set_presence(member: &Member, id: u64, value: &str) {
     let value = Some(Value::from(value.as_bytes()));
     member.handle.present(PresenceId(id), value).unwrap();
 }
 
-pub(crate) fn present(member: &Member) -> BTreeMap<u64, String> {
+pub(crate) fn presences(member: &Member) -> BTreeMap<u64, String> {
     let news = member.handle.presences(0);
     let read = |(id, value): (PresenceId, Value)| (id.0, String::from_utf8(value.to_vec()).unwrap());
     news.changed.into_iter().map(read).collect()
@@ -23,7 +23,7 @@ async fn until_present(member: &Member, expected: &[(u64, &str)]) {
     let expected: BTreeMap<u64, String> = expected.iter().map(|(id, value)| (*id, (*value).into())).collect();
     member
         .until(&format!("{expected:?} to be present"), |member| {
-            present(member) == expected
+            presences(member) == expected
         })
         .await;
 }
@@ -32,14 +32,14 @@ async fn until_present(member: &Member, expected: &[(u64, &str)]) {
 async fn members_see_presences_from_joining_until_leaving() {
     let relay = RunningRelay::start().await;
     let ann = Member::open("presence", &[&relay]);
-    says(&ann, 1, "Ann");
+    set_presence(&ann, 1, "Ann");
     let ben = Member::open("presence", &[&relay]);
     until_present(&ben, &[(1, "Ann")]).await;
-    says(&ben, 2, "Ben");
+    set_presence(&ben, 2, "Ben");
     until_present(&ann, &[(1, "Ann"), (2, "Ben")]).await;
     // Intermediate values may be skipped, but the last one always arrives.
     for n in 0..100 {
-        says(&ann, 1, &n.to_string());
+        set_presence(&ann, 1, &n.to_string());
     }
     until_present(&ben, &[(1, "99"), (2, "Ben")]).await;
     ben.handle.present(PresenceId(2), None).unwrap();

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use gossipstore_net::{Network, OpenError, Options, RelayState, open};
 use gossipstore_relay::{Identity, Limits};
 
-use super::support::{Cable, Member, RunningRelay};
+use super::support::{Member, Proxy, RunningRelay};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_reconnect_when_their_relay_returns() {
@@ -62,14 +62,14 @@ async fn a_second_relay_replaces_a_lost_one() {
 }
 
 /// Checks that a member that cannot use its relay reports the reason and works offline.
-async fn fails_with(address: String, because: &str) -> Member {
+async fn fails_with(address: String, reason: &str) -> Member {
     let member = Member::open_at("failing", [address]);
     member
-        .until_status(because, |status| {
+        .until_status(reason, |status| {
             status.relays[0]
                 .error
                 .as_ref()
-                .is_some_and(|error| error.contains(because))
+                .is_some_and(|error| error.contains(reason))
         })
         .await;
     let status = member.handle.status();
@@ -95,10 +95,10 @@ async fn reports_an_unreachable_relay_and_connects_when_it_starts() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refuses_a_relay_with_another_identity() {
     let relay = RunningRelay::start().await;
-    let (place, identity) = relay.address.rsplit_once('/').unwrap();
+    let (location, identity) = relay.address.rsplit_once('/').unwrap();
     let another = Identity::fresh().peer_id();
     fails_with(
-        format!("{place}/{another}"),
+        format!("{location}/{another}"),
         &format!("another peer answers there, {identity}"),
     )
     .await;
@@ -149,9 +149,9 @@ async fn reports_a_server_that_is_not_a_relay() {
                 .ok();
         }
     });
-    let somebody = Identity::fresh().peer_id();
+    let peer_id = Identity::fresh().peer_id();
     for address in [
-        format!("/ip4/127.0.0.1/tcp/{port}/ws/p2p/{somebody}"),
+        format!("/ip4/127.0.0.1/tcp/{port}/ws/p2p/{peer_id}"),
         format!("ws://127.0.0.1:{port}"),
     ] {
         fails_with(address, "it cannot be reached").await;
@@ -163,13 +163,13 @@ async fn reports_a_server_that_is_not_a_relay() {
 async fn detects_a_silent_relay_and_connects_again() {
     // The connection stays open, but no data arrives. Only pings detect that.
     let relay = RunningRelay::start().await;
-    let cable = Cable::lay(&relay).await;
+    let proxy = Proxy::start(&relay).await;
     let members = [
-        Member::open_at("silent", [cable.address.clone()]),
+        Member::open_at("silent", [proxy.address.clone()]),
         Member::open("silent", &[&relay]),
     ];
     members[0].until_in_sync_with(1).await;
-    cable.pull();
+    proxy.pause();
     for member in &members {
         member
             .until_status("being alone", |status| status.peers.is_empty())
@@ -179,7 +179,7 @@ async fn detects_a_silent_relay_and_connects_again() {
         .until_status("the silence", |status| status.network == Network::Offline)
         .await;
     members[1].put("meanwhile", "value").await;
-    cable.mend();
+    proxy.resume();
     members[0]
         .until("the value", |member| member.get("meanwhile").is_some())
         .await;
@@ -188,12 +188,12 @@ async fn detects_a_silent_relay_and_connects_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reports_a_relay_that_refuses_a_reservation() {
-    let anywhere: SocketAddr = "127.0.0.1:0".parse().unwrap();
+    let any_port: SocketAddr = "127.0.0.1:0".parse().unwrap();
     let limits = Limits {
         reservations: 1,
         ..Limits::default()
     };
-    let relay = RunningRelay::start_as(Identity::fresh(), limits, anywhere).await;
+    let relay = RunningRelay::start_as(Identity::fresh(), limits, any_port).await;
     let first = Member::open("first", &[&relay]);
     first.until_reserved().await;
     fails_with(relay.address.clone(), "it granted no reservation").await;

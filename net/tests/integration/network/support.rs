@@ -31,7 +31,7 @@ use tokio::{
 };
 
 /// The timeout for every condition. It is far longer than needed, so only a failure reaches it.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running relay.
 pub(crate) struct RunningRelay {
@@ -122,60 +122,66 @@ impl StoppedRelay {
 }
 
 /// A connection to a relay that can be interrupted without either end being notified.
-pub(crate) struct Cable {
+pub(crate) struct Proxy {
     /// The address at which the relay can be reached through this connection.
     pub(crate) address: String,
-    whole: watch::Sender<bool>,
+    forwarding: watch::Sender<bool>,
     /// The bytes of both directions.
     pub(crate) bytes: Arc<AtomicU64>,
 }
 
-impl Cable {
-    pub(crate) async fn lay(relay: &RunningRelay) -> Self {
+impl Proxy {
+    pub(crate) async fn start(relay: &RunningRelay) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let address = relay
             .address
             .replace(&format!("/{}/", relay.socket.port()), &format!("/{port}/"));
-        let (whole, is_whole) = watch::channel(true);
+        let (forwarding, is_forwarding) = watch::channel(true);
         let socket = relay.socket;
         let bytes = Arc::<AtomicU64>::default();
         let counted = bytes.clone();
         tokio::spawn(async move {
-            while let Ok((near, _)) = listener.accept().await {
-                let (is_whole, counted) = (is_whole.clone(), counted.clone());
+            while let Ok((client, _)) = listener.accept().await {
+                let (is_forwarding, counted) = (is_forwarding.clone(), counted.clone());
                 tokio::spawn(async move {
-                    let far = TcpStream::connect(socket).await.unwrap();
-                    let (near, far) = (near.into_split(), far.into_split());
-                    let there = carry(near.0, far.1, is_whole.clone(), &counted);
-                    let back = carry(far.0, near.1, is_whole, &counted);
+                    let server = TcpStream::connect(socket).await.unwrap();
+                    let (client, server) = (client.into_split(), server.into_split());
+                    let upstream = forward(client.0, server.1, is_forwarding.clone(), &counted);
+                    let downstream = forward(server.0, client.1, is_forwarding, &counted);
                     // When one direction ends, both end.
-                    tokio::select! { () = there => {}, () = back => {} }
+                    tokio::select! { () = upstream => {}, () = downstream => {} }
                 });
             }
         });
-        Self { address, whole, bytes }
+        Self {
+            address,
+            forwarding,
+            bytes,
+        }
     }
 
-    pub(crate) fn pull(&self) {
-        self.whole.send(false).unwrap();
+    pub(crate) fn pause(&self) {
+        self.forwarding.send(false).unwrap();
     }
 
-    pub(crate) fn mend(&self) {
-        self.whole.send(true).unwrap();
+    pub(crate) fn resume(&self) {
+        self.forwarding.send(true).unwrap();
     }
 }
 
-async fn carry(
+async fn forward(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
-    mut is_whole: watch::Receiver<bool>,
+    mut is_forwarding: watch::Receiver<bool>,
     bytes: &AtomicU64,
 ) {
     let mut buffer = [0; 16 * 1024];
     while let Ok(count @ 1..) = from.read(&mut buffer).await {
         bytes.fetch_add(count as u64, Ordering::Relaxed);
-        if is_whole.wait_for(|whole| *whole).await.is_err() || to.write_all(&buffer[..count]).await.is_err() {
+        if is_forwarding.wait_for(|forwarding| *forwarding).await.is_err()
+            || to.write_all(&buffer[..count]).await.is_err()
+        {
             return;
         }
     }
@@ -193,23 +199,23 @@ impl Member {
     }
 
     pub(crate) fn open_at(store: &str, relays: impl IntoIterator<Item = String>) -> Self {
-        Self::listening_at(store, relays.into_iter().collect()).0
+        Self::subscribed_at(store, relays.into_iter().collect()).0
     }
 
     /// Opens a member and returns all its events from the start. Subscribing later could miss the
     /// first synchronisation.
-    pub(crate) fn listening(
+    pub(crate) fn subscribed(
         store: &str,
         relay: &RunningRelay,
     ) -> (Self, impl Stream<Item = NodeEvent> + Unpin + use<>) {
-        Self::listening_at(store, vec![relay.address.clone()])
+        Self::subscribed_at(store, vec![relay.address.clone()])
     }
 
-    fn listening_at(store: &str, relays: Vec<String>) -> (Self, impl Stream<Item = NodeEvent> + Unpin + use<>) {
-        Self::listening_with(Options::new(store).secret(Secret::of_name(store)).relays(relays))
+    fn subscribed_at(store: &str, relays: Vec<String>) -> (Self, impl Stream<Item = NodeEvent> + Unpin + use<>) {
+        Self::subscribed_with(Options::new(store).secret(Secret::of_name(store)).relays(relays))
     }
 
-    pub(crate) fn listening_with(options: Options) -> (Self, impl Stream<Item = NodeEvent> + Unpin + use<>) {
+    pub(crate) fn subscribed_with(options: Options) -> (Self, impl Stream<Item = NodeEvent> + Unpin + use<>) {
         log();
         let (node, handle) = open(options).unwrap();
         let events = handle.events();
@@ -277,22 +283,26 @@ impl Member {
     }
 
     /// Waits until a condition is met.
-    pub(crate) async fn until(&self, what: &str, mut is_so: impl FnMut(&Self) -> bool) {
+    pub(crate) async fn until(&self, description: &str, mut condition: impl FnMut(&Self) -> bool) {
         // Subscribe before the first check, so that no event is missed.
         let mut events = self.handle.events();
-        let waited = tokio::time::timeout(PATIENCE, async {
-            while !is_so(self) {
+        let waited = tokio::time::timeout(TIMEOUT, async {
+            while !condition(self) {
                 events.next().await.expect("the node is running");
             }
         });
         if waited.await.is_err() {
-            panic!("timed out while waiting for: {what}\n{:#?}", self.handle.status());
+            panic!(
+                "timed out while waiting for: {description}\n{:#?}",
+                self.handle.status()
+            );
         }
     }
 
     /// Waits until the status meets a condition.
-    pub(crate) async fn until_status(&self, what: &str, is_so: impl Fn(&Status) -> bool) {
-        self.until(what, |member| is_so(&member.handle.status())).await;
+    pub(crate) async fn until_status(&self, description: &str, condition: impl Fn(&Status) -> bool) {
+        self.until(description, |member| condition(&member.handle.status()))
+            .await;
     }
 
     /// Waits until the first relay has granted a reservation.
@@ -320,7 +330,7 @@ impl Member {
     /// Closes the store and waits until its node has ended.
     pub(crate) async fn close(self) {
         self.handle.close().await;
-        tokio::time::timeout(PATIENCE, self.task)
+        tokio::time::timeout(TIMEOUT, self.task)
             .await
             .expect("a closed node ends")
             .unwrap();
@@ -345,7 +355,7 @@ pub(crate) async fn next_changes(events: &mut (impl Stream<Item = NodeEvent> + U
             }
         }
     };
-    tokio::time::timeout(PATIENCE, changes).await.expect("a change event")
+    tokio::time::timeout(TIMEOUT, changes).await.expect("a change event")
 }
 
 /// Prints the log of the nodes if RUST_LOG is set.

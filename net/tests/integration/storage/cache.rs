@@ -16,31 +16,31 @@ use gossipstore_net::{
 };
 use tokio::{sync::Notify, time::timeout};
 
-use super::support::Open;
+use super::support::TestStore;
 
 #[tokio::test]
 async fn works_with_a_cache_smaller_than_the_data() {
-    const ROOM: u64 = 100_000;
+    const CACHE_BYTES: u64 = 100_000;
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("store");
     let options = || {
-        let room = Limits::new(None, Some(ROOM)).expect("the limit is valid");
-        Options::new("kept").cache(room)
+        let cache = Limits::new(None, Some(CACHE_BYTES)).expect("the limit is valid");
+        Options::new("kept").cache(cache)
     };
     let open = async || {
         let storage = RedbStorage::open(&path).expect("it opens");
         let (node, handle) = open_stored(options(), storage).await.expect("it opens");
         let node = tokio::spawn(node.run());
-        Open { node, handle }
+        TestStore { node, handle }
     };
     let value = |n: usize| (0..1_000 + n % 7 * 1_000).map(|at| (n + at) as u8).collect::<Vec<_>>();
     let store = open().await;
     for n in 0..400 {
         store.set(&format!("{n:03}"), &value(n)).await.expect("it is stored");
     }
-    let resident = |store: &Open| store.handle.read(|replica| replica.store().resident_bytes());
+    let resident = |store: &TestStore| store.handle.read(|replica| replica.store().resident_bytes());
     // Values that wait for a checkpoint count too. They may take up to a quarter of the cache.
-    assert!(resident(&store) <= ROOM, "{}", resident(&store));
+    assert!(resident(&store) <= CACHE_BYTES, "{}", resident(&store));
     let file = store.handle.export().await.expect("all values are present");
     store.close().await;
 
@@ -48,11 +48,11 @@ async fn works_with_a_cache_smaller_than_the_data() {
     for n in (0..400).rev() {
         assert_eq!(store.get(&format!("{n:03}")).await, Some(value(n)), "{n}");
     }
-    assert!(resident(&store) <= ROOM, "{}", resident(&store));
+    assert!(resident(&store) <= CACHE_BYTES, "{}", resident(&store));
     assert_eq!(store.handle.export().await, Ok(file.clone()));
     store.close().await;
 
-    let other = Open::new(MemoryStorage::default()).await.expect("it opens");
+    let other = TestStore::new(MemoryStorage::default()).await.expect("it opens");
     other.handle.import(file.clone()).await.expect("an undamaged file");
     assert_eq!(other.get("399").await, Some(value(399)));
     other.close().await;
@@ -88,8 +88,11 @@ impl Storage for Unreadable {
 
 impl StorageReader for Unreadable {
     fn last(&self, upto: &[u8]) -> Pending<Result<Option<Record>, StorageError>> {
-        let spend = |left: usize| left.checked_sub(1);
-        match self.failures.fetch_update(Ordering::SeqCst, Ordering::SeqCst, spend) {
+        let decrement = |remaining: usize| remaining.checked_sub(1);
+        match self
+            .failures
+            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, decrement)
+        {
             Ok(_) => Box::pin(ready(Err(broken()))),
             Err(_) => self.inner.last(upto),
         }
@@ -105,15 +108,15 @@ fn broken() -> StorageError {
 /// are retried automatically.
 #[tokio::test]
 async fn retries_a_checkpoint_whose_pages_could_not_be_read() {
-    const ROOM: u64 = 100_000;
+    const CACHE_BYTES: u64 = 100_000;
     let storage = Unreadable {
         inner: MemoryStorage::default(),
         failures: Arc::default(),
         written: Arc::default(),
     };
     let Unreadable { failures, written, .. } = storage.clone();
-    let room = Limits::new(None, Some(ROOM)).expect("the limit is valid");
-    let store = Open::with(Options::new("kept").cache(room), storage).await;
+    let cache = Limits::new(None, Some(CACHE_BYTES)).expect("the limit is valid");
+    let store = TestStore::with(Options::new("kept").cache(cache), storage).await;
     let store = store.expect("it opens");
     for n in 0..300 {
         store
@@ -122,7 +125,7 @@ async fn retries_a_checkpoint_whose_pages_could_not_be_read() {
             .expect("it is stored");
     }
     let resident = || store.handle.read(|replica| replica.store().resident_bytes());
-    assert!(resident() <= ROOM, "{}", resident());
+    assert!(resident() <= CACHE_BYTES, "{}", resident());
     failures.store(3, Ordering::SeqCst);
     assert_eq!(
         store.handle.get("000").await,
@@ -136,7 +139,7 @@ async fn retries_a_checkpoint_whose_pages_could_not_be_read() {
     }
     loop {
         let next = written.notified();
-        if failures.load(Ordering::SeqCst) == 0 && resident() <= ROOM {
+        if failures.load(Ordering::SeqCst) == 0 && resident() <= CACHE_BYTES {
             break;
         }
         let next = timeout(Duration::from_secs(20), next).await;

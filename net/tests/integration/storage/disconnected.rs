@@ -14,11 +14,11 @@ use gossipstore_net::{
     storage::{MemoryStorage, Pending, Record, Storage, StorageError, StorageReader, contract},
 };
 
-use super::support::Open;
+use super::support::TestStore;
 
 /// When the connection breaks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Break {
+enum BreakPoint {
     /// Before the next transaction is applied.
     BeforeWrite,
     /// After the next transaction was applied, but before the result is reported.
@@ -26,19 +26,19 @@ enum Break {
 }
 
 #[derive(Debug, Default)]
-struct Line {
+struct Connection {
     is_connected: bool,
     /// Whether connecting again fails.
     is_dead: bool,
-    next: Option<Break>,
-    tell: Option<oneshot::Sender<StorageError>>,
+    next: Option<BreakPoint>,
+    loss_sender: Option<oneshot::Sender<StorageError>>,
 }
 
 /// A storage behind a connection that can break.
 #[derive(Clone, Debug, Default)]
 struct Remote {
     inner: MemoryStorage,
-    line: Arc<Mutex<Line>>,
+    state: Arc<Mutex<Connection>>,
 }
 
 fn disconnected() -> StorageError {
@@ -48,28 +48,34 @@ fn disconnected() -> StorageError {
 
 impl Remote {
     /// Makes the connection break once.
-    fn breaks(&self, when: Break) {
-        self.line.lock().unwrap().next = Some(when);
+    fn break_at(&self, point: BreakPoint) {
+        self.state.lock().unwrap().next = Some(point);
     }
 
     /// Breaks the connection, and sets whether connecting again fails.
     fn set_dead(&self, is_dead: bool) {
-        let line = &mut *self.line.lock().unwrap();
-        (line.is_dead, line.is_connected) = (is_dead, false);
+        let state = &mut *self.state.lock().unwrap();
+        (state.is_dead, state.is_connected) = (is_dead, false);
     }
 
     /// Reports the lost connection while no operation is running, as browsers do.
-    fn tell(&self) {
-        let tell = self.line.lock().unwrap().tell.take().expect("the store waits for this");
-        tell.send(disconnected()).expect("the store waits for this");
+    fn report_loss(&self) {
+        let loss_sender = self
+            .state
+            .lock()
+            .unwrap()
+            .loss_sender
+            .take()
+            .expect("the store waits for this");
+        loss_sender.send(disconnected()).expect("the store waits for this");
     }
 
     fn connect(&self) -> Result<(), StorageError> {
-        let line = &mut *self.line.lock().unwrap();
-        if line.is_dead {
+        let state = &mut *self.state.lock().unwrap();
+        if state.is_dead {
             return Err(disconnected());
         }
-        line.is_connected = true;
+        state.is_connected = true;
         Ok(())
     }
 }
@@ -87,17 +93,17 @@ impl Storage for Remote {
     }
 
     fn write(&mut self, transaction: Arc<Transaction>) -> Pending<Result<(), StorageError>> {
-        let line = &mut *self.line.lock().unwrap();
-        let breaks = line.next.take();
-        if !line.is_connected || breaks == Some(Break::BeforeWrite) {
-            line.is_connected = false;
+        let state = &mut *self.state.lock().unwrap();
+        let break_point = state.next.take();
+        if !state.is_connected || break_point == Some(BreakPoint::BeforeWrite) {
+            state.is_connected = false;
             return Box::pin(ready(Err(disconnected())));
         }
         let written = self.inner.write(transaction);
-        if breaks.is_none() {
+        if break_point.is_none() {
             return written;
         }
-        line.is_connected = false;
+        state.is_connected = false;
         Box::pin(async move { written.await.and(Err(disconnected())) })
     }
 
@@ -106,9 +112,9 @@ impl Storage for Remote {
     }
 
     fn lost(&mut self) -> Pending<StorageError> {
-        let (tell, told) = oneshot::channel();
-        self.line.lock().unwrap().tell = Some(tell);
-        Box::pin(async move { told.await.expect("the sender is not dropped") })
+        let (loss_sender, loss_receiver) = oneshot::channel();
+        self.state.lock().unwrap().loss_sender = Some(loss_sender);
+        Box::pin(async move { loss_receiver.await.expect("the sender is not dropped") })
     }
 }
 
@@ -121,15 +127,15 @@ impl StorageReader for Remote {
     }
 }
 
-impl Open {
+impl TestStore {
     fn problem(&self) -> Option<String> {
         self.handle.status().storage.problem
     }
 
     /// Waits until the status reports a storage problem, or none.
-    async fn until_problem(&self, is_there: bool) {
+    async fn until_problem(&self, expected: bool) {
         let mut events = self.handle.events();
-        while self.problem().is_some() != is_there {
+        while self.problem().is_some() != expected {
             events.next().await.expect("the store is open");
         }
     }
@@ -137,15 +143,15 @@ impl Open {
 
 /// Returns the stored entries in the order of their keys.
 async fn stored(storage: &Remote) -> Vec<(String, u8)> {
-    let again = Open::new(storage.inner.clone()).await.expect("it opens");
-    let keys = again.handle.read(|replica| {
+    let reopened = TestStore::new(storage.inner.clone()).await.expect("it opens");
+    let keys = reopened.handle.read(|replica| {
         let all = Default::default();
         let items = replica.scan(&all);
         items.map(|item| item.key.clone()).collect::<Vec<_>>()
     });
     let mut entries = Vec::new();
     for key in keys {
-        let value = again
+        let value = reopened
             .handle
             .get(&key)
             .await
@@ -153,7 +159,7 @@ async fn stored(storage: &Remote) -> Vec<(String, u8)> {
             .expect("the key has a value");
         entries.push((key.to_string(), value[0]));
     }
-    again.kill().await;
+    reopened.kill().await;
     entries
 }
 
@@ -169,38 +175,38 @@ async fn fulfils_the_contract_for_lost_connections() {
 
 #[tokio::test]
 async fn acknowledged_writes_survive_a_connection_lost_at_any_moment() {
-    for when in [Break::BeforeWrite, Break::AfterWrite] {
+    for point in [BreakPoint::BeforeWrite, BreakPoint::AfterWrite] {
         let storage = Remote::default();
-        let store = Open::new(storage.clone()).await.expect("it opens");
+        let store = TestStore::new(storage.clone()).await.expect("it opens");
         let mut events = store.handle.events();
         for n in 0..4 {
-            storage.breaks(when);
+            storage.break_at(point);
             let value = &[n];
             // Several writes wait for one transaction, and the next is prepared in the meantime.
             let written = futures::join!(store.set("a", value), store.set("b", value), store.set("c", value));
-            assert_eq!(written, (Ok(()), Ok(()), Ok(())), "{when:?}");
+            assert_eq!(written, (Ok(()), Ok(()), Ok(())), "{point:?}");
             assert_eq!(store.problem(), None);
         }
         store.kill().await;
         while let Some(event) = events.next().await {
-            assert!(!matches!(event, NodeEvent::StorageFailed(_)), "{when:?}: {event:?}");
+            assert!(!matches!(event, NodeEvent::StorageFailed(_)), "{point:?}: {event:?}");
         }
         assert_eq!(
             stored(&storage).await,
             entries(&[("a", 3), ("b", 3), ("c", 3)]),
-            "{when:?}"
+            "{point:?}"
         );
     }
 }
 
 #[tokio::test]
 async fn acknowledges_no_write_while_the_storage_is_unreachable() {
-    for when in [Break::BeforeWrite, Break::AfterWrite] {
+    for point in [BreakPoint::BeforeWrite, BreakPoint::AfterWrite] {
         let storage = Remote::default();
-        let store = Open::new(storage.clone()).await.expect("it opens");
+        let store = TestStore::new(storage.clone()).await.expect("it opens");
         assert_eq!(store.set("before", &[1]).await, Ok(()));
-        storage.breaks(when);
-        storage.line.lock().unwrap().is_dead = true;
+        storage.break_at(point);
+        storage.state.lock().unwrap().is_dead = true;
         let written = store.set("within", &[1]).await;
         assert!(
             matches!(&written, Err(StoreError::Command(CommandError::NotDurable(failure))) if failure.reason.contains("dead")),
@@ -225,7 +231,7 @@ async fn acknowledges_no_write_while_the_storage_is_unreachable() {
         assert_eq!(
             stored(&storage).await,
             entries(&[("after", 1), ("before", 1), ("within", 1)]),
-            "{when:?}"
+            "{point:?}"
         );
     }
 }
@@ -233,9 +239,9 @@ async fn acknowledges_no_write_while_the_storage_is_unreachable() {
 #[tokio::test]
 async fn reports_a_connection_lost_while_idle_and_connects_again() {
     let storage = Remote::default();
-    let store = Open::new(storage.clone()).await.expect("it opens");
+    let store = TestStore::new(storage.clone()).await.expect("it opens");
     storage.set_dead(true);
-    storage.tell();
+    storage.report_loss();
     store.until_problem(true).await;
     let refused = store.set("a", &[1]).await;
     assert!(
@@ -251,34 +257,36 @@ async fn reports_a_connection_lost_while_idle_and_connects_again() {
 
 #[tokio::test]
 async fn a_takeover_during_a_lost_connection_is_final() {
-    for when in [Break::BeforeWrite, Break::AfterWrite] {
+    for point in [BreakPoint::BeforeWrite, BreakPoint::AfterWrite] {
         let storage = Remote::default();
-        let store = Open::new(storage.clone()).await.expect("it opens");
+        let store = TestStore::new(storage.clone()).await.expect("it opens");
         assert_eq!(store.set("a", &[1]).await, Ok(()));
-        storage.breaks(when);
-        storage.line.lock().unwrap().is_dead = true;
+        storage.break_at(point);
+        storage.state.lock().unwrap().is_dead = true;
         store.set("a", &[2]).await.expect_err("the write is not durable");
         let taking_over = Options::new("kept").takes_over(true);
-        let second = Open::with(taking_over, storage.inner.clone()).await.expect("it opens");
+        let second = TestStore::with(taking_over, storage.inner.clone())
+            .await
+            .expect("it opens");
         assert_eq!(second.set("b", &[3]).await, Ok(()));
         storage.set_dead(false);
         // The first store learns of the takeover when it retries.
         store.node.await.expect("the node does not panic");
         assert_eq!(second.set("b", &[4]).await, Ok(()));
         second.kill().await;
-        let a = if when == Break::AfterWrite { 2 } else { 1 };
-        assert_eq!(stored(&storage).await, entries(&[("a", a), ("b", 4)]), "{when:?}");
+        let a = if point == BreakPoint::AfterWrite { 2 } else { 1 };
+        assert_eq!(stored(&storage).await, entries(&[("a", a), ("b", 4)]), "{point:?}");
     }
 }
 
 #[tokio::test]
 async fn opens_a_store_although_the_connection_breaks() {
-    for when in [Break::BeforeWrite, Break::AfterWrite] {
+    for point in [BreakPoint::BeforeWrite, BreakPoint::AfterWrite] {
         for taking_over in [false, true] {
             let storage = Remote::default();
-            storage.breaks(when);
+            storage.break_at(point);
             let options = Options::new("kept").takes_over(taking_over);
-            let store = Open::with(options, storage.clone()).await.expect("it opens");
+            let store = TestStore::with(options, storage.clone()).await.expect("it opens");
             assert_eq!(store.set("a", &[1]).await, Ok(()));
             store.kill().await;
             assert_eq!(stored(&storage).await, entries(&[("a", 1)]));
@@ -290,7 +298,7 @@ async fn opens_a_store_although_the_connection_breaks() {
 async fn distinguishes_an_unreachable_storage_from_a_damaged_one() {
     let storage = Remote::default();
     storage.set_dead(true);
-    let refused = Open::new(storage).await.map(|_| ()).unwrap_err();
+    let refused = TestStore::new(storage).await.map(|_| ()).unwrap_err();
     assert_eq!(refused, OpenError::Unreachable(disconnected()));
     assert!(!refused.to_string().contains("delete"), "{refused}");
 }

@@ -15,23 +15,27 @@ use gossipstore_net::{
     storage::{MemoryStorage, Pending, Record, Storage, StorageError, StorageReader},
 };
 
-use super::support::Open;
+use super::support::TestStore;
 
 /// How many transactions the first opening writes before the store is open: the membership record.
-const MEMBERSHIP: usize = 1;
+const MEMBERSHIP_WRITES: usize = 1;
 
 /// A storage whose writes fail with this error after a number of successful ones.
 #[derive(Clone, Debug)]
 struct Failing {
     inner: MemoryStorage,
-    left: Arc<AtomicUsize>,
+    remaining: Arc<AtomicUsize>,
     error: StorageError,
 }
 
 impl Failing {
     fn after(writes: usize, inner: MemoryStorage, error: StorageError) -> Self {
-        let left = Arc::new(AtomicUsize::new(writes));
-        Self { inner, left, error }
+        let remaining = Arc::new(AtomicUsize::new(writes));
+        Self {
+            inner,
+            remaining,
+            error,
+        }
     }
 }
 
@@ -45,8 +49,11 @@ impl Storage for Failing {
     }
 
     fn write(&mut self, transaction: Arc<Transaction>) -> Pending<Result<(), StorageError>> {
-        let spend = |left: usize| left.checked_sub(1);
-        match self.left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, spend) {
+        let decrement = |remaining: usize| remaining.checked_sub(1);
+        match self
+            .remaining
+            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, decrement)
+        {
             Ok(_) => self.inner.write(transaction),
             Err(_) => Box::pin(ready(Err(self.error.clone()))),
         }
@@ -65,8 +72,8 @@ async fn acknowledged_writes_survive_a_storage_that_fails_at_any_point() {
             used: Some(7),
             quota: Some(8),
         };
-        let failing = Failing::after(MEMBERSHIP + allowed, inner.clone(), full);
-        let store = Open::new(failing).await.expect("it opens");
+        let failing = Failing::after(MEMBERSHIP_WRITES + allowed, inner.clone(), full);
+        let store = TestStore::new(failing).await.expect("it opens");
         let mut acknowledged = Vec::new();
         for n in 0..20_u8 {
             let key = format!("{n}");
@@ -95,11 +102,11 @@ async fn acknowledged_writes_survive_a_storage_that_fails_at_any_point() {
             "each awaited write has its own transaction"
         );
         store.close().await;
-        let again = Open::new(inner).await.expect("it opens");
+        let reopened = TestStore::new(inner).await.expect("it opens");
         for key in &acknowledged {
-            assert!(again.get(key).await.is_some(), "{key} of {allowed}");
+            assert!(reopened.get(key).await.is_some(), "{key} of {allowed}");
         }
-        assert_eq!(again.handle.read(|replica| replica.len()), acknowledged.len());
+        assert_eq!(reopened.handle.read(|replica| replica.len()), acknowledged.len());
     }
 }
 
@@ -110,9 +117,9 @@ async fn refuses_to_open_a_store_on_a_full_storage() {
         quota: Some(8),
     };
     let inner = MemoryStorage::default();
-    let refused = Open::new(Failing::after(0, inner.clone(), full.clone())).await;
+    let refused = TestStore::new(Failing::after(0, inner.clone(), full.clone())).await;
     assert_eq!(refused.map(|_| ()).unwrap_err(), OpenError::StorageUnavailable(full));
-    assert!(Open::new(inner).await.is_ok(), "the failed attempt leaves no data");
+    assert!(TestStore::new(inner).await.is_ok(), "the failed attempt leaves no data");
 }
 
 #[tokio::test]
@@ -122,9 +129,9 @@ async fn saves_pending_writes_when_a_full_storage_has_space_again() {
         used: Some(7),
         quota: Some(8),
     };
-    let failing = Failing::after(MEMBERSHIP, inner.clone(), full);
-    let left = Arc::clone(&failing.left);
-    let store = Open::new(failing).await.expect("it opens");
+    let failing = Failing::after(MEMBERSHIP_WRITES, inner.clone(), full);
+    let remaining = Arc::clone(&failing.remaining);
+    let store = TestStore::new(failing).await.expect("it opens");
     let mut events = store.handle.events();
     let written = store.set("a", b"1").await;
     assert!(
@@ -151,15 +158,15 @@ async fn saves_pending_writes_when_a_full_storage_has_space_again() {
         }
     }
 
-    left.store(usize::MAX, Ordering::SeqCst);
+    remaining.store(usize::MAX, Ordering::SeqCst);
     while store.handle.status().storage.problem.is_some() {
         events.next().await.expect("the store is open");
     }
     assert_eq!(store.set("b", b"2").await, Ok(()));
     store.kill().await;
-    let again = Open::new(inner).await.expect("it opens");
+    let reopened = TestStore::new(inner).await.expect("it opens");
     assert_eq!(
-        (again.get("a").await, again.get("b").await),
+        (reopened.get("a").await, reopened.get("b").await),
         (Some(b"1".to_vec()), Some(b"2".to_vec()))
     );
 }
@@ -168,7 +175,7 @@ async fn saves_pending_writes_when_a_full_storage_has_space_again() {
 #[derive(Debug)]
 struct Wiped {
     inner: MemoryStorage,
-    told: Option<oneshot::Receiver<()>>,
+    loss_receiver: Option<oneshot::Receiver<()>>,
 }
 
 impl Storage for Wiped {
@@ -189,9 +196,9 @@ impl Storage for Wiped {
     }
 
     fn lost(&mut self) -> Pending<StorageError> {
-        let told = self.told.take().expect("this is called once");
+        let loss_receiver = self.loss_receiver.take().expect("this is called once");
         Box::pin(async move {
-            told.await.expect("the sender is not dropped");
+            loss_receiver.await.expect("the sender is not dropped");
             StorageError::Gone { reason: "wiped".into() }
         })
     }
@@ -199,17 +206,17 @@ impl Storage for Wiped {
 
 #[tokio::test]
 async fn notices_the_loss_of_the_storage_while_idle() {
-    let (tell, told) = oneshot::channel();
+    let (loss_sender, loss_receiver) = oneshot::channel();
     let inner = MemoryStorage::default();
-    let store = Open::new(Wiped {
+    let store = TestStore::new(Wiped {
         inner,
-        told: Some(told),
+        loss_receiver: Some(loss_receiver),
     })
     .await
     .expect("it opens");
     store.set("a", b"1").await.expect("it is stored");
     let mut events = store.handle.events();
-    tell.send(()).expect("the store waits for this");
+    loss_sender.send(()).expect("the store waits for this");
     loop {
         if let NodeEvent::StorageFailed(failure) = events.next().await.expect("the store is open") {
             break assert!(failure.reason.ends_with("wiped"), "{}", failure.reason);
@@ -223,8 +230,8 @@ async fn notices_the_loss_of_the_storage_while_idle() {
 #[tokio::test]
 async fn continues_in_memory_after_losing_the_storage() {
     let gone = StorageError::Gone { reason: "wiped".into() };
-    let failing = Failing::after(MEMBERSHIP + 1, MemoryStorage::default(), gone);
-    let store = Open::new(failing).await.expect("it opens");
+    let failing = Failing::after(MEMBERSHIP_WRITES + 1, MemoryStorage::default(), gone);
+    let store = TestStore::new(failing).await.expect("it opens");
     assert_eq!(store.set("a", b"1").await, Ok(()));
     let written = store.set("b", b"2").await;
     assert!(

@@ -3,11 +3,11 @@
 use gossipstore_core::replica::{Key, Write};
 use gossipstore_net::{ImportError, Options, open_stored, storage::MemoryStorage};
 
-use super::support::{Open, put};
+use super::support::{TestStore, put};
 
 #[tokio::test]
 async fn merges_an_imported_file_with_existing_data() {
-    let one = Open::new(MemoryStorage::default()).await.expect("it opens");
+    let one = TestStore::new(MemoryStorage::default()).await.expect("it opens");
     let many = (0..5_000).map(|n| put(&format!("many/{n}"), &[7; 40]));
     one.handle.transact(many.collect()).await.expect("it is stored");
     one.set("large", &[9; 100_000]).await.expect("it is stored");
@@ -27,7 +27,7 @@ async fn merges_an_imported_file_with_existing_data() {
     let (node, handle) = open_stored(Options::new("another"), storage.clone())
         .await
         .expect("it opens");
-    let other = Open {
+    let other = TestStore {
         node: tokio::spawn(node.run()),
         handle,
     };
@@ -51,7 +51,7 @@ async fn merges_an_imported_file_with_existing_data() {
 
 #[tokio::test]
 async fn export_and_import_let_other_tasks_run() {
-    let store = Open::new(MemoryStorage::default()).await.expect("it opens");
+    let store = TestStore::new(MemoryStorage::default()).await.expect("it opens");
     let many = (0..300).map(|n| put(&format!("{n}"), &[n as u8; 50_000]));
     store.handle.transact(many.collect()).await.expect("it is stored");
     let turns_until = async |done: &mut (dyn Future<Output = ()> + Unpin)| {

@@ -8,7 +8,7 @@ use gossipstore_net::{
     storage::{MemoryStorage, RedbStorage, Storage as _, contract},
 };
 
-use super::support::{Open, put};
+use super::support::{TestStore, put};
 
 #[tokio::test]
 async fn memory_storage_fulfils_the_contract() {
@@ -38,7 +38,7 @@ async fn writes_are_present_when_the_store_is_opened_again() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("store");
     for round in 0..3_u8 {
-        let store = Open::new(RedbStorage::open(&path).expect("it opens"))
+        let store = TestStore::new(RedbStorage::open(&path).expect("it opens"))
             .await
             .expect("it opens");
         assert_eq!(store.handle.status().storage.kind, StorageKind::File);
@@ -66,7 +66,7 @@ async fn writes_are_present_when_the_store_is_opened_again() {
 #[tokio::test]
 async fn closing_saves_writes_that_were_not_awaited() {
     let storage = MemoryStorage::default();
-    let store = Open::new(storage.clone()).await.expect("it opens");
+    let store = TestStore::new(storage.clone()).await.expect("it opens");
     for n in 0..100_u8 {
         drop(store.handle.transact(vec![put(&format!("{n}"), &[n])]));
     }
@@ -74,30 +74,30 @@ async fn closing_saves_writes_that_were_not_awaited() {
     let long = (0..1_000).map(|n| put(&format!("long {n}"), &[7; 8_000]));
     drop(store.handle.transact(long.collect()));
     store.close().await;
-    let again = Open::new(storage).await.expect("it opens");
-    assert_eq!(again.handle.read(|replica| replica.len()), 1_100);
+    let reopened = TestStore::new(storage).await.expect("it opens");
+    assert_eq!(reopened.handle.read(|replica| replica.len()), 1_100);
 }
 
 #[tokio::test]
 async fn opens_a_joined_store_again_by_its_name() {
-    let ann = Open::new(MemoryStorage::default()).await.expect("it opens");
+    let ann = TestStore::new(MemoryStorage::default()).await.expect("it opens");
     let text = ann.handle.invite(None).expect("the name is short");
     let invitation = Invitation::decode(&text, 0).expect("the invitation is valid");
     let storage = MemoryStorage::default();
-    let ben = Open::with(Options::join(invitation.clone()), storage.clone())
+    let ben = TestStore::with(Options::join(invitation.clone()), storage.clone())
         .await
         .expect("it opens");
     assert_eq!(ben.handle.store(), ann.handle.store());
     ben.close().await;
-    let again = Open::new(storage.clone()).await.expect("it opens");
-    assert_eq!(again.handle.store(), ann.handle.store());
-    again.close().await;
+    let reopened = TestStore::new(storage.clone()).await.expect("it opens");
+    assert_eq!(reopened.handle.store(), ann.handle.store());
+    reopened.close().await;
 
-    let other = Open::new(MemoryStorage::default()).await.expect("it opens");
+    let other = TestStore::new(MemoryStorage::default()).await.expect("it opens");
     assert_ne!(other.handle.store(), ann.handle.store());
     let text = other.handle.invite(None).expect("the name is short");
     let invitation = Invitation::decode(&text, 0).expect("the invitation is valid");
-    let refused = Open::with(Options::join(invitation), storage).await;
+    let refused = TestStore::with(Options::join(invitation), storage).await;
     let name = "kept".to_owned();
     assert_eq!(refused.map(|_| ()).unwrap_err(), OpenError::NameTaken { name });
 }
@@ -105,7 +105,7 @@ async fn opens_a_joined_store_again_by_its_name() {
 #[tokio::test]
 async fn reports_damaged_data_without_changing_it() {
     let mut storage = MemoryStorage::default();
-    let store = Open::new(storage.clone()).await.expect("it opens");
+    let store = TestStore::new(storage.clone()).await.expect("it opens");
     store.set("key", b"value").await.expect("it is written");
     store.close().await;
     let records = storage.read(None).await.expect("it is read");
@@ -117,7 +117,7 @@ async fn reports_damaged_data_without_changing_it() {
         .await
         .expect("it is written");
     let damaged = storage.read(None).await.expect("it is read");
-    let error = Open::new(storage.clone())
+    let error = TestStore::new(storage.clone())
         .await
         .map(|_| ())
         .expect_err("the damage is reported");

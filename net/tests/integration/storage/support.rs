@@ -5,12 +5,12 @@ use gossipstore_net::{Handle, OpenError, Options, StoreError, open_stored, stora
 use tokio::task::JoinHandle;
 
 /// An open store and its node.
-pub(crate) struct Open {
+pub(crate) struct TestStore {
     pub(crate) handle: Handle,
     pub(crate) node: JoinHandle<()>,
 }
 
-impl Open {
+impl TestStore {
     pub(crate) async fn new(storage: impl Storage) -> Result<Self, OpenError> {
         Self::with(Options::new("kept"), storage).await
     }

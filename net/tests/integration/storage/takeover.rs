@@ -6,7 +6,7 @@ use gossipstore_core::{
 };
 use gossipstore_net::{Options, StoreError, storage::MemoryStorage};
 
-use super::support::{Open, put};
+use super::support::{TestStore, put};
 
 #[tokio::test]
 async fn executes_a_repeated_request_once_after_a_takeover() {
@@ -16,7 +16,7 @@ async fn executes_a_repeated_request_once_after_a_takeover() {
         Command::Transact(vec![Write::Add { key, amount }])
     };
     let storage = MemoryStorage::default();
-    let first = Open::new(storage.clone()).await.expect("it opens");
+    let first = TestStore::new(storage.clone()).await.expect("it opens");
     first.handle.call(name(1), add()).await.expect("it is stored");
     let (second, third) = (first.handle.call(name(2), add()), first.handle.call(name(3), add()));
     first.handle.supersede();
@@ -27,7 +27,7 @@ async fn executes_a_repeated_request_once_after_a_takeover() {
     first.node.await.expect("the node does not panic");
     assert_eq!(first.handle.call(name(4), add()).await, Err(StoreError::Closed));
 
-    let next = Open::new(storage).await.expect("the stored data can be read");
+    let next = TestStore::new(storage).await.expect("the stored data can be read");
     for n in 1..=4 {
         next.handle.call(name(n), add()).await.expect("it is stored");
     }
@@ -38,10 +38,10 @@ async fn executes_a_repeated_request_once_after_a_takeover() {
 #[tokio::test]
 async fn a_takeover_by_another_process_ends_the_store() {
     let storage = MemoryStorage::default();
-    let first = Open::new(storage.clone()).await.expect("it opens");
+    let first = TestStore::new(storage.clone()).await.expect("it opens");
     first.set("a", b"1").await.expect("it is stored");
     let taking_over = || Options::new("kept").takes_over(true);
-    let second = Open::with(taking_over(), storage.clone()).await.expect("it opens");
+    let second = TestStore::with(taking_over(), storage.clone()).await.expect("it opens");
     assert_eq!(first.set("a", b"2").await, Err(StoreError::Superseded));
     first.node.await.expect("the node does not panic");
     assert_eq!(
@@ -50,12 +50,12 @@ async fn a_takeover_by_another_process_ends_the_store() {
     );
     second.set("c", b"2").await.expect("it is stored");
     // Of two simultaneous takeovers, one succeeds.
-    let (left, right) = futures::join!(
-        Open::with(taking_over(), storage.clone()),
-        Open::with(taking_over(), storage.clone())
+    let (remaining, right) = futures::join!(
+        TestStore::with(taking_over(), storage.clone()),
+        TestStore::with(taking_over(), storage.clone())
     );
     let mut written = Vec::new();
-    for store in [second, left.expect("it opens"), right.expect("it opens")] {
+    for store in [second, remaining.expect("it opens"), right.expect("it opens")] {
         assert_eq!(
             (store.get("a").await, store.get("c").await),
             (Some(b"1".to_vec()), Some(b"2".to_vec()))

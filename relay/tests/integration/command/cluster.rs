@@ -4,22 +4,22 @@ use std::{io::BufRead as _, time::Duration};
 
 use futures::StreamExt as _;
 use gossipstore_core::replica::Write;
-use gossipstore_net::{Handle, MailboxState, Options, Secret, Status, mailbox::Http, open};
+use gossipstore_net::{Handle, MailboxState, Options, Secret, Status, mailbox::NativeHttpClient, open};
 use tempfile::TempDir;
 
-use super::Running;
+use super::RelayProcess;
 
 const SECRET: &str = "the secret of the cluster in this test";
 
-struct Clustered {
-    relay: Running,
+struct ClusterRelay {
+    relay: RelayProcess,
     url: String,
     /// The address for `--peer`.
     peer: String,
     data: TempDir,
 }
 
-fn join(data: TempDir, secret: &str, other: Option<&Clustered>, more: &[&str]) -> Clustered {
+fn join(data: TempDir, secret: &str, other: Option<&ClusterRelay>, more: &[&str]) -> ClusterRelay {
     let mut arguments = vec!["--cluster-secret", secret, "--listen-cluster", "127.0.0.1:0"];
     arguments.extend(
         other
@@ -27,11 +27,11 @@ fn join(data: TempDir, secret: &str, other: Option<&Clustered>, more: &[&str]) -
             .flat_map(|other| ["--peer", &other.peer])
             .chain(more.iter().copied()),
     );
-    let mut relay = Running::with_data(data.path(), &arguments);
+    let mut relay = RelayProcess::with_data(data.path(), &arguments);
     let mut line = String::new();
     relay.output.read_line(&mut line).unwrap();
     let peer = line.trim().replace("cluster on port ", "127.0.0.1:");
-    Clustered {
+    ClusterRelay {
         url: format!("ws://127.0.0.1:{}", relay.port()),
         relay,
         peer,
@@ -40,7 +40,7 @@ fn join(data: TempDir, secret: &str, other: Option<&Clustered>, more: &[&str]) -
 }
 
 /// Starts a relay for each folder. Each knows only the one before it.
-fn start(folders: impl IntoIterator<Item = TempDir>) -> Vec<Clustered> {
+fn start(folders: impl IntoIterator<Item = TempDir>) -> Vec<ClusterRelay> {
     let mut relays = Vec::new();
     for data in folders {
         let new = join(data, SECRET, relays.last(), &[]);
@@ -55,7 +55,7 @@ fn folder() -> TempDir {
     tempfile::tempdir().unwrap()
 }
 
-fn member(relay: &Clustered) -> Handle {
+fn member(relay: &ClusterRelay) -> Handle {
     let (node, store) = open(
         Options::new("list")
             .secret(Secret::of_name("list"))
@@ -63,7 +63,7 @@ fn member(relay: &Clustered) -> Handle {
     )
     .unwrap();
     tokio::spawn(node.run());
-    tokio::spawn(store.mailboxes(Http::default()).run());
+    tokio::spawn(store.mailboxes(NativeHttpClient::default()).run());
     store
 }
 
@@ -78,10 +78,10 @@ async fn put(store: &Handle, key: &str) {
         .unwrap();
 }
 
-async fn until(store: &Handle, is_so: impl Fn(&Status) -> bool) {
+async fn until(store: &Handle, condition: impl Fn(&Status) -> bool) {
     let mut events = store.events();
     let waited = tokio::time::timeout(Duration::from_secs(60), async {
-        while !is_so(&store.status()) {
+        while !condition(&store.status()) {
             events.next().await;
         }
     });
@@ -101,7 +101,7 @@ async fn until_saved(store: &Handle, dead: &str) -> Vec<String> {
 #[tokio::test]
 async fn members_of_different_relays_meet_and_go_on_when_a_relay_stops() {
     let mut relays = start([(); 5].map(|()| folder()));
-    let [ann, ben] = [0, 4].map(|nth| member(&relays[nth]));
+    let [ann, ben] = [0, 4].map(|index| member(&relays[index]));
     until(&ann, |status| status.peers.len() == 1).await;
     until_saved(&ann, "").await;
     relays.remove(0).relay.stop("-TERM");

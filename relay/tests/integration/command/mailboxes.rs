@@ -7,9 +7,9 @@ use std::{
 };
 
 use gossipstore_core::mailbox::{AccessKey, Action, Listing, PackId, Part, Request, STATUS_OUTDATED, read_list};
-use gossipstore_net::mailbox::{Http, Post as _};
+use gossipstore_net::mailbox::{HttpClient as _, NativeHttpClient};
 
-use super::Running;
+use super::RelayProcess;
 
 /// The size of a part in these tests. Each pack has three.
 const PART_BYTES: usize = 20_000;
@@ -18,7 +18,7 @@ const PART_BYTES: usize = 20_000;
 type Refused = Option<u16>;
 
 struct Mailbox {
-    http: Http,
+    http: NativeHttpClient,
     url: String,
     access: u8,
 }
@@ -28,9 +28,9 @@ fn id(number: u128) -> PackId {
 }
 
 impl Mailbox {
-    fn at(relay: &Running, access: u8) -> Self {
+    fn at(relay: &RelayProcess, access: u8) -> Self {
         Self {
-            http: Http::default(),
+            http: NativeHttpClient::default(),
             url: format!("http://127.0.0.1:{}/mailbox", relay.port()),
             access,
         }
@@ -48,7 +48,7 @@ impl Mailbox {
     }
 
     async fn put(&self, pack: u128, parent: Option<u128>, replaces: &[u128]) -> Result<(), Refused> {
-        for nth in 0..3 {
+        for index in 0..3 {
             let listing = Listing {
                 parent: parent.map(id),
                 replaces: replaces.iter().copied().map(id).collect(),
@@ -56,8 +56,8 @@ impl Mailbox {
             };
             let part = Part {
                 id: id(pack),
-                offset: nth * PART_BYTES as u64,
-                listing: (nth == 2).then_some(listing),
+                offset: index * PART_BYTES as u64,
+                listing: (index == 2).then_some(listing),
                 bytes: &[pack as u8; PART_BYTES],
             };
             self.send(Action::Put(part)).await?;
@@ -84,7 +84,7 @@ impl Mailbox {
 #[tokio::test]
 async fn the_parent_of_a_listed_pack_stays_listed() {
     let data = tempfile::tempdir().unwrap();
-    let relay = Running::with_data(data.path(), &[]);
+    let relay = RelayProcess::with_data(data.path(), &[]);
     let mailbox = Mailbox::at(&relay, 1);
     for (pack, parent) in [(1, None), (2, Some(1)), (2, Some(1))] {
         mailbox.put(pack, parent, &[]).await.unwrap();
@@ -110,7 +110,7 @@ async fn a_killed_relay_loses_no_acknowledged_pack() {
     let mut acknowledged = None;
     let mut next = 1;
     for round in 0..100 {
-        let relay = Running::with_data(data.path(), &[]);
+        let relay = RelayProcess::with_data(data.path(), &[]);
         let mailbox = Mailbox::at(&relay, 1);
         // Each pack builds on all earlier ones, or replaces them.
         let mut listed = mailbox.list().await;
@@ -144,7 +144,7 @@ async fn a_killed_relay_loses_no_acknowledged_pack() {
 #[tokio::test]
 async fn a_mailbox_expires_unless_it_is_visited() {
     let data = tempfile::tempdir().unwrap();
-    let relay = Running::with_data(data.path(), &[]);
+    let relay = RelayProcess::with_data(data.path(), &[]);
     let folder = |access| {
         let name = blake3::hash(&[access; 32]).to_hex();
         data.path().join("mailboxes").join(&name[..2]).join(&name[2..])
@@ -156,7 +156,7 @@ async fn a_mailbox_expires_unless_it_is_visited() {
     }
     Mailbox::at(&relay, 2).list().await;
     drop(relay);
-    let mut relay = Running::with_data(data.path(), &["--mailbox-days", "9", "-v"]);
+    let mut relay = RelayProcess::with_data(data.path(), &["--mailbox-days", "9", "-v"]);
     let mut log = BufReader::new(relay.child.stderr.as_mut().unwrap()).lines();
     assert!(log.any(|line| line.unwrap().contains("measured all mailboxes")));
     assert_eq!([1, 2].map(|access| folder(access).exists()), [false, true]);
@@ -165,7 +165,7 @@ async fn a_mailbox_expires_unless_it_is_visited() {
 #[tokio::test]
 async fn a_full_mailbox_can_be_merged() {
     let data = tempfile::tempdir().unwrap();
-    let relay = Running::with_data(data.path(), &["--max-mailbox-mib", "1"]);
+    let relay = RelayProcess::with_data(data.path(), &["--max-mailbox-mib", "1"]);
     let mailbox = Mailbox::at(&relay, 1);
     for pack in 1..50 {
         let expected = if pack <= 17 { Ok(()) } else { Err(Some(413)) };

@@ -34,14 +34,14 @@ fn command(arguments: &[&str]) -> Command {
 }
 
 /// A relay process that has printed its first address.
-struct Running {
+struct RelayProcess {
     child: Child,
     /// Standard output after the first line.
     output: BufReader<ChildStdout>,
     address: String,
 }
 
-impl Running {
+impl RelayProcess {
     fn start(arguments: &[&str]) -> Self {
         Self::spawn(&mut command(&[&EPHEMERAL, arguments].concat()))
     }
@@ -107,23 +107,23 @@ impl Running {
     /// Sends a signal and waits until the process ends. Returns its exit code and its output on
     /// standard error.
     fn stop(self, signal: &str) -> (Option<i32>, String) {
-        let (code, _, said) = self.stop_and_read(signal);
-        (code, said)
+        let (code, _, log) = self.stop_and_read(signal);
+        (code, log)
     }
 
     /// Like [`Self::stop`], but also returns the output that follows the first address.
     fn stop_and_read(mut self, signal: &str) -> (Option<i32>, String, String) {
         self.signal(signal);
         let status = self.child.wait().unwrap();
-        let mut said = String::new();
-        self.child.stderr.take().unwrap().read_to_string(&mut said).unwrap();
+        let mut log = String::new();
+        self.child.stderr.take().unwrap().read_to_string(&mut log).unwrap();
         let mut printed = String::new();
         self.output.read_to_string(&mut printed).unwrap();
-        (status.code(), printed, said)
+        (status.code(), printed, log)
     }
 }
 
-impl Drop for Running {
+impl Drop for RelayProcess {
     fn drop(&mut self) {
         // This fails if the process has ended.
         let _ = self.child.kill();
@@ -133,21 +133,21 @@ impl Drop for Running {
 
 /// Checks that a start with these arguments fails: one line on standard error with the reason, no
 /// address on standard output, exit code 2.
-fn refused(arguments: &[&str], because: &str) {
+fn assert_start_fails(arguments: &[&str], reason: &str) {
     let Output { status, stdout, stderr } = command(arguments).output().unwrap();
-    let said = String::from_utf8(stderr).unwrap();
-    assert_eq!(status.code(), Some(2), "{said}");
-    assert!(said.contains(because), "{said}");
+    let log = String::from_utf8(stderr).unwrap();
+    assert_eq!(status.code(), Some(2), "{log}");
+    assert!(log.contains(reason), "{log}");
     assert!(
-        said.starts_with("gossipstore-relay: ") && said.trim_end().lines().count() == 1,
-        "{said}"
+        log.starts_with("gossipstore-relay: ") && log.trim_end().lines().count() == 1,
+        "{log}"
     );
     assert!(stdout.is_empty());
 }
 
 #[test]
 fn prints_an_address_that_can_be_connected_to() {
-    let relay = Running::start(&[]);
+    let relay = RelayProcess::start(&[]);
     let expected = format!("/ip4/127.0.0.1/tcp/{}/ws/p2p/{}", relay.port(), relay.identity());
     assert_eq!(relay.address, expected);
     assert!(relay.identity().starts_with("12D3KooW"));
@@ -162,7 +162,7 @@ fn prints_all_listening_and_external_addresses() {
         .unwrap();
     let mut output = BufReader::new(child.stdout.take().unwrap());
     let lines = output.by_ref().lines().take(3).map(Result::unwrap).collect::<Vec<_>>();
-    let relay = Running {
+    let relay = RelayProcess {
         address: lines[0].strip_prefix("listening on ").unwrap().to_owned(),
         child,
         output,
@@ -181,7 +181,7 @@ fn prints_all_listening_and_external_addresses() {
 
 #[test]
 fn prints_an_address_to_type_and_code_to_paste() {
-    let relay = Running::start(&[]);
+    let relay = RelayProcess::start(&[]);
     let port = relay.port();
     let (_, printed, _) = relay.stop_and_read("-TERM");
     assert!(
@@ -193,10 +193,10 @@ fn prints_an_address_to_type_and_code_to_paste() {
 #[test]
 fn exits_successfully_on_sigint_and_sigterm() {
     for signal in ["-INT", "-TERM"] {
-        let relay = Running::start(&[]);
-        let (code, said) = relay.stop(signal);
-        assert_eq!(code, Some(0), "{said}");
-        assert!(said.contains("stopping"), "{said}");
+        let relay = RelayProcess::start(&[]);
+        let (code, log) = relay.stop(signal);
+        assert_eq!(code, Some(0), "{log}");
+        assert!(log.contains("stopping"), "{log}");
     }
 }
 
@@ -205,7 +205,7 @@ fn stores_the_identity_in_a_private_file() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("relay.key");
     let start = || {
-        Running::spawn(&mut command(
+        RelayProcess::spawn(&mut command(
             &[&ANY_PORT[..], &["--identity", file.to_str().unwrap()]].concat(),
         ))
     };
@@ -223,14 +223,14 @@ fn stores_the_identity_in_a_private_file() {
     let key = fs::read(&file).unwrap();
     assert_eq!(start().identity(), identity);
     assert_eq!(fs::read(&file).unwrap(), key);
-    assert_ne!(Running::start(&[]).identity(), identity);
+    assert_ne!(RelayProcess::start(&[]).identity(), identity);
 }
 
 #[test]
 fn stores_the_identity_in_the_users_state_folder_by_default() {
     let home = tempfile::tempdir().unwrap();
     let state = home.path().join("state");
-    let kept = [
+    let cases = [
         ("XDG_STATE_HOME", &state, state.join("gossipstore/relay.key")),
         (
             "HOME",
@@ -238,15 +238,15 @@ fn stores_the_identity_in_the_users_state_folder_by_default() {
             home.path().join(".local/state/gossipstore/relay.key"),
         ),
     ];
-    for (variable, folder, file) in kept {
+    for (variable, folder, file) in cases {
         let mut command = command(&ANY_PORT);
         command.env_remove("XDG_STATE_HOME").env(variable, folder);
-        let first = Running::spawn(&mut command);
+        let first = RelayProcess::spawn(&mut command);
         let identity = first.identity().to_owned();
         assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
-        let (_, said) = first.stop("-TERM");
-        assert!(said.contains(file.to_str().unwrap()), "{said}");
-        assert_eq!(Running::spawn(&mut command).identity(), identity);
+        let (_, log) = first.stop("-TERM");
+        assert!(log.contains(file.to_str().unwrap()), "{log}");
+        assert_eq!(RelayProcess::spawn(&mut command).identity(), identity);
     }
 }
 
@@ -255,10 +255,10 @@ fn rejects_an_identity_that_another_relay_uses() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("relay.key");
     let arguments = [&ANY_PORT[..], &["--identity", file.to_str().unwrap()]].concat();
-    let first = Running::spawn(&mut command(&arguments));
-    refused(&arguments, "another relay uses the identity file");
+    let first = RelayProcess::spawn(&mut command(&arguments));
+    assert_start_fails(&arguments, "another relay uses the identity file");
     drop(first);
-    Running::spawn(&mut command(&arguments));
+    RelayProcess::spawn(&mut command(&arguments));
 }
 
 #[test]
@@ -270,8 +270,8 @@ fn warns_if_other_users_can_read_the_identity() {
         if mode != 0o600 {
             fs::set_permissions(&file, fs::Permissions::from_mode(mode)).unwrap();
         }
-        let (_, said) = Running::spawn(&mut command(&arguments)).stop("-TERM");
-        assert_eq!(said.contains("chmod 600"), warns, "{mode:o}: {said}");
+        let (_, log) = RelayProcess::spawn(&mut command(&arguments)).stop("-TERM");
+        assert_eq!(log.contains("chmod 600"), warns, "{mode:o}: {log}");
     }
 }
 
@@ -279,7 +279,7 @@ fn warns_if_other_users_can_read_the_identity() {
 fn reports_a_port_in_use_in_one_line() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
-    refused(
+    assert_start_fails(
         &["--ephemeral-identity", "--listen-ws", &address],
         &format!("cannot listen on {address}: the address is in use"),
     );
@@ -288,7 +288,7 @@ fn reports_a_port_in_use_in_one_line() {
 #[test]
 fn reports_an_address_of_another_machine_in_one_line() {
     // The address is from a block that is reserved for documentation, so no machine has it.
-    refused(
+    assert_start_fails(
         &["--ephemeral-identity", "--listen-ws", "192.0.2.1:9091"],
         "cannot listen on 192.0.2.1:9091",
     );
@@ -299,16 +299,16 @@ fn reports_an_unusable_key_file_in_one_line_and_does_not_change_it() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name);
     let text = |path: &Path| path.to_str().unwrap().to_owned();
-    let refused =
-        |file: &Path, because: &str| refused(&[&ANY_PORT[..], &["--identity", &text(file)]].concat(), because);
+    let assert_start_fails =
+        |file: &Path, reason: &str| assert_start_fails(&[&ANY_PORT[..], &["--identity", &text(file)]].concat(), reason);
 
     for bytes in [&b""[..], b"no key", &[8, 1, 18, 64, 1, 2, 3]] {
         fs::write(path("corrupt"), bytes).unwrap();
-        refused(&path("corrupt"), "does not contain a libp2p key");
+        assert_start_fails(&path("corrupt"), "does not contain a libp2p key");
         assert_eq!(fs::read(path("corrupt")).unwrap(), bytes);
     }
-    refused(folder.path(), "cannot read the identity file");
-    refused(&path("no such folder/relay.key"), "cannot create the identity file");
+    assert_start_fails(folder.path(), "cannot read the identity file");
+    assert_start_fails(&path("no such folder/relay.key"), "cannot create the identity file");
 }
 
 #[test]
@@ -339,9 +339,9 @@ fn invalid_arguments_exit_with_2_and_name_the_argument() {
         (&["--no-such-thing"], "--no-such-thing"),
     ] {
         let output = command(arguments).output().unwrap();
-        let said = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(output.status.code(), Some(2), "{said}");
-        assert!(said.contains(named), "{said}");
+        let log = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(2), "{log}");
+        assert!(log.contains(named), "{log}");
         assert!(output.stdout.is_empty());
     }
 }
@@ -355,7 +355,7 @@ fn peak_memory(process: u32) -> u64 {
 }
 
 /// Opens a WebSocket, with additional request headers, and reads the response.
-fn websocket(relay: &Running, headers: &str) -> TcpStream {
+fn websocket(relay: &RelayProcess, headers: &str) -> TcpStream {
     let mut socket = TcpStream::connect(("127.0.0.1", relay.port())).unwrap();
     socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
     let request = format!(
@@ -363,13 +363,13 @@ fn websocket(relay: &Running, headers: &str) -> TcpStream {
          Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n{headers}\r\n"
     );
     socket.write_all(request.as_bytes()).unwrap();
-    let mut answer = Vec::new();
-    while !answer.ends_with(b"\r\n\r\n") {
+    let mut response = Vec::new();
+    while !response.ends_with(b"\r\n\r\n") {
         let mut byte = [0];
         socket.read_exact(&mut byte).unwrap();
-        answer.push(byte[0]);
+        response.push(byte[0]);
     }
-    assert!(answer.starts_with(b"HTTP/1.1 101"));
+    assert!(response.starts_with(b"HTTP/1.1 101"));
     socket
 }
 
@@ -382,7 +382,7 @@ fn announcement(length: u64) -> Vec<u8> {
 #[cfg(target_os = "linux")]
 #[test]
 fn closes_connections_that_announce_a_too_large_message_without_allocating_it() {
-    let relay = Running::start(&[]);
+    let relay = RelayProcess::start(&[]);
     let mut socket = websocket(&relay, "");
     socket.write_all(&announcement(200 * 1024 * 1024)).unwrap();
     // The relay may also close the connection with a reset.
@@ -394,7 +394,7 @@ fn closes_connections_that_announce_a_too_large_message_without_allocating_it() 
 #[cfg(target_os = "linux")]
 #[test]
 fn announced_messages_allocate_no_memory_before_their_payload_arrives() {
-    let relay = Running::start(&[]);
+    let relay = RelayProcess::start(&[]);
     drop(websocket(&relay, ""));
     let before = peak_memory(relay.child.id());
     let sockets = (0..400).map(|_| {
@@ -412,11 +412,11 @@ fn announced_messages_allocate_no_memory_before_their_payload_arrives() {
 #[test]
 fn warns_once_about_a_proxy_that_is_not_trusted() {
     for (trusted, warnings) in [(&[][..], 1), (&["--trusted-proxy", "127.0.0.0/8"], 0)] {
-        let relay = Running::start(trusted);
+        let relay = RelayProcess::start(trusted);
         for _ in 0..3 {
             websocket(&relay, "X-Forwarded-For: 203.0.113.9\r\n");
         }
-        let (_, said) = relay.stop("-TERM");
-        assert_eq!(said.matches("--trusted-proxy 127.0.0.1").count(), warnings, "{said}");
+        let (_, log) = relay.stop("-TERM");
+        assert_eq!(log.matches("--trusted-proxy 127.0.0.1").count(), warnings, "{log}");
     }
 }

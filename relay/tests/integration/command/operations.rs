@@ -2,7 +2,7 @@
 
 use std::{fs, net::UdpSocket, time::Duration};
 
-use super::{Running, command, refused};
+use super::{RelayProcess, assert_start_fails, command};
 
 #[test]
 fn flags_override_the_environment_and_both_the_file() {
@@ -12,7 +12,7 @@ fn flags_override_the_environment_and_both_the_file() {
     fs::write(&file, format!("{options}\nexternal = 'wss://file'")).unwrap();
     let mut command = command(&["--config", file.path().to_str().unwrap()]);
     let hosts = |command: &mut _| {
-        let (_, printed, _) = Running::spawn(command).stop_and_read("-TERM");
+        let (_, printed, _) = RelayProcess::spawn(command).stop_and_read("-TERM");
         let lines = printed
             .lines()
             .filter_map(|line| line.strip_prefix("reachable at /dns/")?.split('/').next());
@@ -30,7 +30,7 @@ fn flags_override_the_environment_and_both_the_file() {
 fn reports_an_invalid_configuration_in_one_line() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("relay.toml");
-    for (text, because) in [
+    for (text, reason) in [
         ("max-circuit = 1", "no option `max-circuit`"),
         ("\ndomain = relay", "line 2"),
         ("max-circuits = 1.5", "whole number"),
@@ -41,7 +41,7 @@ fn reports_an_invalid_configuration_in_one_line() {
         ),
     ] {
         fs::write(&file, text).unwrap();
-        refused(
+        assert_start_fails(
             &[
                 "-q",
                 "--data",
@@ -49,21 +49,21 @@ fn reports_an_invalid_configuration_in_one_line() {
                 "--config",
                 file.to_str().unwrap(),
             ],
-            because,
+            reason,
         );
     }
 }
 
 #[test]
 fn logs_json() {
-    let (_, said) = Running::start(&["--log-format", "json"]).stop("-TERM");
-    let lines: Vec<serde_json::Value> = said.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let (_, log) = RelayProcess::start(&["--log-format", "json"]).stop("-TERM");
+    let lines: Vec<serde_json::Value> = log.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!(lines.last().unwrap()["message"], "stopping");
 }
 
 #[test]
 fn a_draining_relay_is_healthy_but_not_ready() {
-    let relay = Running::start(&["--drain-seconds", "600"]);
+    let relay = RelayProcess::start(&["--drain-seconds", "600"]);
     assert!(relay.get("/readyz", "").starts_with("HTTP/1.1 200"));
     relay.signal("-TERM");
     relay.until("/readyz", "HTTP/1.1 503");
@@ -72,7 +72,7 @@ fn a_draining_relay_is_healthy_but_not_ready() {
 
 #[test]
 fn only_this_machine_reads_the_metrics_unless_they_are_public() {
-    let through_proxy = |arguments| Running::start(arguments).get("/metrics", "X-Forwarded-For: 203.0.113.9\r\n");
+    let through_proxy = |arguments| RelayProcess::start(arguments).get("/metrics", "X-Forwarded-For: 203.0.113.9\r\n");
     assert!(through_proxy(&[]).starts_with("HTTP/1.1 403"));
     assert!(through_proxy(&["--public-metrics"]).starts_with("HTTP/1.1 200"));
 }
@@ -81,15 +81,15 @@ fn only_this_machine_reads_the_metrics_unless_they_are_public() {
 fn answers_and_counts_stun_requests() {
     let client = UdpSocket::bind("127.0.0.1:0").unwrap();
     let address = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let relay = Running::start(&["--listen-stun", &address.to_string()]);
+    let relay = RelayProcess::start(&["--listen-stun", &address.to_string()]);
     client.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
     for request in [&[0xff; 2_000][..], b"", b"\0\x01\0\0\x21\x12\xa4\x42transaction1"] {
         client.send_to(request, address).unwrap();
     }
-    let mut answer = [0; 100];
-    assert_eq!(client.recv(&mut answer).unwrap(), 32);
+    let mut response = [0; 100];
+    assert_eq!(client.recv(&mut response).unwrap(), 32);
     assert_eq!(
-        answer[26..28],
+        response[26..28],
         (client.local_addr().unwrap().port() ^ 0x2112).to_be_bytes()
     );
     relay.until("/metrics", "stun_requests_total 1\n");
@@ -99,7 +99,7 @@ fn answers_and_counts_stun_requests() {
 fn the_dashboard_shows_every_metric() {
     let dashboard = include_str!("../../../deploy/grafana.json");
     serde_json::from_str::<serde_json::Value>(dashboard).unwrap();
-    let metrics = Running::start(&[]).get("/metrics", "");
+    let metrics = RelayProcess::start(&[]).get("/metrics", "");
     let names: Vec<_> = metrics
         .lines()
         .filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next())

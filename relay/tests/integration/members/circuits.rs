@@ -10,9 +10,9 @@ async fn a_circuit_requires_a_common_namespace() {
     let relay = start(Limits::default()).await;
     let [mut member, mut stranger] = [(); 2].map(|()| Client::new(&relay));
     member.reserve().await;
-    member.register_as_usual("store").await;
+    member.register_default("store").await;
     stranger.connect().await;
-    stranger.register_as_usual("another store").await;
+    stranger.register_default("another store").await;
     assert!(!stranger.reach(&mut member).await);
     assert_eq!(stranger.find("store").await, [member.peer()]);
     assert!(stranger.reach(&mut member).await);
@@ -23,10 +23,10 @@ async fn members_stay_reachable_after_a_registration_ends() {
     let relay = start(Limits::default()).await;
     let [mut member, mut other] = [(); 2].map(|()| Client::new(&relay));
     member.reserve().await;
-    member.register_as_usual("yesterday").await;
+    member.register_default("yesterday").await;
     other.connect().await;
     other.find("yesterday").await;
-    member.register_as_usual("today").await;
+    member.register_default("today").await;
     member.unregister("yesterday");
     assert!(other.reach(&mut member).await);
 }

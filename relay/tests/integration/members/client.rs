@@ -20,10 +20,10 @@ use tokio::{
 };
 
 /// Timeout of every step. It is far longer than any step takes, so only a failure reaches it.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The lifetime with which members register, in seconds.
-pub(crate) const USUAL_SECONDS: u64 = 300;
+pub(crate) const DEFAULT_TTL_SECONDS: u64 = 300;
 
 #[derive(NetworkBehaviour)]
 pub(crate) struct Behaviour {
@@ -53,7 +53,7 @@ pub(crate) async fn start_with(options: Options) -> (Multiaddr, PeerId) {
 
 /// Returns the address of a proxy for the relay. The proxy uses the PROXY protocol to report the IP
 /// address `client` for each connection.
-pub(crate) async fn seen_from(client: &str, (relay, peer): &(Multiaddr, PeerId)) -> (Multiaddr, PeerId) {
+pub(crate) async fn proxied_as(client: &str, (relay, peer): &(Multiaddr, PeerId)) -> (Multiaddr, PeerId) {
     let port = |address: &Multiaddr| {
         let port = address.iter().find_map(|part| match part {
             Protocol::Tcp(port) => Some(port),
@@ -61,22 +61,22 @@ pub(crate) async fn seen_from(client: &str, (relay, peer): &(Multiaddr, PeerId))
         });
         port.unwrap()
     };
-    let there = port(relay);
+    let relay_port = port(relay);
     let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let here = Protocol::Tcp(proxy.local_addr().unwrap().port());
+    let proxy_port = Protocol::Tcp(proxy.local_addr().unwrap().port());
     let version = if client.contains(':') { "TCP6" } else { "TCP4" };
     let header = format!("PROXY {version} {client} {client} 50000 443\r\n");
     tokio::spawn(async move {
-        while let Ok((mut near, _)) = proxy.accept().await {
+        while let Ok((mut downstream, _)) = proxy.accept().await {
             let header = header.clone();
             tokio::spawn(async move {
-                let mut far = TcpStream::connect(("127.0.0.1", there)).await?;
-                far.write_all(header.as_bytes()).await?;
-                tokio::io::copy_bidirectional(&mut near, &mut far).await
+                let mut upstream = TcpStream::connect(("127.0.0.1", relay_port)).await?;
+                upstream.write_all(header.as_bytes()).await?;
+                tokio::io::copy_bidirectional(&mut downstream, &mut upstream).await
             });
         }
     });
-    (relay.replace(1, |_| Some(here)).unwrap(), *peer)
+    (relay.replace(1, |_| Some(proxy_port)).unwrap(), *peer)
 }
 
 pub(crate) struct Client {
@@ -100,7 +100,7 @@ impl Client {
             relay: behaviour,
             rendezvous: rendezvous::client::Behaviour::new(keypair),
         };
-        let config = Config::with_tokio_executor().with_idle_connection_timeout(PATIENCE);
+        let config = Config::with_tokio_executor().with_idle_connection_timeout(TIMEOUT);
         let mut swarm = Swarm::new(transport, behaviour, peer, config);
         swarm.add_external_address("/ip4/127.0.0.1/tcp/1/ws".parse().unwrap());
         Self {
@@ -110,22 +110,22 @@ impl Client {
         }
     }
 
-    /// Waits until `seen` returns a value for an event of the swarm.
+    /// Waits until `filter` returns a value for an event of the swarm.
     pub(crate) async fn until<T>(
         &mut self,
-        what: &str,
-        mut seen: impl FnMut(SwarmEvent<BehaviourEvent>) -> Option<T>,
+        description: &str,
+        mut filter: impl FnMut(SwarmEvent<BehaviourEvent>) -> Option<T>,
     ) -> T {
-        let waited = tokio::time::timeout(PATIENCE, async {
+        let waited = tokio::time::timeout(TIMEOUT, async {
             loop {
-                if let Some(found) = seen(self.swarm.select_next_some().await) {
+                if let Some(found) = filter(self.swarm.select_next_some().await) {
                     return found;
                 }
             }
         });
         waited
             .await
-            .unwrap_or_else(|_| panic!("timeout while waiting for {what}"))
+            .unwrap_or_else(|_| panic!("timeout while waiting for {description}"))
     }
 
     /// Opens a connection to the relay, which may be an additional one.
@@ -170,8 +170,11 @@ impl Client {
     }
 
     /// Registers with the usual lifetime, which must succeed.
-    pub(crate) async fn register_as_usual(&mut self, namespace: &str) {
-        assert_eq!(self.register(namespace, Some(USUAL_SECONDS)).await, Ok(USUAL_SECONDS));
+    pub(crate) async fn register_default(&mut self, namespace: &str) {
+        assert_eq!(
+            self.register(namespace, Some(DEFAULT_TTL_SECONDS)).await,
+            Ok(DEFAULT_TTL_SECONDS)
+        );
     }
 
     /// Ends a registration. The relay sends no response.
@@ -212,11 +215,11 @@ impl Client {
     /// Dials another client through the relay. Returns whether they are connected.
     pub(crate) async fn reach(&mut self, other: &mut Self) -> bool {
         let circuit = self.relay.clone().with(Protocol::P2pCircuit);
-        let there = other.peer();
-        self.swarm.dial(circuit.with(Protocol::P2p(there))).unwrap();
+        let target = other.peer();
+        self.swarm.dial(circuit.with(Protocol::P2p(target))).unwrap();
         let reached = self.until("a circuit", |event| match event {
-            SwarmEvent::ConnectionEstablished { peer_id, .. } if peer_id == there => Some(true),
-            SwarmEvent::OutgoingConnectionError { peer_id, .. } if peer_id == Some(there) => Some(false),
+            SwarmEvent::ConnectionEstablished { peer_id, .. } if peer_id == target => Some(true),
+            SwarmEvent::OutgoingConnectionError { peer_id, .. } if peer_id == Some(target) => Some(false),
             _ => None,
         });
         tokio::select! {
@@ -225,8 +228,7 @@ impl Client {
         }
     }
 
-    /// Waits until the relay has closed the connection.
-    pub(crate) async fn until_hung_up_on(&mut self) {
+    pub(crate) async fn until_disconnected(&mut self) {
         let relay = self.relay_peer;
         self.until("the end of the connection", |event| match event {
             SwarmEvent::ConnectionClosed {
@@ -270,10 +272,10 @@ impl Client {
 }
 
 /// Repeats a discovery request until exactly the expected peers are found. The relay needs some
-/// time to notice that a member has disconnected. Registrations live longer than [`PATIENCE`], so
+/// time to notice that a member has disconnected. Registrations live longer than [`TIMEOUT`], so
 /// they cannot expire during the test.
 pub(crate) async fn until_found(relay: &(Multiaddr, PeerId), namespace: &str, expected: &[PeerId]) {
-    let asked = async {
+    let polling = async {
         loop {
             // A new client for each request avoids the rate limit.
             let mut newcomer = Client::new(relay);
@@ -284,7 +286,7 @@ pub(crate) async fn until_found(relay: &(Multiaddr, PeerId), namespace: &str, ex
             }
         }
     };
-    tokio::time::timeout(PATIENCE, asked)
+    tokio::time::timeout(TIMEOUT, polling)
         .await
         .expect("the expected members were not found, or others were");
 }

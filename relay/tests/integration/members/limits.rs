@@ -3,7 +3,7 @@
 use gossipstore_relay::Limits;
 use libp2p::rendezvous::ErrorCode;
 
-use super::client::{Client, PATIENCE, USUAL_SECONDS, start, until_found};
+use super::client::{Client, DEFAULT_TTL_SECONDS, TIMEOUT, start, until_found};
 
 #[tokio::test]
 async fn rejects_registrations_beyond_the_longest_lifetime() {
@@ -15,17 +15,17 @@ async fn rejects_registrations_beyond_the_longest_lifetime() {
         client.register("store", Some(longest + 1)).await,
         Err(ErrorCode::InvalidTtl)
     );
-    client.register_as_usual("store").await;
+    client.register_default("store").await;
 }
 
 #[tokio::test]
 async fn a_flood_of_registrations_is_refused_and_leaves_one() {
     let relay = start(Limits::default()).await;
-    let [mut eager, mut other] = [(); 2].map(|()| Client::new(&relay));
-    eager.connect().await;
+    let [mut flooder, mut other] = [(); 2].map(|()| Client::new(&relay));
+    flooder.connect().await;
     let mut registered = 0;
     let refusal = loop {
-        match eager.register("store", Some(USUAL_SECONDS)).await {
+        match flooder.register("store", Some(DEFAULT_TTL_SECONDS)).await {
             Ok(_) => registered += 1,
             Err(error) => break error,
         }
@@ -34,15 +34,15 @@ async fn a_flood_of_registrations_is_refused_and_leaves_one() {
     assert_eq!(refusal, ErrorCode::Unavailable);
     assert!(registered >= 32, "fewer registrations than a member needs");
     assert_eq!(
-        eager.discover(Some("store"), None, None).await,
+        flooder.discover(Some("store"), None, None).await,
         Err(ErrorCode::Unavailable)
     );
 
     other.connect().await;
-    other.register_as_usual("store").await;
+    other.register_default("store").await;
     assert_eq!(
         other.find("store").await,
-        [eager.peer()],
+        [flooder.peer()],
         "the last registration must remain"
     );
 }
@@ -60,7 +60,7 @@ async fn a_full_registry_accepts_only_replacements() {
     let mut registered = Vec::new();
     let refusal = loop {
         let namespace = registered.len().to_string();
-        match member.register(&namespace, Some(USUAL_SECONDS)).await {
+        match member.register(&namespace, Some(DEFAULT_TTL_SECONDS)).await {
             Ok(_) => registered.push(namespace),
             Err(error) => break error,
         }
@@ -68,9 +68,9 @@ async fn a_full_registry_accepts_only_replacements() {
     };
     assert_eq!(refusal, ErrorCode::Unavailable);
     for namespace in &registered {
-        member.register_as_usual(namespace).await;
+        member.register_default(namespace).await;
     }
-    let refused = another.register("store", Some(USUAL_SECONDS)).await;
+    let refused = another.register("store", Some(DEFAULT_TTL_SECONDS)).await;
     assert_eq!(
         refused,
         Err(ErrorCode::Unavailable),
@@ -80,7 +80,7 @@ async fn a_full_registry_accepts_only_replacements() {
 
     drop(member);
     until_found(&relay, &registered[0], &[]).await;
-    another.register_as_usual("store").await;
+    another.register_default("store").await;
 }
 
 #[tokio::test]
@@ -98,7 +98,7 @@ async fn a_full_relay_renews_reservations_and_reuses_freed_ones() {
     assert_eq!(another.reserve().await, None, "full");
     drop(member);
     // The relay needs some time to notice that the first member has disconnected.
-    tokio::time::timeout(PATIENCE, async { while another.reserve().await.is_none() {} })
+    tokio::time::timeout(TIMEOUT, async { while another.reserve().await.is_none() {} })
         .await
         .expect("the reservation did not become free");
 }

@@ -2,7 +2,7 @@
 //! on 127.0.0.1, all in one process.
 //!
 //! Each test starts its own relay. No test sleeps: it waits for an event, and fails after
-//! [`client::PATIENCE`].
+//! [`client::TIMEOUT`].
 
 mod attacks;
 mod circuits;
