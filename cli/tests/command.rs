@@ -27,7 +27,7 @@ impl Shell {
         let relay = Relay::start(options).await.unwrap();
         let invitation = Invitation {
             name: "list".into(),
-            secret: Secret::of_name(&relay.peer_id().to_string()),
+            secret: Secret::from_name(&relay.peer_id().to_string()),
             relays: vec![relay.addresses()[0].to_string()],
             expires: None,
         };

@@ -32,14 +32,14 @@ const NOW: Timestamp = Timestamp(1_700_000_000_000);
 
 /// Sizes for the replica that already has the store. It writes pages only once all entries exist,
 /// so that filling it is fast.
-const AT_LEISURE: Sizes = Sizes {
+const LAZY_CHECKPOINTS: Sizes = Sizes {
     page_entries: 256,
     page_bytes: 32 * 1024,
     commit_bytes: 256 * 1024,
     prepared_bytes: MIB,
     checkpoint_bytes: 16 * MIB,
     checkpoint_bytes_max: 16 * MIB,
-    journal_bytes_long: usize::MAX,
+    journal_bytes_soft_max: usize::MAX,
     journal_bytes_max: usize::MAX / 4,
 };
 
@@ -50,7 +50,7 @@ struct Case {
     key_bytes: usize,
     value_bytes: usize,
     /// How many bytes the new replica may take.
-    bar: usize,
+    memory_max: usize,
 }
 
 const CASES: [Case; 3] = [
@@ -59,21 +59,21 @@ const CASES: [Case; 3] = [
         entries: 700_000,
         key_bytes: 24,
         value_bytes: 1_000,
-        bar: 600 * MIB,
+        memory_max: 600 * MIB,
     },
     Case {
         name: "pictures",
         entries: 4_000,
         key_bytes: 24,
         value_bytes: 200_000,
-        bar: 220 * MIB,
+        memory_max: 220 * MIB,
     },
     Case {
         name: "long keys",
         entries: 500_000,
         key_bytes: 1_024,
         value_bytes: 8,
-        bar: 2_000 * MIB,
+        memory_max: 2_000 * MIB,
     },
 ];
 
@@ -87,55 +87,55 @@ fn main() -> io::Result<()> {
 }
 
 fn join(case: &Case) -> io::Result<()> {
-    let mut member = Member::new(1, AT_LEISURE)?;
+    let mut member = Member::new(1, LAZY_CHECKPOINTS)?;
     member.fill(case)?;
     let before = ALLOCATOR.allocated();
-    let held = || ALLOCATOR.allocated().saturating_sub(before) / MIB;
+    let used_mib = || ALLOCATOR.allocated().saturating_sub(before) / MIB;
     let mut newcomer = Member::new(2, Sizes::default())?;
-    let (begun, mut keys_after, mut most) = (Instant::now(), None, 0);
+    let (start, mut keys_after, mut peak) = (Instant::now(), None, 0);
     for end in [&mut member, &mut newcomer] {
         end.feed(Input::PeerUp { peer: PEER })?;
     }
     loop {
-        let crossed = newcomer.deliver(&mut member)? + member.deliver(&mut newcomer)?;
+        let frames = newcomer.deliver(&mut member)? + member.deliver(&mut newcomer)?;
         let wrote = newcomer.write(Maintenance::None)?;
-        most = most.max(held());
+        peak = peak.max(used_mib());
         if keys_after.is_none() && !newcomer.replica.is_empty() {
-            keys_after = Some(begun.elapsed());
+            keys_after = Some(start.elapsed());
         }
-        if crossed == 0 && !wrote {
+        if frames == 0 && !wrote {
             break;
         }
     }
-    let all_after = begun.elapsed();
+    let all_after = start.elapsed();
     while newcomer.write(Maintenance::Full)? {
-        most = most.max(held());
+        peak = peak.max(used_mib());
     }
     let store = newcomer.replica.store();
     assert_eq!(
-        (newcomer.replica.len(), store.deferred()),
+        (newcomer.replica.len(), store.deferred_count()),
         (case.entries, 0),
         "{}",
         case.name
     );
     println!(
-        "| {}: {} entries | {} MiB | {} MiB | {:.1} s | {:.1} s | {most} MiB | {} MiB |",
+        "| {}: {} entries | {} MiB | {} MiB | {:.1} s | {:.1} s | {peak} MiB | {} MiB |",
         case.name,
         case.entries,
         case.entries * case.key_bytes / MIB,
         case.entries * case.value_bytes / MIB,
         keys_after.unwrap_or_default().as_secs_f64(),
         all_after.as_secs_f64(),
-        held(),
+        used_mib(),
     );
-    assert!(most * MIB <= case.bar, "{}: {most} MiB", case.name);
+    assert!(peak * MIB <= case.memory_max, "{}: {peak} MiB", case.name);
     Ok(())
 }
 
 /// A replica with its disk.
 struct Member {
     replica: Replica,
-    disk: StoragePlanner,
+    planner: StoragePlanner,
     records: Records,
     sent: VecDeque<Vec<u8>>,
 }
@@ -145,7 +145,7 @@ impl Member {
         let store = StoreId::from_name("joining");
         Ok(Self {
             replica: Replica::new(Config::new(store, [seed; 32]), NOW),
-            disk: StoragePlanner::new(store, sizes),
+            planner: StoragePlanner::new(store, sizes),
             records: Records::new(seed)?,
             sent: VecDeque::new(),
         })
@@ -163,9 +163,9 @@ impl Member {
                 context: None,
             }
         };
-        let each = 1_000.min(10 * MIB / (case.key_bytes + case.value_bytes));
-        for first in (0..case.entries).step_by(each) {
-            let writes = (first..case.entries.min(first + each)).map(write).collect();
+        let batch_size = 1_000.min(10 * MIB / (case.key_bytes + case.value_bytes));
+        for first in (0..case.entries).step_by(batch_size) {
+            let writes = (first..case.entries.min(first + batch_size)).map(write).collect();
             let (id, command) = (CommandId(0), Command::Transact(writes));
             self.feed(Input::Command { id, command })?;
             while self.write(Maintenance::None)? {}
@@ -181,10 +181,10 @@ impl Member {
             while let Some(output) = self.replica.poll_output() {
                 match output {
                     Output::Send { frame, .. } => self.sent.push_back(frame),
-                    Output::Persist { id, batch } => self.disk.take(id, batch),
-                    Output::Load { peer, absent } => {
-                        let values = self.records.load(absent)?;
-                        let values = values.into_iter().map(|(absent, value)| (absent.dot, value));
+                    Output::Persist { id, batch } => self.planner.push(id, batch),
+                    Output::Load { peer, evicted } => {
+                        let values = self.records.load(evicted)?;
+                        let values = values.into_iter().map(|(evicted, value)| (evicted.dot, value));
                         let (peer, values) = (Some(peer), values.collect());
                         inputs.push_back(Input::Loaded { peer, values });
                     }
@@ -212,19 +212,19 @@ impl Member {
 
     /// Executes the next transaction. Returns whether there may be another one.
     fn write(&mut self, maintenance: Maintenance) -> io::Result<bool> {
-        let next = self.disk.next(self.replica.store(), maintenance);
-        let wanted = self.disk.wants();
-        let is_reading = !wanted.is_empty();
-        if is_reading {
-            let read = self.records.load(wanted)?;
-            self.disk.supply(read);
+        let next = self.planner.next_transaction(self.replica.store(), maintenance);
+        let loads = self.planner.take_loads();
+        let is_loading = !loads.is_empty();
+        if is_loading {
+            let read = self.records.load(loads)?;
+            self.planner.supply(read);
         }
         let Some((last, transaction)) = next else {
-            return Ok(is_reading || self.disk.is_waiting());
+            return Ok(is_loading || self.planner.has_pending());
         };
-        self.records.carry_out(transaction)?;
-        let dots = self.disk.done();
-        self.feed(Input::Kept { dots })?;
+        self.records.apply(transaction)?;
+        let dots = self.planner.on_committed();
+        self.feed(Input::ValuesPersisted { dots })?;
         if let Some(id) = last {
             self.feed(Input::Persisted { id })?;
         }
@@ -237,7 +237,7 @@ struct Records {
     path: std::path::PathBuf,
     file: File,
     end: u64,
-    places: BTreeMap<Vec<u8>, (u64, usize)>,
+    index: BTreeMap<Vec<u8>, (u64, usize)>,
 }
 
 impl Records {
@@ -253,39 +253,42 @@ impl Records {
             path,
             file,
             end: 0,
-            places: BTreeMap::new(),
+            index: BTreeMap::new(),
         })
     }
 
-    fn carry_out(&mut self, transaction: Transaction) -> io::Result<()> {
+    fn apply(&mut self, transaction: Transaction) -> io::Result<()> {
         for (key, record) in transaction.changes {
             let Some(record) = record else {
-                self.places.remove(&key);
+                self.index.remove(&key);
                 continue;
             };
             self.file.write_all_at(&record, self.end)?;
-            self.places.insert(key, (self.end, record.len()));
+            self.index.insert(key, (self.end, record.len()));
             self.end += record.len() as u64;
         }
         Ok(())
     }
 
     /// Reads values. A page with several of them is read once.
-    fn load(&self, mut absent: Vec<ValueRef>) -> io::Result<Vec<(ValueRef, Option<Value>)>> {
-        absent.sort_by_cached_key(ValueRef::record_key);
+    fn load(&self, mut evicted: Vec<ValueRef>) -> io::Result<Vec<(ValueRef, Option<Value>)>> {
+        evicted.sort_by_cached_key(ValueRef::record_key);
         let (mut page, mut values) = (None, BTreeMap::new());
-        let read = |absent: ValueRef| {
-            let found = self.places.range(..=absent.record_key()).next_back();
-            if let Some((place, (at, length))) = found.filter(|(place, _)| page != Some(*place)) {
+        let read = |evicted: ValueRef| {
+            let found = self.index.range(..=evicted.record_key()).next_back();
+            if let Some((record_key, (at, length))) = found.filter(|(record_key, _)| page != Some(*record_key)) {
                 let mut record = vec![0; *length];
                 self.file.read_exact_at(&mut record, *at)?;
-                values = disk::values(place, &record).unwrap_or_default().into_iter().collect();
-                page = Some(place);
+                values = disk::values(record_key, &record)
+                    .unwrap_or_default()
+                    .into_iter()
+                    .collect();
+                page = Some(record_key);
             }
-            let value = values.remove(&absent.dot).and_then(|value| absent.checked(value));
-            Ok((absent, value))
+            let value = values.remove(&evicted.dot).and_then(|value| evicted.verify(value));
+            Ok((evicted, value))
         };
-        absent.into_iter().map(read).collect()
+        evicted.into_iter().map(read).collect()
     }
 }
 

@@ -14,7 +14,7 @@ use gossipstore_core::replica::{Command, Config};
 use serde_json::{Value, json};
 use support::{
     authors,
-    node::{Node, config, meet},
+    node::{Node, config, sync},
     out,
     workload::{KEY_BYTES, VALUE_BYTES},
 };
@@ -28,51 +28,51 @@ fn main() {
         "ring": ring(),
         "authors": authors::COUNTS.map(per_author),
     });
-    out::deliver("memory.json", &figures);
+    out::write_figures("memory.json", &figures);
 }
 
 /// Measures the bytes per key in a store of `count` keys: for keys written locally, for keys
 /// received in a session, for keys that were all deleted, and the increase after as many keys were
 /// written and deleted again. Excludes the records of removals, which [`ring`] measures.
 fn keys(count: usize) -> Value {
-    let each = |start: usize| (ALLOCATOR.allocated() as f64 - start as f64) / count as f64;
+    let per_key = |start: usize| (ALLOCATOR.allocated() as f64 - start as f64) / count as f64;
     let payload = (KEY_BYTES + VALUE_BYTES) as f64;
     let start = ALLOCATOR.allocated();
     let mut written = without_ring(1);
     written.fill(count);
-    let index = each(start) - payload;
+    let index = per_key(start) - payload;
 
     let before = ALLOCATOR.allocated();
-    let mut taken_in = without_ring(2);
-    meet(&mut written, &mut taken_in);
-    let taken_in_index = each(before) - payload;
-    drop(taken_in);
+    let mut received = without_ring(2);
+    sync(&mut written, &mut received);
+    let received_index = per_key(before) - payload;
+    drop(received);
 
     written.command(Command::Clear);
-    let deleted = each(start);
+    let deleted = per_key(start);
     let cleared = ALLOCATOR.allocated();
     written.fill(count);
     written.command(Command::Clear);
     json!({
         "count": count,
         "index": index,
-        "takenInIndex": taken_in_index,
+        "takenInIndex": received_index,
         "deleted": deleted,
-        "deletedAgain": each(cleared),
+        "deletedAgain": per_key(cleared),
     })
 }
 
 /// Measures the bytes of a full record ring.
 fn ring() -> Value {
     let records = config(1).ring_records;
-    let held = |mut node: Node| {
+    let allocated = |mut node: Node| {
         let start = ALLOCATOR.allocated();
         node.fill(records);
         node.command(Command::Clear);
         ALLOCATOR.allocated() - start
     };
     // Each key leaves two removed events, the put and the delete, so the ring is full.
-    let bytes = held(Node::new(1)) - held(without_ring(1));
+    let bytes = allocated(Node::new(1)) - allocated(without_ring(1));
     json!({ "records": records, "bytes": bytes })
 }
 
@@ -87,14 +87,14 @@ fn without_ring(seed: u8) -> Node {
 /// single author.
 fn per_author(authors: usize) -> Value {
     const KEYS: usize = 100_000;
-    let held = |authors: usize| {
+    let allocated = |authors: usize| {
         let messages = authors::gossip(authors, KEYS);
         let start = ALLOCATOR.allocated();
         let mut node = Node::new(1);
-        authors::hear(&mut node, &messages);
+        authors::feed_gossip(&mut node, &messages);
         assert_eq!((node.replica.len(), node.replica.vector().len()), (KEYS, authors));
         ALLOCATOR.allocated() - start
     };
-    let (one, many) = (held(1), held(authors));
+    let (one, many) = (allocated(1), allocated(authors));
     json!({ "authors": authors, "bytes": many.saturating_sub(one) as f64 / (authors - 1) as f64 })
 }

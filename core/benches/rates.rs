@@ -22,7 +22,7 @@ use gossipstore_core::{
 use support::{
     authors,
     case::{Case, Kind, Order, Ring},
-    node::{Node, meet},
+    node::{Node, sync},
     workload::{key, put, scattered, value},
 };
 
@@ -31,7 +31,7 @@ const KEYS: usize = 100_000;
 criterion_group! {
     name = rates;
     config = Criterion::default()
-        .with_measurement(Processor)
+        .with_measurement(CpuTime)
         .without_plots()
         .sample_size(10)
         .warm_up_time(Duration::from_secs(1))
@@ -41,9 +41,9 @@ criterion_group! {
 criterion_main!(rates);
 
 /// Measures the processor time of this thread.
-struct Processor;
+struct CpuTime;
 
-impl Measurement for Processor {
+impl Measurement for CpuTime {
     type Intermediate = ThreadTime;
     type Value = Duration;
 
@@ -74,8 +74,8 @@ impl Measurement for Processor {
 
 /// Returns one write for each key. The order of the writes differs from the order of the keys.
 fn writes(seed: usize) -> Vec<Write> {
-    let places = (0..KEYS).map(|i| scattered(i, KEYS));
-    places.map(|at| put(key(at), value(seed + at))).collect()
+    let indexes = (0..KEYS).map(|i| scattered(i, KEYS));
+    indexes.map(|at| put(key(at), value(seed + at))).collect()
 }
 
 fn filled() -> Node {
@@ -86,7 +86,7 @@ fn filled() -> Node {
 
 /// Measures puts. Each is a transaction of its own: created, gossiped, handed to storage and
 /// answered.
-fn puts(criterion: &mut Criterion<Processor>) {
+fn puts(criterion: &mut Criterion<CpuTime>) {
     let mut group = criterion.benchmark_group("put");
     group.throughput(Throughput::Elements(KEYS as u64));
     for (name, make) in [("new", (|| Node::new(1)) as fn() -> Node), ("overwrite", filled)] {
@@ -105,7 +105,7 @@ fn puts(criterion: &mut Criterion<Processor>) {
 }
 
 /// Measures the cryptographic part of a write: its hash, which is included in the puts above.
-fn hashes(criterion: &mut Criterion<Processor>) {
+fn hashes(criterion: &mut Criterion<CpuTime>) {
     let mut dot = Dot::new(AuthorId([7; 16]), 0);
     let txns = (0..KEYS).map(|at| {
         let deps = [Tip {
@@ -135,7 +135,7 @@ fn hashes(criterion: &mut Criterion<Processor>) {
     });
 }
 
-fn gets(criterion: &mut Criterion<Processor>) {
+fn gets(criterion: &mut Criterion<CpuTime>) {
     let node = filled();
     let keys: Vec<_> = (0..KEYS).map(|i| key(scattered(i, KEYS))).collect();
     let mut group = criterion.benchmark_group("get");
@@ -150,7 +150,7 @@ fn gets(criterion: &mut Criterion<Processor>) {
     });
 }
 
-fn scans(criterion: &mut Criterion<Processor>) {
+fn scans(criterion: &mut Criterion<CpuTime>) {
     let node = filled();
     let (first, last) = (key(KEYS / 2), key(KEYS / 2 + 1_000));
     let range = Scan {
@@ -168,14 +168,14 @@ fn scans(criterion: &mut Criterion<Processor>) {
         group.bench_function(name, |bencher| {
             bencher.iter(|| {
                 let items = node.replica.scan(black_box(&scan));
-                items.map(|item| item.key.len() + item.body.len()).sum::<usize>()
+                items.map(|item| item.key.len() + item.value.len()).sum::<usize>()
             });
         });
     }
 }
 
 /// Measures received gossip: transactions with one write, and with a hundred.
-fn gossip(criterion: &mut Criterion<Processor>) {
+fn gossip(criterion: &mut Criterion<CpuTime>) {
     let mut writer = Node::new(2);
     writer.gossip = Some(Vec::new());
     writes(0).into_iter().for_each(|write| writer.transact(vec![write]));
@@ -188,7 +188,7 @@ fn gossip(criterion: &mut Criterion<Processor>) {
             bencher.iter_batched(
                 || Node::new(1),
                 |mut node| {
-                    authors::hear(&mut node, &messages);
+                    authors::feed_gossip(&mut node, &messages);
                     node
                 },
                 BatchSize::PerIteration,
@@ -198,7 +198,7 @@ fn gossip(criterion: &mut Criterion<Processor>) {
 }
 
 /// Measures a session after this many changes at one of two replicas. The time is that of both.
-fn sessions(criterion: &mut Criterion<Processor>) {
+fn sessions(criterion: &mut Criterion<CpuTime>) {
     let mut group = criterion.benchmark_group("session");
     for changes in [0, 10, 1_000, 10_000] {
         let case = Case {
@@ -218,7 +218,7 @@ fn sessions(criterion: &mut Criterion<Processor>) {
                 for _ in 0..iterations {
                     case.writes().for_each(|write| changed.transact(vec![write]));
                     let start = ThreadTime::now();
-                    meet(&mut changed, &mut other);
+                    sync(&mut changed, &mut other);
                     total += start.elapsed();
                 }
                 total

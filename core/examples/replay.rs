@@ -32,8 +32,8 @@ struct Options {
 fn main() -> ExitCode {
     match options(env::args().skip(1)) {
         Ok(options) => replay(&options),
-        Err(wrong) => {
-            eprintln!("{wrong}\nusage: {USAGE}");
+        Err(error) => {
+            eprintln!("{error}\nusage: {USAGE}");
             ExitCode::from(2)
         }
     }
@@ -41,20 +41,20 @@ fn main() -> ExitCode {
 
 fn replay(options: &Options) -> ExitCode {
     let mut out = io::BufWriter::new(io::stdout().lock());
-    let mut watch = |line: &sim::Line<'_>| {
-        let concerned = line.replica.is_none() || options.replica.is_none() || line.replica == options.replica;
-        if concerned {
-            let who = line.replica.map_or("-".into(), |replica| replica.to_string());
+    let mut tracer = |line: &sim::Line<'_>| {
+        let is_selected = line.replica.is_none() || options.replica.is_none() || line.replica == options.replica;
+        if is_selected {
+            let name = line.replica.map_or("-".into(), |replica| replica.to_string());
             // The reader may close the pipe early, as `head` does. That is no error.
-            let _ = writeln!(out, "{:>5} {:>9} ms {who:>2}  {}", line.step, line.millis, line.what);
+            let _ = writeln!(out, "{:>5} {:>9} ms {name:>2}  {}", line.step, line.millis, line.text);
         }
     };
     let outcome = match options.hostility {
-        Some(hostility) => sim::replay_hostile(options.seed, hostility, &mut watch),
-        None => sim::replay(options.seed, options.mutation, &mut watch),
+        Some(hostility) => sim::replay_hostile(options.seed, hostility, &mut tracer),
+        None => sim::replay(options.seed, options.mutation, &mut tracer),
     };
     let (last, code) = match outcome {
-        Ok(outcome) => (format!("no violation: {}", outcome.tally), ExitCode::SUCCESS),
+        Ok(outcome) => (format!("no violation: {}", outcome.stats), ExitCode::SUCCESS),
         Err(violation) => (violation.to_string(), ExitCode::FAILURE),
     };
     let _ = writeln!(out, "{last}");

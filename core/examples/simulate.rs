@@ -30,8 +30,8 @@ fn main() -> ExitCode {
         }
     });
     match swept {
-        Ok(tally) => {
-            println!("{schedules} schedules from seed {first} on, no violation; {tally}");
+        Ok(stats) => {
+            println!("{schedules} schedules from seed {first} on, no violation; {stats}");
             ExitCode::SUCCESS
         }
         Err(violation) => {

@@ -17,14 +17,14 @@ impl Budget {
     }
 
     /// Takes units, or all that are left if those are fewer. Returns whether any were left.
-    pub fn take(&mut self, units: usize) -> bool {
+    pub fn spend(&mut self, units: usize) -> bool {
         let had_any = !self.is_spent();
         self.0 = self.0.saturating_sub(units);
         had_any
     }
 
     /// Returns the number of units that are left.
-    pub fn left(&self) -> usize {
+    pub fn remaining(&self) -> usize {
         self.0
     }
 

@@ -68,17 +68,17 @@ impl fmt::Display for Dot {
 
 /// The error for text that is not a dot in its written form, `author.n`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct NotADot;
+pub struct ParseDotError;
 
 impl FromStr for Dot {
-    type Err = NotADot;
+    type Err = ParseDotError;
 
-    fn from_str(text: &str) -> Result<Self, NotADot> {
-        let (author, n) = text.split_once('.').ok_or(NotADot)?;
+    fn from_str(text: &str) -> Result<Self, ParseDotError> {
+        let (author, n) = text.split_once('.').ok_or(ParseDotError)?;
         let number = u128::from_str_radix(author, 16).ok().filter(|_| author.len() == 32);
         Ok(Self {
-            author: AuthorId(number.ok_or(NotADot)?.to_be_bytes()),
-            n: n.parse().map_err(|_| NotADot)?,
+            author: AuthorId(number.ok_or(ParseDotError)?.to_be_bytes()),
+            n: n.parse().map_err(|_| ParseDotError)?,
         })
     }
 }
@@ -98,7 +98,7 @@ pub struct StoreId(pub [u8; 16]);
 impl StoreId {
     /// Derives the id from a name.
     pub fn from_name(name: &str) -> Self {
-        Self(half(blake3::derive_key("gossipstore 1 store id", name.as_bytes())))
+        Self(truncate(blake3::derive_key("gossipstore 1 store id", name.as_bytes())))
     }
 }
 
@@ -121,7 +121,7 @@ pub struct Digest(pub [u8; 16]);
 impl Digest {
     /// Takes the first half of a finished hash.
     pub(crate) fn of(hash: &blake3::Hash) -> Self {
-        Self(half(*hash.as_bytes()))
+        Self(truncate(*hash.as_bytes()))
     }
 }
 
@@ -139,7 +139,7 @@ pub struct TxnHash(pub [u8; 16]);
 impl TxnHash {
     /// Takes the first half of a finished hash.
     pub(crate) fn of(hash: &blake3::Hash) -> Self {
-        Self(half(*hash.as_bytes()))
+        Self(truncate(*hash.as_bytes()))
     }
 }
 
@@ -186,17 +186,17 @@ impl fmt::Display for PresenceId {
 /// The error for text that is not a presence id in its written form, 16 lower-case hexadecimal
 /// digits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct NotAPresenceId;
+pub struct ParsePresenceIdError;
 
 impl FromStr for PresenceId {
-    type Err = NotAPresenceId;
+    type Err = ParsePresenceIdError;
 
-    fn from_str(text: &str) -> Result<Self, NotAPresenceId> {
-        let number = u64::from_str_radix(text, 16).map_err(|_| NotAPresenceId)?;
+    fn from_str(text: &str) -> Result<Self, ParsePresenceIdError> {
+        let number = u64::from_str_radix(text, 16).map_err(|_| ParsePresenceIdError)?;
         // Accept the one form that `Display` writes: `from_str_radix` also takes a sign and other
         // lengths.
-        let is_whole = text.len() == 16 && !text.starts_with('+');
-        is_whole.then_some(Self(number)).ok_or(NotAPresenceId)
+        let is_canonical = text.len() == 16 && !text.starts_with('+');
+        is_canonical.then_some(Self(number)).ok_or(ParsePresenceIdError)
     }
 }
 
@@ -220,10 +220,10 @@ pub struct Peer(pub u64);
 
 /// Truncates a hash to 128 bits. That is enough for identifiers that nobody gains from colliding,
 /// and for digests of version vectors.
-fn half(hash: [u8; 32]) -> [u8; 16] {
-    let mut half = [0; 16];
-    half.copy_from_slice(&hash[..16]);
-    half
+fn truncate(hash: [u8; 32]) -> [u8; 16] {
+    let mut truncated = [0; 16];
+    truncated.copy_from_slice(&hash[..16]);
+    truncated
 }
 
 fn write_hex(f: &mut fmt::Formatter<'_>, bytes: &[u8]) -> fmt::Result {
@@ -244,7 +244,7 @@ mod tests {
             ("00000000000000ab", Ok(id))
         );
         for text in ["", "ab", "+0000000000000ab", "00000000000000ag", "000000000000000ab"] {
-            assert_eq!(text.parse::<PresenceId>(), Err(NotAPresenceId), "{text}");
+            assert_eq!(text.parse::<PresenceId>(), Err(ParsePresenceIdError), "{text}");
         }
     }
 
@@ -260,7 +260,7 @@ mod tests {
             "0001207369787465656e206279746573.",
             "+001207369787465656e20627974657.1",
         ] {
-            assert_eq!(text.parse::<Dot>(), Err(NotADot), "{text}");
+            assert_eq!(text.parse::<Dot>(), Err(ParseDotError), "{text}");
         }
     }
 }

@@ -23,24 +23,24 @@ pub enum Mutation {
     /// Evicting a value also removes its dot.
     DotEvicted,
     /// A value may be evicted before it is on the disk.
-    BodyEvictedEarly,
+    ValueEvictedEarly,
     /// The record ring holds the records of deletes only, and a dead event without a record counts
     /// as having removed nothing.
     RingOfDeletes,
     /// An author without live entries is dropped from the version vector.
     AuthorForgotten,
     /// The idempotency log is lost when a replica is opened again.
-    CallForgotten,
+    RequestForgotten,
     /// A write that another tab requested is gossiped before it is durable.
-    CallAtOnce,
+    GossipBeforeDurable,
     /// Two different events under one dot are left as they are.
-    ForkUnsettled,
+    ForkUnresolved,
     /// A peer is believed when it claims to have seen events that never left this device.
-    UnsentJudged,
+    UnsentClaimTrusted,
     /// Replicas with equal version vectors count as in sync, even if their contents differ.
     ContentsIgnored,
     /// A put without a context removes all siblings, also those that plain reads never showed.
-    UnshownSuperseded,
+    HiddenSuperseded,
     /// A peer may bring any number of authors.
     AuthorsUnlimited,
     /// A session may make the frontier longer than a replica accepts when it is opened.
@@ -57,15 +57,15 @@ impl Mutation {
         Self::AuthorResumed,
         Self::AuthorCloned,
         Self::DotEvicted,
-        Self::BodyEvictedEarly,
+        Self::ValueEvictedEarly,
         Self::RingOfDeletes,
         Self::AuthorForgotten,
-        Self::CallForgotten,
-        Self::CallAtOnce,
-        Self::ForkUnsettled,
-        Self::UnsentJudged,
+        Self::RequestForgotten,
+        Self::GossipBeforeDurable,
+        Self::ForkUnresolved,
+        Self::UnsentClaimTrusted,
         Self::ContentsIgnored,
-        Self::UnshownSuperseded,
+        Self::HiddenSuperseded,
         Self::AuthorsUnlimited,
         Self::TipsUnlimited,
     ];
@@ -75,41 +75,44 @@ impl Mutation {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Mutated {
     #[cfg(feature = "mutations")]
-    by: Option<Mutation>,
+    mutation: Option<Mutation>,
     #[cfg(feature = "mutations")]
-    is_heard: bool,
+    is_gossip_sent: bool,
 }
 
 impl Mutated {
     /// Selects the deliberate bug.
     #[cfg(feature = "mutations")]
-    pub fn by(mutation: Option<Mutation>) -> Self {
+    pub fn new(mutation: Option<Mutation>) -> Self {
         Self {
-            by: mutation,
-            is_heard: false,
+            mutation,
+            is_gossip_sent: false,
         }
     }
 
     /// Makes gossip count as sent even if no peer is linked, for tests in which it reaches other
     /// replicas without a link.
     #[cfg(feature = "mutations")]
-    pub fn heard(self) -> Self {
-        Self { is_heard: true, ..self }
+    pub fn assume_gossip_sent(self) -> Self {
+        Self {
+            is_gossip_sent: true,
+            ..self
+        }
     }
 
     #[cfg(feature = "mutations")]
-    pub(crate) fn is_heard(self) -> bool {
-        self.is_heard
+    pub(crate) fn is_gossip_sent(self) -> bool {
+        self.is_gossip_sent
     }
 
     #[cfg(not(feature = "mutations"))]
-    pub(crate) fn is_heard(self) -> bool {
+    pub(crate) fn is_gossip_sent(self) -> bool {
         false
     }
 
     #[cfg(feature = "mutations")]
     pub(crate) fn is(self, mutation: Mutation) -> bool {
-        self.by == Some(mutation)
+        self.mutation == Some(mutation)
     }
 
     #[cfg(not(feature = "mutations"))]

@@ -41,10 +41,10 @@ impl Hlc {
 /// How far a remote timestamp may push this replica's clock ahead of the local time. A transaction
 /// whose timestamp is further ahead is still stored, because replicas that rejected it by their
 /// local time would diverge. The clock just does not follow it.
-pub const MAX_AHEAD: Duration = Duration::from_secs(5 * 60);
+pub const DRIFT_MAX: Duration = Duration::from_secs(5 * 60);
 
 /// The hybrid logical clock of one replica. Its timestamps strictly increase, and they exceed every
-/// observed timestamp that is not more than [`MAX_AHEAD`] ahead of the local time.
+/// observed timestamp that is not more than [`DRIFT_MAX`] ahead of the local time.
 #[derive(Clone, Debug, Default)]
 pub struct Clock {
     last: Hlc,
@@ -60,9 +60,9 @@ impl Clock {
     }
 
     /// Takes a remote timestamp into account, so that the next local one is later.
-    pub fn observe(&mut self, seen: Hlc, now: Timestamp) {
-        if seen.timestamp() <= now + MAX_AHEAD {
-            self.last = self.last.max(seen);
+    pub fn observe(&mut self, remote: Hlc, now: Timestamp) {
+        if remote.timestamp() <= now + DRIFT_MAX {
+            self.last = self.last.max(remote);
         }
     }
 }
@@ -85,11 +85,11 @@ mod tests {
     fn follows_remote_timestamps_up_to_five_minutes_ahead() {
         let mut clock = Clock::default();
         let now = Timestamp(1_000_000);
-        clock.observe(Hlc::at(now + MAX_AHEAD), now);
-        assert!(clock.stamp(now) > Hlc::at(now + MAX_AHEAD));
+        clock.observe(Hlc::at(now + DRIFT_MAX), now);
+        assert!(clock.stamp(now) > Hlc::at(now + DRIFT_MAX));
 
         let mut clock = Clock::default();
-        clock.observe(Hlc::at(now + MAX_AHEAD + Duration::from_millis(1)), now);
+        clock.observe(Hlc::at(now + DRIFT_MAX + Duration::from_millis(1)), now);
         assert_eq!(clock.stamp(now), Hlc::at(now));
     }
 

@@ -16,7 +16,7 @@ use gossipstore_core::{
 };
 use gossipstore_fuzz::{
     checks::{delete, key, put},
-    membership::with_sum,
+    membership::with_checksum,
     session::step,
     tape::write_bytes,
 };
@@ -63,12 +63,12 @@ fn memberships(seeds: &mut Seeds) {
         expires: Some(1 << 40),
     };
     let text = invitation.encode().expect("the invitation is valid");
-    let whole = BASE64URL_NOPAD
+    let decoded = BASE64URL_NOPAD
         .decode(text.as_bytes())
         .expect("an invitation is base64url");
     // The content without version, length and checksum.
-    let content = whole[2..whole.len() - 4].to_vec();
-    assert_eq!(with_sum(&content), text, "the length fits into one byte");
+    let content = decoded[2..decoded.len() - 4].to_vec();
+    assert_eq!(with_checksum(&content), text, "the length fits into one byte");
     for (name, bytes) in [("invitation", text.into_bytes()), ("content", content)] {
         seeds.insert(("membership", name.into()), bytes);
     }
@@ -104,7 +104,7 @@ fn recorded() -> Vec<Vec<u8>> {
     }
     delete(&mut a, key(1), None);
     put(&mut a, Key::from("large"), &[7; 33 * 1024], None);
-    let mut said: Vec<_> = a
+    let mut messages: Vec<_> = a
         .gossip
         .iter()
         .skip(10)
@@ -117,13 +117,13 @@ fn recorded() -> Vec<Vec<u8>> {
     loop {
         let frames = [&mut a, &mut b].map(|driver| take(&mut driver.sent));
         if frames.iter().all(|frames| frames.is_empty()) {
-            return said;
+            return messages;
         }
         for (driver, frames) in [&mut b, &mut a].into_iter().zip(frames) {
             for (_, frame) in frames {
                 // The pieces of a large value would add nothing to the coverage.
                 if frame.len() < 1_000 {
-                    said.push(frame.clone());
+                    messages.push(frame.clone());
                 }
                 driver.feed(Input::Received { peer, frame });
             }
@@ -144,12 +144,12 @@ fn sessions(seeds: &mut Seeds) {
         let script = [&config[..], &config[..], &steps.concat()].concat();
         seeds.insert(("session", name.into()), script);
     };
-    let place = |place: u8, bits| [place, 0, bits];
-    let mut made_up = vec![UP, 0];
+    let position = |position: u8, bits| [position, 0, bits];
+    let mut forged = vec![UP, 0];
     for (name, bytes) in vectors() {
         let gossip = ["transaction", "announcement"].contains(&&*name);
-        made_up.extend([if gossip { MESSAGE } else { FRAME }, 0]);
-        write_bytes(&bytes, &mut made_up);
+        forged.extend([if gossip { MESSAGE } else { FRAME }, 0]);
+        write_bytes(&bytes, &mut forged);
     }
     for config in [USUAL, SMALL] {
         let of = |name: &str| format!("{name}{}", if config == USUAL { "" } else { "-small" });
@@ -168,7 +168,12 @@ fn sessions(seeds: &mut Seeds) {
         add(
             &of("altered"),
             config,
-            &[asked, &[DELIVER, 0, ALTER, 0], &place(12, 1), &[DELIVER, 0, DELIVER, 0]],
+            &[
+                asked,
+                &[DELIVER, 0, ALTER, 0],
+                &position(12, 1),
+                &[DELIVER, 0, DELIVER, 0],
+            ],
         );
         add(&of("cut"), config, &[asked, &[CUT, 0, 20, 0, CUT, 0, 9, 0, DELIVER, 0]]);
         let splice: &[u8] = &[SPLICE, 0, 8, 0, 2, 3, 1, 2, 3];
@@ -178,16 +183,16 @@ fn sessions(seeds: &mut Seeds) {
             config,
             &[asked, &[DELIVER, 0, DELIVER, 0, REPEAT, 0, 1, REPEAT, 0, 0]],
         );
-        add(&of("made-up"), config, &[&made_up]);
+        add(&of("made-up"), config, &[&forged]);
         let gossip: &[u8] = &[GOSSIP, 0, 5, GOSSIP, 1, 4, GOSSIP_ALTER, 0, 3, 30, 0, 1];
         let spliced: &[u8] = &[GOSSIP_SPLICE, 0, 2, 40, 0, 1, 2, 1, 1, GOSSIP_REPEAT, 0, 0];
         let after: &[u8] = &[PASS, 0, 2, EXCHANGE, 0];
         add(&of("gossiped"), config, &[&[UP, 0, UP, 1], gossip, spliced, after]);
-        let superseding: &[u8] = &[WRITE_THERE, 0, 0, 1, 0, 7, WRITE_THERE, 0, 4, 1, 0, 8];
-        let heard: &[u8] = &[GOSSIP_ALTER, 0, 1, 50, 0, 1, GOSSIP, 0, 0];
+        let superseding: &[u8] = &[WRITE_HONEST, 0, 0, 1, 0, 7, WRITE_HONEST, 0, 4, 1, 0, 8];
+        let gossiped: &[u8] = &[GOSSIP_ALTER, 0, 1, 50, 0, 1, GOSSIP, 0, 0];
         let again: &[u8] = &[UP, 0, ASK, 0, DELIVER, 0, ALTER, 0, 30, 0, 1, DELIVER, 0];
-        let met: &[u8] = &[UP, 0, EXCHANGE, 0, DOWN, 0];
-        add(&of("superseded"), config, &[met, superseding, heard, again]);
+        let synced: &[u8] = &[UP, 0, EXCHANGE, 0, DOWN, 0];
+        add(&of("superseded"), config, &[synced, superseding, gossiped, again]);
         let write: &[u8] = &[
             WRITE,
             4,
@@ -198,7 +203,7 @@ fn sessions(seeds: &mut Seeds) {
             1,
             0,
             7,
-            WRITE_THERE,
+            WRITE_HONEST,
             0,
             1,
             1,
@@ -260,7 +265,7 @@ fn batches(seeds: &mut Seeds) {
 
 fn caches(seeds: &mut Seeds) {
     // For each call: its kind, the key, and for an insertion the value and its size.
-    let calls = [
+    let operations = [
         1, 1, 9, 5, 1, 2, 8, 5, 3, 1, 4, 2, 2, 3, 7, 200, 5, 1, 6, 0, 1, 2, 6, 1, 7, 0, 0, 1, 5, 64, 255,
     ];
     for (name, limits) in [
@@ -270,7 +275,7 @@ fn caches(seeds: &mut Seeds) {
         ("default", vec![3]),
     ] {
         for (hasher, suffix) in [(0, ""), (1, "-colliding")] {
-            let script = [&limits[..], &[hasher], &calls].concat();
+            let script = [&limits[..], &[hasher], &operations].concat();
             seeds.insert(("cache", format!("{name}{suffix}")), script);
         }
     }

@@ -30,13 +30,13 @@ pub fn run(script: &[u8]) {
     let mut tape = Tape::new(script);
     let config = config(1, &mut tape);
     let (disk, moments) = history(config.clone(), &mut tape);
-    let again = Config {
+    let restarted = Config {
         seed: [3; 32],
         ..config
     };
-    let now = Driver::with(again.clone()).now;
+    let now = Driver::with(restarted.clone()).now;
     let (stored, expected) = &moments[usize::from(tape.byte()) % moments.len()];
-    let opened = Driver::open(again.clone(), now, disk[..*stored].to_vec());
+    let opened = Driver::open(restarted.clone(), now, disk[..*stored].to_vec());
     let opened = opened.expect("the replica's own batches are valid");
     check(&opened);
     assert_eq!(state(&opened), *expected);
@@ -47,9 +47,9 @@ pub fn run(script: &[u8]) {
     };
     let mut disk = disk;
     for _ in 0..damage.tape.below(DAMAGES_MAX + 1) {
-        damage.strike(&mut disk);
+        damage.apply(&mut disk);
     }
-    match Driver::open(again, now, disk) {
+    match Driver::open(restarted, now, disk) {
         Ok(mut opened) => {
             check(&opened);
             check_works(&mut opened);
@@ -74,14 +74,14 @@ fn history(config: Config, tape: &mut Tape<'_>) -> (Vec<Batch>, Vec<(usize, Stat
             2 => put(&mut other, key, &[tape.byte()], None),
             3 => delete(&mut driver, key, None),
             4 => delete(&mut other, key, None),
-            _ => meet(&mut driver, &mut other),
+            _ => sync(&mut driver, &mut other),
         }
         moments.push((driver.batches.len(), state(&driver)));
     }
     (driver.batches, moments)
 }
 
-fn meet(a: &mut Driver, b: &mut Driver) {
+fn sync(a: &mut Driver, b: &mut Driver) {
     let peer = Peer(0);
     a.feed(Input::PeerUp { peer });
     b.feed(Input::PeerUp { peer });
@@ -98,7 +98,7 @@ struct Damage<'a> {
 }
 
 impl Damage<'_> {
-    fn strike(&mut self, disk: &mut Vec<Batch>) {
+    fn apply(&mut self, disk: &mut Vec<Batch>) {
         if disk.is_empty() {
             disk.push(Batch::default());
         }
@@ -107,8 +107,8 @@ impl Damage<'_> {
         match self.tape.below(14) {
             0 => drop(disk.remove(at)),
             1 => {
-                let again = batch.clone();
-                disk.insert(at, again);
+                let copy = batch.clone();
+                disk.insert(at, copy);
             }
             2 => disk.swap(at, (at + 1) % count),
             3 => drop(batch.entries.pop()),

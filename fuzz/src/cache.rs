@@ -32,17 +32,19 @@ fn play<S: BuildHasher + Clone>(mut cache: Subject<S>, tape: &mut Tape<'_>) {
         limits: cache.limits(),
     };
     while !tape.is_empty() {
-        let (call, key) = (tape.below(8), tape.byte() % 32);
-        match call {
+        let (operation, key) = (tape.below(8), tape.byte() % 32);
+        match operation {
             0..3 => {
                 let value = tape.byte();
-                let bytes = if call == 0 {
+                let bytes = if operation == 0 {
                     tape.number()
                 } else {
                     u64::from(tape.byte())
                 };
                 let (mut evicted, mut expected) = (Vec::new(), Vec::new());
-                let replaced = cache.insert(key, value, bytes, |key, value, why| evicted.push((key, value, why)));
+                let replaced = cache.insert(key, value, bytes, |key, value, reason| {
+                    evicted.push((key, value, reason))
+                });
                 assert_eq!(replaced, model.insert((key, value, bytes), &mut expected));
                 assert_eq!(evicted, expected);
             }
@@ -74,12 +76,12 @@ impl Model {
     }
 
     fn peek(&self, key: u8) -> Option<u8> {
-        let found = self.entries.iter().find(|(held, ..)| *held == key)?;
+        let found = self.entries.iter().find(|(other, ..)| *other == key)?;
         Some(found.1)
     }
 
     fn take(&mut self, key: u8) -> Option<(u8, u8, u64)> {
-        let at = self.entries.iter().position(|(held, ..)| *held == key)?;
+        let at = self.entries.iter().position(|(other, ..)| *other == key)?;
         Some(self.entries.remove(at))
     }
 

@@ -21,8 +21,8 @@ const ROUNDS_MAX: usize = 2_000;
 
 /// How many pauses two linked replicas get, and how long each is. One pause is longer than the wait
 /// after a failed session.
-const MEETING_ROUNDS_MAX: usize = 10;
-const MEETING_ROUND: Duration = Duration::from_secs(5);
+const SYNC_ROUNDS_MAX: usize = 10;
+const SYNC_PAUSE: Duration = Duration::from_secs(5);
 
 /// Returns the key with this number. There are few keys, so that writes collide.
 pub fn key(number: u8) -> Key {
@@ -95,9 +95,9 @@ pub fn check(driver: &Driver) {
     let (mut dots, mut keys) = (BTreeSet::new(), 0);
     for item in replica.scan(&Scan::default()) {
         keys += 1;
-        assert_eq!(replica.get(item.key), Some(item.body));
+        assert_eq!(replica.get(item.key), Some(item.value));
         let siblings = replica.siblings(item.key);
-        assert_eq!(siblings.values.first().map(|first| &first.body), Some(item.body));
+        assert_eq!(siblings.values.first().map(|first| &first.value), Some(item.value));
         assert_eq!(siblings.values.len(), item.siblings);
         for dot in siblings.context.dots() {
             assert!(dots.insert(*dot), "{dot:?} is live twice");
@@ -113,33 +113,33 @@ pub fn check(driver: &Driver) {
 
 /// Checks an idle replica: every command was answered, and the stored batches give the same
 /// replica.
-pub fn check_at_rest(driver: &Driver) {
+pub fn check_idle(driver: &Driver) {
     check(driver);
     check_errors(driver);
     assert_eq!(driver.unanswered, []);
     assert_eq!(driver.replica.pending(), 0);
-    let again = Driver::open(driver.config.clone(), driver.now, driver.disk().to_vec());
-    let again = again.expect("the replica's own batches are valid");
-    check(&again);
-    assert_eq!(state(&again), state(driver));
-    assert_eq!(again.replica.frontier(), driver.replica.frontier());
+    let reopened = Driver::open(driver.config.clone(), driver.now, driver.disk().to_vec());
+    let reopened = reopened.expect("the replica's own batches are valid");
+    check(&reopened);
+    assert_eq!(state(&reopened), state(driver));
+    assert_eq!(reopened.replica.frontier(), driver.replica.frontier());
 }
 
 /// Checks that a replica still works: it accepts, shows and answers a write, and synchronises
 /// completely with an honest peer that has another author.
 pub fn check_works(driver: &mut Driver) {
-    driver.durable = true;
+    driver.auto_persist = true;
     driver.persist();
-    driver.work();
+    driver.run_until_idle();
     driver.set("still", "works");
     assert_eq!(driver.get("still"), Some("works".into()));
-    check_at_rest(driver);
+    check_idle(driver);
 
     let mut honest = Driver::with(Config::new(driver.config.store, [255; 32]));
     honest.set("honest", "here");
-    meet(driver, &mut honest);
-    check_at_rest(&honest);
-    check_at_rest(driver);
+    sync(driver, &mut honest);
+    check_idle(&honest);
+    check_idle(driver);
 }
 
 /// Checks that each reported error has a description.
@@ -152,19 +152,19 @@ fn check_errors(driver: &Driver) {
 }
 
 /// Links two replicas and checks that they reach the same state.
-pub fn meet(a: &mut Driver, b: &mut Driver) {
+pub fn sync(a: &mut Driver, b: &mut Driver) {
     // A peer number that no script uses.
     let peer = Peer(u64::MAX);
     for driver in [&mut *a, &mut *b] {
         driver.feed(Input::PeerUp { peer });
     }
-    for _ in 0..MEETING_ROUNDS_MAX {
+    for _ in 0..SYNC_ROUNDS_MAX {
         exchange(a, b, peer);
         if a.replica.digest() == b.replica.digest() {
             break;
         }
         for driver in [&mut *a, &mut *b] {
-            driver.pass(MEETING_ROUND);
+            driver.advance_time(SYNC_PAUSE);
         }
     }
     assert_eq!(state(a), state(b), "both replicas have the same state");

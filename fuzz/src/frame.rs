@@ -38,7 +38,7 @@ pub fn is_gossip(bytes: &[u8]) -> bool {
 fn session(bytes: &[u8]) {
     let frame = match Frame::parse(bytes) {
         Ok(frame) => frame,
-        Err(error) => return speak(&error),
+        Err(error) => return check_message(&error),
     };
     assert_eq!(frame.encode(), bytes);
     match frame {
@@ -46,7 +46,7 @@ fn session(bytes: &[u8]) {
         Frame::Events { events, .. } => self::events(events),
         Frame::Have { leaves, .. } | Frame::Leaves { leaves, .. } => self::leaves(leaves),
         Frame::End { tag, sequence, end } => self::end(tag, sequence, end),
-        Frame::Judge { limits, .. } => drop(read_limits(limits).inspect_err(speak)),
+        Frame::Judge { limits, .. } => drop(read_limits(limits).inspect_err(check_message)),
         Frame::Vector { nodes, .. } => self::nodes::<u64>(nodes),
         Frame::Nodes { nodes, .. } => self::nodes::<LiveItem>(nodes),
         Frame::Choose { choices: bytes, .. } | Frame::Expand { choices: bytes, .. } => {
@@ -54,12 +54,12 @@ fn session(bytes: &[u8]) {
             choices(bytes).for_each(|choice| write_choice(choice, &mut written));
             assert_eq!(written, bytes);
         }
-        Frame::Present { home, presences } => {
+        Frame::Present { host, presences } => {
             let read = match Frame::presences(presences) {
                 Ok(read) => read,
-                Err(error) => return speak(&error),
+                Err(error) => return check_message(&error),
             };
-            assert_eq!(Frame::present(home, read).concat(), bytes);
+            assert_eq!(Frame::present(host, read).concat(), bytes);
         }
         Frame::Want { .. }
         | Frame::Body { .. }
@@ -75,19 +75,19 @@ fn session(bytes: &[u8]) {
 fn hello(hello: &Hello<'_>) {
     let counts = match hello.counts(&mut AuthorTable::default()) {
         Ok(counts) => counts,
-        Err(error) => return speak(&error),
+        Err(error) => return check_message(&error),
     };
     let (store, table) = (StoreId([0; 16]), AuthorTable::default());
     // This flag is valid in a reply only.
-    let wishes = HelloFlags {
+    let flags = HelloFlags {
         nothing: false,
-        ..hello.wishes
+        ..hello.flags
     };
     let written = Hello::frames(
         store,
         hello.tag,
-        wishes,
-        (Base::Empty, hello.contents),
+        flags,
+        (Base::Empty, hello.content_digest),
         table,
         counts.iter().copied(),
     );
@@ -105,23 +105,23 @@ fn hello(hello: &Hello<'_>) {
 /// Reads nodes as the answers to a chain of choices that always selects the first child.
 fn nodes<I: Item>(bytes: &[u8]) {
     let mut reader = NodeReader::new(bytes);
-    let mut asked = Prefix::default();
+    let mut requested = Prefix::default();
     while !reader.is_empty() {
-        match reader.node::<I>(&asked) {
+        match reader.node::<I>(&requested) {
             Ok(Node::Leaf(items)) => {
                 assert!(items.is_sorted_by(|a, b| a.0 < b.0));
-                assert!(items.iter().all(|(key, _)| asked.keys().contains(key)));
+                assert!(items.iter().all(|(key, _)| requested.keys().contains(key)));
             }
             Ok(Node::Inner { prefix, children }) => {
-                assert!(asked.holds(&prefix));
+                assert!(requested.contains(&prefix));
                 let mut written = Vec::new();
-                write_inner(&asked, &prefix, &children, &mut written);
-                let read = NodeReader::new(&written).node::<u64>(&asked);
+                write_inner(&requested, &prefix, &children, &mut written);
+                let read = NodeReader::new(&written).node::<u64>(&requested);
                 assert_eq!(read, Ok(Node::Inner { prefix, children }));
                 let first = children.iter().position(Option::is_some);
-                asked = first.and_then(|child| prefix.child(child)).unwrap_or_default();
+                requested = first.and_then(|child| prefix.child(child)).unwrap_or_default();
             }
-            Err(error) => return speak(&error),
+            Err(error) => return check_message(&error),
         }
     }
 }
@@ -136,7 +136,7 @@ fn events(bytes: &[u8]) {
             EventRecord::Forgotten { dot } => writer.forgotten(*dot, &mut written),
             EventRecord::Live(entry) => {
                 let follows = writer.live(&entry.as_ref(), *entry.key == *KNOWN, &mut written);
-                assert_eq!(follows, entry.value.here().is_none() && !entry.deferred);
+                assert_eq!(follows, entry.value.loaded().is_none() && !entry.deferred);
             }
         }
     }
@@ -156,7 +156,7 @@ fn read_events(bytes: &[u8]) -> Option<Vec<EventRecord>> {
             Ok::<_, WireError>(())
         },
     );
-    read.inspect_err(speak).ok()?;
+    read.inspect_err(check_message).ok()?;
     Some(events)
 }
 
@@ -170,14 +170,14 @@ fn leaves(bytes: &[u8]) {
     });
     assert!(2 * leaves.len() <= bytes.len());
     if let Err(error) = read {
-        speak(&error);
+        check_message(&error);
     }
 }
 
 fn end(tag: Tag, sequence: u64, bytes: &[u8]) {
     let end = match End::decode(bytes, &mut AuthorTable::default()) {
         Ok(end) => End { more: false, ..end },
-        Err(error) => return speak(&error),
+        Err(error) => return check_message(&error),
     };
     let sequence = sequence.min(u64::from(u32::MAX));
     if let [frame] = &*end.clone().frames(tag, sequence, &mut AuthorTable::default()) {
@@ -195,9 +195,9 @@ fn gossip(bytes: &[u8]) {
             assert_eq!(Gossip::decode(&written), Ok(Gossip::Txn(txn)));
         }
         Ok(Gossip::Present(presences)) if presences.is_empty() => {}
-        Ok(Gossip::Present(presences)) => assert_eq!(Gossip::present(presences, usize::MAX).concat(), bytes),
+        Ok(Gossip::Present(presences)) => assert_eq!(Gossip::encode_presences(presences, usize::MAX).concat(), bytes),
         Ok(Gossip::Announce(last)) => assert_eq!(Gossip::encode(&one_delete(last), 0), bytes),
-        Err(error) => speak(&error),
+        Err(error) => check_message(&error),
     }
 }
 
@@ -216,6 +216,6 @@ fn one_delete(last: Dot) -> Txn {
 }
 
 /// Checks that an error has a message, because errors are shown to users.
-fn speak(error: &WireError) {
+fn check_message(error: &WireError) {
     assert!(!error.to_string().is_empty());
 }

@@ -7,23 +7,23 @@ use sha2::{Digest as _, Sha256};
 /// Decodes the input as an invitation, and as the content of an invitation with a valid checksum.
 pub fn run(input: &[u8]) {
     invitation(&String::from_utf8_lossy(input));
-    invitation(&with_sum(input));
+    invitation(&with_checksum(input));
 }
 
 /// Returns an invitation with this content and a valid checksum. Without the checksum, decoding
 /// would never get beyond it.
-pub fn with_sum(content: &[u8]) -> String {
-    let mut whole = vec![1];
+pub fn with_checksum(content: &[u8]) -> String {
+    let mut bytes = vec![1];
     let mut length = content.len();
     while length >= 0x80 {
-        whole.push(length as u8 | 0x80);
+        bytes.push(length as u8 | 0x80);
         length >>= 7;
     }
-    whole.push(length as u8);
-    whole.extend(content);
-    let sum = Sha256::digest(&whole);
-    whole.extend(&sum[..4]);
-    BASE64URL_NOPAD.encode(&whole)
+    bytes.push(length as u8);
+    bytes.extend(content);
+    let checksum = Sha256::digest(&bytes);
+    bytes.extend(&checksum[..4]);
+    BASE64URL_NOPAD.encode(&bytes)
 }
 
 fn invitation(text: &str) {

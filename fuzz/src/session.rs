@@ -23,7 +23,7 @@ use gossipstore_core::{
 };
 
 use crate::{
-    checks::{check, check_at_rest, check_works, config, crash, delete, exchange, key, meet, next_frame, put},
+    checks::{check, check_idle, check_works, config, crash, delete, exchange, key, next_frame, put, sync},
     tape::Tape,
 };
 
@@ -35,7 +35,7 @@ const LINKS: usize = 3;
 const STEPS_MAX: usize = 200;
 
 /// How many frames, and how many gossip messages, are kept to be repeated.
-const KEPT_MAX: usize = 32;
+const HISTORY_MAX: usize = 32;
 
 /// The first byte of each step, for use by the seeds. The parameters that follow it are described
 /// in `World::step`.
@@ -60,7 +60,7 @@ pub mod step {
     pub const DRAINED: u8 = 16;
     pub const PASS: u8 = 17;
     pub const WRITE: u8 = 18;
-    pub const WRITE_THERE: u8 = 19;
+    pub const WRITE_HONEST: u8 = 19;
     pub const TURNS: u8 = 20;
     pub const STORE: u8 = 21;
     pub const REFUSE: u8 = 22;
@@ -88,55 +88,55 @@ pub fn run(script: &[u8]) {
             break;
         }
         world.step(&mut tape);
-        check(&world.here);
+        check(&world.subject);
     }
     world.end();
 }
 
 struct World {
     /// The replica under test.
-    here: Driver,
+    subject: Driver,
     /// The honest replica.
-    there: Driver,
+    honest: Driver,
     up: [bool; LINKS],
     /// Whether the replica under test gets turns until it has no work left.
-    whole: bool,
+    runs_until_idle: bool,
     crashes: u8,
     /// Earlier frames and gossip messages, to be repeated.
     frames: VecDeque<Vec<u8>>,
     messages: VecDeque<Vec<u8>>,
     /// Whether a step has delivered bytes that no replica has sent.
-    lied_to: bool,
+    has_forged: bool,
     /// A context that was read earlier.
     context: Option<Context>,
 }
 
 impl World {
     fn new(tape: &mut Tape<'_>) -> Self {
-        let (here, there) = (Driver::with(config(1, tape)), Driver::with(config(2, tape)));
+        let (subject, honest) = (Driver::with(config(1, tape)), Driver::with(config(2, tape)));
         let mut world = Self {
-            here,
-            there,
+            subject,
+            honest,
             up: [false; LINKS],
-            whole: true,
+            runs_until_idle: true,
             crashes: 0,
             frames: VecDeque::new(),
             messages: VecDeque::new(),
-            lied_to: false,
+            has_forged: false,
             context: None,
         };
         for (number, value) in [(0, "1"), (1, "2"), (1, "3"), (2, "4"), (4, "5")] {
-            put(&mut world.here, key(number), value.as_bytes(), None);
-            put(&mut world.there, key(number + 1), value.as_bytes(), None);
+            put(&mut world.subject, key(number), value.as_bytes(), None);
+            put(&mut world.honest, key(number + 1), value.as_bytes(), None);
         }
-        delete(&mut world.here, key(2), None);
-        delete(&mut world.there, key(1), None);
+        delete(&mut world.subject, key(2), None);
+        delete(&mut world.honest, key(1), None);
         world
     }
 
     fn step(&mut self, tape: &mut Tape<'_>) {
         let step = tape.below(step::COUNT) as u8;
-        self.lied_to |= LIES.contains(&step);
+        self.has_forged |= LIES.contains(&step);
         match step {
             // The number of the link follows the step, here and in all steps that concern a link.
             step::UP => {
@@ -150,14 +150,14 @@ impl World {
             // Deliver the next frame from here to there.
             step::ASK => {
                 let peer = self.link(tape);
-                if let Some(frame) = next_frame(&mut self.here, peer) {
-                    self.there.feed(Input::Received { peer, frame });
+                if let Some(frame) = next_frame(&mut self.subject, peer) {
+                    self.honest.feed(Input::Received { peer, frame });
                 }
             }
             // Deliver frames in both directions until neither replica sends any.
             step::EXCHANGE => {
                 let link = self.link(tape);
-                exchange(&mut self.here, &mut self.there, link);
+                exchange(&mut self.subject, &mut self.honest, link);
             }
             // Deliver the next frame from there to here, unchanged.
             step::DELIVER => self.deliver(tape, |_, _| {}),
@@ -184,7 +184,7 @@ impl World {
             // Deliver an earlier frame again. Parameter: its index.
             step::REPEAT => {
                 let link = self.link(tape);
-                if let Some(frame) = kept(&self.frames, tape) {
+                if let Some(frame) = pick(&self.frames, tape) {
                     self.receive(link, frame);
                 }
             }
@@ -196,39 +196,39 @@ impl World {
             step::GOSSIP_SPLICE => self.gossip(tape, splice),
             step::MESSAGE => {
                 let link = self.link(tape);
-                self.hear(link, tape.bytes().to_vec());
+                self.receive_gossip(link, tape.bytes().to_vec());
             }
             step::GOSSIP_REPEAT => {
                 let link = self.link(tape);
-                if let Some(message) = kept(&self.messages, tape) {
-                    self.hear(link, message);
+                if let Some(message) = pick(&self.messages, tape) {
+                    self.receive_gossip(link, message);
                 }
             }
             step::DRAINED => {
                 let peer = self.link(tape);
-                self.give(Input::Drained { peer });
-                self.there.feed(Input::Drained { peer });
+                self.feed(Input::Drained { peer });
+                self.honest.feed(Input::Drained { peer });
             }
             // Advance the clocks. Parameter: the time in units of 20 ms (2 bytes).
             step::PASS => {
                 let time = Duration::from_millis(u64::from(tape.short()) * 20);
-                self.here.pass(time);
-                self.there.pass(time);
+                self.subject.advance_time(time);
+                self.honest.advance_time(time);
             }
             step::WRITE => {
-                write(&mut self.here, &mut self.context, tape);
+                write(&mut self.subject, &mut self.context, tape);
                 self.work();
             }
-            step::WRITE_THERE => write(&mut self.there, &mut None, tape),
+            step::WRITE_HONEST => write(&mut self.honest, &mut None, tape),
             // Set whether the replica gets all the turns that it asks for.
             step::TURNS => {
-                self.whole = tape.below(2) == 0;
+                self.runs_until_idle = tape.below(2) == 0;
                 self.work();
             }
             // Set whether storage waits, and store the waiting batches.
             step::STORE => {
-                self.here.durable = tape.below(2) == 0;
-                self.here.persist();
+                self.subject.auto_persist = tape.below(2) == 0;
+                self.subject.persist();
             }
             step::REFUSE => self.refuse(),
             _ => self.crash(),
@@ -239,13 +239,13 @@ impl World {
         for link in 0..LINKS {
             self.set_link(Peer(link as u64), false);
         }
-        self.here.durable = true;
-        self.here.persist();
-        if !self.lied_to {
-            meet(&mut self.here, &mut self.there);
+        self.subject.auto_persist = true;
+        self.subject.persist();
+        if !self.has_forged {
+            sync(&mut self.subject, &mut self.honest);
         }
-        check_works(&mut self.here);
-        check_at_rest(&self.there);
+        check_works(&mut self.subject);
+        check_idle(&self.honest);
     }
 
     fn link(&self, tape: &mut Tape<'_>) -> Peer {
@@ -258,7 +258,7 @@ impl World {
             return;
         }
         *is_up = up;
-        for driver in [&mut self.here, &mut self.there] {
+        for driver in [&mut self.subject, &mut self.honest] {
             driver.sent.retain(|(to, _)| *to != peer);
         }
         let input = if up {
@@ -266,20 +266,20 @@ impl World {
         } else {
             Input::PeerDown { peer }
         };
-        self.there.feed(input.clone());
-        self.give(input);
+        self.honest.feed(input.clone());
+        self.feed(input);
     }
 
     /// Reports that the storage is full, if batches are waiting for it.
     fn refuse(&mut self) {
-        if self.here.replica.is_durable() {
+        if self.subject.replica.is_durable() {
             return;
         }
         let failure = StorageFailure {
             reason: "full".into(),
             is_full: true,
         };
-        self.here.turn(Input::PersistFailed { failure });
+        self.subject.turn(Input::PersistFailed { failure });
     }
 
     fn crash(&mut self) {
@@ -287,12 +287,12 @@ impl World {
             self.set_link(Peer(link as u64), false);
         }
         self.crashes += 1;
-        crash(&mut self.here, 100 + self.crashes % 100);
+        crash(&mut self.subject, 100 + self.crashes % 100);
     }
 
     fn take_sent(&mut self, peer: Peer) -> Option<Vec<u8>> {
-        let frame = next_frame(&mut self.there, peer)?;
-        keep(&mut self.frames, &frame);
+        let frame = next_frame(&mut self.honest, peer)?;
+        remember(&mut self.frames, &frame);
         Some(frame)
     }
 
@@ -304,43 +304,43 @@ impl World {
     }
 
     fn receive(&mut self, peer: Peer, frame: Vec<u8>) {
-        self.give(Input::Received { peer, frame });
+        self.feed(Input::Received { peer, frame });
     }
 
     fn gossip(&mut self, tape: &mut Tape<'_>, change: impl Fn(&mut Vec<u8>, &mut Tape<'_>)) {
         let link = self.link(tape);
-        let from = if self.there.gossip.is_empty() {
-            &mut self.here
+        let from = if self.honest.gossip.is_empty() {
+            &mut self.subject
         } else {
-            &mut self.there
+            &mut self.honest
         };
         let from_newest = usize::from(tape.byte()) % from.gossip.len().max(1);
         let at = from.gossip.len().wrapping_sub(1 + from_newest);
         let Some(mut message) = from.gossip.remove(at) else {
             return;
         };
-        keep(&mut self.messages, &message);
+        remember(&mut self.messages, &message);
         change(&mut message, tape);
-        self.hear(link, message);
+        self.receive_gossip(link, message);
     }
 
-    fn hear(&mut self, peer: Peer, message: Vec<u8>) {
+    fn receive_gossip(&mut self, peer: Peer, message: Vec<u8>) {
         if let Ok(message) = Gossip::decode(&message) {
-            self.give(Input::Gossiped {
+            self.feed(Input::Gossiped {
                 peer: Some(peer),
                 message,
             });
         }
     }
 
-    fn give(&mut self, input: Input) {
-        self.here.turn(input);
+    fn feed(&mut self, input: Input) {
+        self.subject.turn(input);
         self.work();
     }
 
     fn work(&mut self) {
-        if self.whole {
-            self.here.work();
+        if self.runs_until_idle {
+            self.subject.run_until_idle();
         }
     }
 }
@@ -348,8 +348,8 @@ impl World {
 /// Makes a write. Parameters: its kind, the key, and the value if there is one. Some kinds use or
 /// record a context.
 fn write(driver: &mut Driver, context: &mut Option<Context>, tape: &mut Tape<'_>) {
-    let (what, key) = (tape.below(8), key(tape.byte()));
-    match what {
+    let (kind, key) = (tape.below(8), key(tape.byte()));
+    match kind {
         0 => put(driver, key, tape.bytes(), None),
         1 => put(driver, key, tape.bytes(), context.clone()),
         2 => delete(driver, key, None),
@@ -379,29 +379,29 @@ fn write(driver: &mut Driver, context: &mut Option<Context>, tape: &mut Tape<'_>
 }
 
 fn alter(bytes: &mut [u8], tape: &mut Tape<'_>) {
-    let (place, bits) = (usize::from(tape.short()), tape.byte());
+    let (position, bits) = (usize::from(tape.short()), tape.byte());
     let length = bytes.len().max(1);
-    if let Some(byte) = bytes.get_mut(place % length) {
+    if let Some(byte) = bytes.get_mut(position % length) {
         *byte ^= bits;
     }
 }
 
 fn splice(bytes: &mut Vec<u8>, tape: &mut Tape<'_>) {
-    let (place, taken, put) = (usize::from(tape.short()), tape.below(64), tape.below(64));
-    let place = place % (bytes.len() + 1);
-    let end = bytes.len().min(place + taken);
-    bytes.splice(place..end, (0..put).map(|_| tape.byte()));
+    let (position, removed, inserted) = (usize::from(tape.short()), tape.below(64), tape.below(64));
+    let position = position % (bytes.len() + 1);
+    let end = bytes.len().min(position + removed);
+    bytes.splice(position..end, (0..inserted).map(|_| tape.byte()));
     bytes.truncate(FRAME_BYTES_MAX + 1);
 }
 
-fn keep(kept: &mut VecDeque<Vec<u8>>, bytes: &[u8]) {
-    if kept.len() == KEPT_MAX {
-        kept.pop_front();
+fn remember(history: &mut VecDeque<Vec<u8>>, bytes: &[u8]) {
+    if history.len() == HISTORY_MAX {
+        history.pop_front();
     }
-    kept.push_back(bytes.to_vec());
+    history.push_back(bytes.to_vec());
 }
 
-fn kept(kept: &VecDeque<Vec<u8>>, tape: &mut Tape<'_>) -> Option<Vec<u8>> {
-    let at = tape.below(KEPT_MAX);
-    kept.get(at % kept.len().max(1)).cloned()
+fn pick(history: &VecDeque<Vec<u8>>, tape: &mut Tape<'_>) -> Option<Vec<u8>> {
+    let at = tape.below(HISTORY_MAX);
+    history.get(at % history.len().max(1)).cloned()
 }

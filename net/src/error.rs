@@ -3,7 +3,7 @@
 use std::{error::Error, fmt};
 
 use gossipstore_core::{
-    disk::BackupError,
+    disk::SnapshotError,
     replica::{CommandError, Key, OpeningError},
     wire::PRESENCE_BYTES_MAX,
 };
@@ -167,7 +167,7 @@ impl Error for StoreError {
 #[non_exhaustive]
 pub enum ImportError {
     /// The file is damaged or is not an export. Nothing was changed.
-    File(BackupError),
+    File(SnapshotError),
     /// The file does not contain a valid replica. Nothing was changed.
     Replica(OpeningError),
     /// The system did not provide random bytes. Nothing was changed.

@@ -7,7 +7,7 @@ use gossipstore_core::{
     disk::Export,
     id::{Dot, PresenceHost, PresenceId, ReplicaId, StoreId},
     membership::{Invitation, InvitationError},
-    presence::News,
+    presence::PresenceDiff,
     replica::{Command, Input, Key, Replica, RequestId, Value, ValueRef, Write},
     wire::PRESENCE_BYTES_MAX,
 };
@@ -287,23 +287,23 @@ impl Handle {
         if bytes > PRESENCE_BYTES_MAX {
             return Err(StoreError::PresenceTooLarge { bytes });
         }
-        self.replica.tell(Input::Present { id, value })
+        self.replica.tell(Input::SetPresence { id, value })
     }
 
     /// Restores presences that another opening of this store on this device knew a moment ago. They
     /// count for some seconds, until their tabs renew them. `former` is the id of that opening if
-    /// it has ended; see [`Presences::home`](gossipstore_core::presence::Presences::home).
+    /// it has ended; see [`Presences::host`](gossipstore_core::presence::Presences::host).
     ///
     /// # Errors
     /// Fails if the store is closed.
     pub fn recall(&self, presences: Vec<(PresenceId, Value)>, former: Option<PresenceHost>) -> Result<(), StoreError> {
-        self.replica.tell(Input::Recalled { presences, former })
+        self.replica.tell(Input::RestorePresences { presences, former })
     }
 
     /// Returns the presences that have changed since an earlier call. `since` is `changes` of that
     /// call's result, or 0 to get all.
-    pub fn presences(&self, since: u64) -> News {
-        self.read(|replica| replica.presences().news(since))
+    pub fn presences(&self, since: u64) -> PresenceDiff {
+        self.read(|replica| replica.presences().diff_since(since))
     }
 
     /// Returns the current status of the node: peers, relays and storage.

@@ -57,7 +57,7 @@ mod transport;
 pub use error::{ImportError, OpenError, StoreError};
 pub use gossipstore_core::{
     membership::{Invitation, InvitationError, Secret},
-    replica::{LeftOut, Rescued},
+    replica::{Rescued, SkippedPart},
 };
 pub use handle::Handle;
 pub use node::Node;

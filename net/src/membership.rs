@@ -39,8 +39,8 @@ pub(crate) async fn stored(options: &Options, storage: &mut dyn Storage) -> Resu
         let membership = determine(options, found.clone())?;
         let transaction = match &found {
             StoredMembership::Member(before) if *before == membership => return Ok((membership, false)),
-            StoredMembership::Member(_) => membership.renew(),
-            StoredMembership::New => membership.keep(),
+            StoredMembership::Member(_) => membership.replace(),
+            StoredMembership::New => membership.insert(),
         };
         match (storage.write(Arc::new(transaction)).await, found) {
             (Ok(()), found) => return Ok((membership, found == StoredMembership::New)),
@@ -193,7 +193,7 @@ mod tests {
         let mut storage = MemoryStorage::default();
         let mut kept = opened(&Options::new("list"), &mut storage).unwrap();
         kept.relays = ["nowhere", RELAY].map(str::to_owned).into();
-        block_on(storage.write(Arc::new(kept.renew()))).unwrap();
+        block_on(storage.write(Arc::new(kept.replace()))).unwrap();
         let again = opened(&Options::new("list"), &mut storage).unwrap();
         assert_eq!((again.secret, again.relays), (kept.secret, vec![RELAY.to_owned()]));
     }

@@ -1,9 +1,9 @@
 //! Opening a store: validate the options, load the replica and start the node.
 
 use gossipstore_core::{
-    disk::{Reading, Sizes, StoragePlanner},
+    disk::{DiskReader, Sizes, StoragePlanner},
     id::{Dot, StoreId},
-    replica::{Opened, Opening as Records, Replica},
+    replica::{Opened, Opener as Records, Replica},
 };
 
 use crate::{
@@ -81,10 +81,10 @@ impl Opening {
         if takes_over {
             take_over(&mut *storage, checked.disk).await?;
         }
-        let sizes = Sizes::within(&checked.cache);
+        let sizes = Sizes::for_limits(&checked.cache);
         // The planner for an empty storage. `finish` replaces it if there are records.
         let mut writer = StorageWriter::new(storage, StoragePlanner::new(checked.disk, sizes));
-        let records = Records::new(checked.config(), clock.now(), Reading::new(checked.disk, sizes));
+        let records = Records::new(checked.config(), clock.now(), DiskReader::new(checked.disk, sizes));
         let loading = Loading::begin(writer.storage(), records).await?;
         Ok(Self {
             checked,
@@ -111,7 +111,7 @@ impl Opening {
     /// older version wrote the data, or if there is so little to load that a view is not
     /// worthwhile.
     pub fn early(&mut self) -> Option<PartialStore> {
-        let (points, totals) = self.loading.opening().glimpse()?;
+        let (points, totals) = self.loading.opening().point_reader()?;
         Some(PartialStore {
             store: self.store(),
             replica: self.checked.replica,
@@ -129,7 +129,10 @@ impl Opening {
     /// Fails like [`open_stored`].
     pub async fn finish(mut self) -> Result<(Node, Handle), OpenError> {
         let replica = match self.loading.finish(self.writer.storage()).await? {
-            Some(Opened { mut replica, disk }) => {
+            Some(Opened {
+                mut replica,
+                planner: disk,
+            }) => {
                 if let Some(last) = self.resume_from {
                     replica.resume_after(last);
                 }

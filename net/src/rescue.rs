@@ -28,12 +28,12 @@ pub async fn rescue(name: &str, mut storage: impl Storage) -> Result<Option<Resc
             Ok(records) => records,
             Err(error) if last.is_none() => return Err(OpenError::Unreachable(error)),
             Err(_) => {
-                rescue.cut_short();
+                rescue.mark_truncated();
                 break;
             }
         };
         for (key, record) in &records {
-            rescue.take(key, record);
+            rescue.push(key, record);
         }
         match records.into_iter().next_back() {
             Some((key, _)) => last = Some(key),

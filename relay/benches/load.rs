@@ -105,7 +105,7 @@ impl Drop for Relay {
 /// Opens a member, and waits for its reservation at the first relay.
 async fn member(store: String, relays: &[&Relay]) -> Handle {
     let urls = relays.iter().map(|relay| format!("ws://{}", relay.host));
-    let (node, store) = open(Options::new(&store).secret(Secret::of_name(&store)).relays(urls)).unwrap();
+    let (node, store) = open(Options::new(&store).secret(Secret::from_name(&store)).relays(urls)).unwrap();
     tokio::spawn(node.run());
     until(&store, |status| status.relays[0].state == RelayState::Connected).await;
     store

@@ -67,16 +67,16 @@ async fn changed(revision: u64, changes: &[Change], watched: &[String], handle: 
     let loaded = load(&told, &others, handle).await;
     let (deferred, size) = handle.read(|replica| (deferred(&told, replica), replica.len()));
 
-    let value_of = |dot: &Dot, body: &StoredValue| body.here().or_else(|| loaded.get(dot)).cloned();
+    let value_of = |dot: &Dot, body: &StoredValue| body.loaded().or_else(|| loaded.get(dot)).cloned();
     let shown_to_js = |shown: Option<&Winner>| {
-        let value = shown.map(|shown| value_of(&shown.dot, &shown.body));
+        let value = shown.map(|shown| value_of(&shown.dot, &shown.value));
         value.map_or(JsValue::UNDEFINED, |value| convert::found_to_js(value.as_ref()))
     };
     let (keys, values, previous, origins) = (Array::new(), Array::new(), Array::new(), Array::new());
     let (by, at) = (Array::new(), Array::new());
     let (local, remote) = (JsValue::from_str("local"), JsValue::from_str("remote"));
     for change in told {
-        let value = change.value.as_ref();
+        let value = change.current.as_ref();
         if value.is_some_and(|shown| deferred.contains(&shown.dot)) {
             continue;
         }
@@ -97,7 +97,7 @@ async fn changed(revision: u64, changes: &[Change], watched: &[String], handle: 
         });
     }
     let siblings = others.iter().map(|(key, others)| {
-        let values = others.iter().map(|other| value_of(&other.dot, &other.body));
+        let values = others.iter().map(|other| value_of(&other.dot, &other.value));
         (key, values.collect())
     });
     let conflicts = changes.iter().filter(|change| change.siblings > 1);
@@ -135,11 +135,11 @@ fn others(changes: &[&Change], replica: &Replica) -> Vec<(Key, Vec<Sibling>)> {
 /// Loads the evicted values of changes and siblings, as far as that is possible.
 async fn load(changes: &[&Change], others: &[(Key, Vec<Sibling>)], handle: &Handle) -> OrderedMap<Dot, Value> {
     let shown = changes.iter().flat_map(|change| {
-        let shown = [&change.value, &change.previous].into_iter().flatten();
-        shown.filter_map(|shown| ValueRef::of(shown.dot, &change.key, &shown.body))
+        let shown = [&change.current, &change.previous].into_iter().flatten();
+        shown.filter_map(|shown| ValueRef::of(shown.dot, &change.key, &shown.value))
     });
     let others = others.iter().flat_map(|(key, others)| {
-        let absent = |other: &Sibling| ValueRef::of(other.dot, key, &other.body);
+        let absent = |other: &Sibling| ValueRef::of(other.dot, key, &other.value);
         others.iter().filter_map(absent)
     });
     let wanted: Vec<ValueRef> = shown.chain(others).collect();
@@ -151,9 +151,9 @@ async fn load(changes: &[&Change], others: &[(Key, Vec<Sibling>)], handle: &Hand
 
 /// Returns the deferred values among the changes.
 fn deferred(changes: &[&Change], replica: &Replica) -> OrderedSet<Dot> {
-    if replica.store().deferred() == 0 {
+    if replica.store().deferred_count() == 0 {
         return OrderedSet::new();
     }
-    let shown = changes.iter().filter_map(|change| Some(change.value.as_ref()?.dot));
+    let shown = changes.iter().filter_map(|change| Some(change.current.as_ref()?.dot));
     shown.filter(|dot| replica.store().is_deferred(dot)).collect()
 }

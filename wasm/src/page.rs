@@ -90,7 +90,7 @@ impl ScanOptions {
         };
         // Moments are counted for each opening. If the first page was read by another opening, the
         // keys of that moment are unknown, and the range begins anew with this one.
-        let home = replica.presences().home();
+        let home = replica.presences().host();
         let began = self.began.as_deref().and_then(|began| moment_of(began, home));
         let wanted = Wanted {
             limit: self.limit.map_or(usize::MAX, |limit| limit as usize),
@@ -110,13 +110,13 @@ impl ScanOptions {
         let crowded = items.iter().filter(|item| self.bulk && item.siblings > 1);
         let siblings = crowded.map(|item| {
             let others = replica.siblings(item.key).values.into_iter().skip(1);
-            let others = others.map(|other| values.of(other.dot, item.key, &other.body));
+            let others = others.map(|other| values.of(other.dot, item.key, &other.value));
             (item.key.clone(), others.collect())
         });
         let siblings = siblings.collect();
         Page {
             keys: items.iter().map(|item| item.key.clone()).collect(),
-            values: read.map(|item| values.of(item.dot, item.key, item.body)).collect(),
+            values: read.map(|item| values.of(item.dot, item.key, item.value)).collect(),
             siblings,
             next,
             began,
@@ -164,7 +164,7 @@ fn cut<'a>(items: impl Iterator<Item = Item<'a>>, wanted: Wanted) -> (Vec<Item<'
         visits += 1;
         let key = item.key;
         if item.since <= wanted.until && (!wanted.conflicts || item.siblings > 1) {
-            bytes += if wanted.values { item.body.len() } else { 0 };
+            bytes += if wanted.values { item.value.len() } else { 0 };
             page.push(item);
         }
         let full = page.len() >= keys_max || bytes >= PAGE_BYTES_MAX || visits >= PAGE_VISITS_MAX;
@@ -220,7 +220,7 @@ mod tests {
         rows[start..].iter().map(|row| Item {
             key: &row.key,
             dot: Dot::new(AuthorId([1; 16]), 1),
-            body: &row.body,
+            value: &row.body,
             siblings: row.siblings,
             since: Moment::default(),
         })

@@ -20,9 +20,9 @@ pub async fn rescue(name: String) -> Result<JsValue, Failure> {
     let Some(rescued) = gossipstore_net::rescue(&name, storage).await? else {
         return Ok(JsValue::UNDEFINED);
     };
-    let Rescued { file, values, left_out } = rescued;
-    let more = left_out.len().saturating_sub(LEFT_OUT_MAX);
-    let named = left_out.iter().take(LEFT_OUT_MAX).map(ToString::to_string);
+    let Rescued { file, values, skipped } = rescued;
+    let more = skipped.len().saturating_sub(LEFT_OUT_MAX);
+    let named = skipped.iter().take(LEFT_OUT_MAX).map(ToString::to_string);
     let left_out = named.chain((more > 0).then(|| format!("and {more} more")));
     Ok(convert::object([
         ("file", Uint8Array::from(&file[..]).into()),

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::support::{
     authors,
-    node::{Node, meet},
+    node::{Node, sync},
     workload::{key, put, scattered, value},
 };
 
@@ -16,14 +16,14 @@ const CHANGES: usize = 10;
 pub(crate) fn many(authors: usize) -> Value {
     let messages = authors::gossip(authors, KEYS);
     let (mut changed, mut other) = (Node::new(1), Node::new(2));
-    authors::hear(&mut changed, &messages);
-    authors::hear(&mut other, &messages);
-    let mut meeting = |round: usize| {
+    authors::feed_gossip(&mut changed, &messages);
+    authors::feed_gossip(&mut other, &messages);
+    let mut session = |round: usize| {
         for i in (0..CHANGES).map(|i| round * CHANGES + i) {
             changed.transact(vec![put(key(scattered(i, KEYS)), value(KEYS + i))]);
         }
         (changed.steps, other.steps) = (Some(Vec::new()), Some(Vec::new()));
-        let cost = meet(&mut changed, &mut other);
+        let cost = sync(&mut changed, &mut other);
         let steps = [changed.steps.take(), other.steps.take()]
             .into_iter()
             .flatten()
@@ -35,5 +35,5 @@ pub(crate) fn many(authors: usize) -> Value {
             "longestMillis": millis.iter().copied().fold(0.0, f64::max),
         })
     };
-    json!({ "authors": authors, "changes": CHANGES, "first": meeting(0), "later": meeting(1) })
+    json!({ "authors": authors, "changes": CHANGES, "first": session(0), "later": session(1) })
 }

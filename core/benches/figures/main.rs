@@ -20,12 +20,12 @@ use support::out;
 fn main() {
     let figures = json!({
         "sessions": sessions::all(out::is_long()),
-        "history": history::worn(),
+        "history": history::churned(),
         "authors": support::authors::COUNTS.map(authors::many),
-        "together": together::both_wrote(),
+        "together": together::concurrent_writes(),
         "steps": steps::all(1_000_000),
     });
-    out::deliver("figures.json", &figures);
+    out::write_figures("figures.json", &figures);
     if let Some(folder) = out::folder() {
         together::write_workload(&folder);
     }

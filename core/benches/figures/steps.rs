@@ -18,7 +18,7 @@ use crate::{
     support::{
         authors,
         case::{Case, Kind, Order, Ring},
-        node::{Node, PEER, Step, config, exchange, link, meet},
+        node::{Node, PEER, Step, config, exchange, link, sync},
         workload::{delete, key, put, scattered, value},
     },
 };
@@ -27,7 +27,7 @@ const ROUNDS: usize = 3;
 
 /// One kind of work: every step that the replicas took for it, and the total time.
 struct Work {
-    what: &'static str,
+    name: &'static str,
     steps: Vec<Step>,
     total: Duration,
 }
@@ -41,7 +41,7 @@ pub(crate) fn all(keys: usize) -> Vec<Value> {
                 work.steps.len(),
                 other.steps.len(),
                 "each round takes the same steps: {}",
-                work.what
+                work.name
             );
             for (step, other) in work.steps.iter_mut().zip(&other.steps) {
                 step.time = step.time.min(other.time);
@@ -52,7 +52,7 @@ pub(crate) fn all(keys: usize) -> Vec<Value> {
         let totals = rounds.iter().map(|round| round[at].total).chain([work.total]);
         let longest = work.steps.iter().max_by_key(|step| step.time);
         json!({
-            "work": work.what,
+            "work": work.name,
             "keys": keys,
             "steps": work.steps.len(),
             "longest": longest.map(|step| step.input),
@@ -72,20 +72,20 @@ fn round(keys: usize) -> Vec<Work> {
     });
     let mut b = Node::new(2);
     a.fill(keys);
-    let mut work = |what, a: &mut Node, b: &mut Node, run: &mut dyn FnMut(&mut Node, &mut Node)| {
+    let mut work = |name, a: &mut Node, b: &mut Node, run: &mut dyn FnMut(&mut Node, &mut Node)| {
         (a.steps, b.steps) = (Some(Vec::new()), Some(Vec::new()));
         let start = ThreadTime::now();
         run(a, b);
         let total = start.elapsed();
         let steps = [a, b].into_iter().filter_map(|node| node.steps.take()).flatten();
         works.push(Work {
-            what,
+            name,
             steps: steps.collect(),
             total,
         });
     };
     work("a fresh replica takes in the store", &mut a, &mut b, &mut |a, b| {
-        meet(a, b);
+        sync(a, b);
     });
     let changes = |changes, ring| Case {
         keys,
@@ -99,16 +99,16 @@ fn round(keys: usize) -> Vec<Work> {
         make(changes(10_000, Ring::Kept), b);
     });
     work("a session with them, ring kept", &mut a, &mut b, &mut |a, b| {
-        meet(a, b);
+        sync(a, b);
     });
     make(changes(10_000, Ring::Lost), &mut a);
     work("a session with as many, ring lost", &mut a, &mut b, &mut |a, b| {
-        meet(a, b);
+        sync(a, b);
     });
     work("gossip of 500 writes", &mut a, &mut b, &mut |a, b| {
         a.gossip = Some(Vec::new());
         a.transact((0..500).map(|i| put(key(scattered(i, keys)), value(i))).collect());
-        authors::hear(b, &a.gossip.take().unwrap_or_default());
+        authors::feed_gossip(b, &a.gossip.take().unwrap_or_default());
         assert_eq!(
             a.replica.digest(),
             b.replica.digest(),
@@ -133,11 +133,11 @@ fn round(keys: usize) -> Vec<Work> {
         b.transact(deletes.collect());
     });
     work("a session with both transactions", &mut a, &mut b, &mut |a, b| {
-        meet(a, b);
+        sync(a, b);
     });
     work("clear", &mut a, &mut b, &mut |a, _| a.command(Command::Clear));
     work("a session with the clear", &mut a, &mut b, &mut |a, b| {
-        meet(a, b);
+        sync(a, b);
     });
     assert!(b.replica.is_empty());
     works
@@ -165,7 +165,7 @@ fn put_while_merging(a: &mut Node, b: &mut Node) {
     while exchange(a, b) > 0 {}
     a.feed(Input::PeerDown { peer: PEER });
     b.feed(Input::PeerDown { peer: PEER });
-    meet(a, b);
+    sync(a, b);
 }
 
 fn millis(time: Duration) -> f64 {

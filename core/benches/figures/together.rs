@@ -11,7 +11,7 @@ use crate::{
     median,
     support::{
         case::{Case, Kind, Order, Ring},
-        node::{Node, meet},
+        node::{Node, sync},
         workload::{key, put, value},
     },
 };
@@ -21,21 +21,21 @@ const KEYS: [usize; 2] = [10_000, 100_000];
 const CHANGES: [usize; 4] = [10, 100, 1_000, 10_000];
 
 /// How many keys both replicas write.
-const BOTH_WROTE: usize = 100_000;
+const CONCURRENT_KEYS: usize = 100_000;
 
 /// Measures how long two replicas take to synchronise after each wrote the same keys with different
 /// values.
-pub(crate) fn both_wrote() -> Value {
+pub(crate) fn concurrent_writes() -> Value {
     let rounds = (0..3).map(|_| {
         let (mut a, mut b) = (Node::new(1), Node::new(2));
-        a.fill(BOTH_WROTE);
-        b.fill_with(BOTH_WROTE, BOTH_WROTE);
+        a.fill(CONCURRENT_KEYS);
+        b.fill_with(CONCURRENT_KEYS, CONCURRENT_KEYS);
         let start = ThreadTime::now();
-        let cost = meet(&mut a, &mut b);
+        let cost = sync(&mut a, &mut b);
         (cost.bytes, start.elapsed().as_secs_f64() * 1e3)
     });
     let (bytes, times): (Vec<_>, Vec<_>) = rounds.unzip();
-    json!({ "keys": BOTH_WROTE, "bytes": bytes[0], "millis": median(times) })
+    json!({ "keys": CONCURRENT_KEYS, "bytes": bytes[0], "millis": median(times) })
 }
 
 /// Writes the workload for other stores: the initial entries for each number of keys, and the
@@ -59,7 +59,10 @@ pub(crate) fn write_workload(folder: &Path) {
             save(format!("changes-{keys}-{changes}.json"), rows);
         }
     }
-    save(format!("again-{BOTH_WROTE}.json"), filled(BOTH_WROTE, BOTH_WROTE));
+    save(
+        format!("again-{CONCURRENT_KEYS}.json"),
+        filled(CONCURRENT_KEYS, CONCURRENT_KEYS),
+    );
 }
 
 /// Returns a write as JSON: the key with its value in hexadecimal digits, with `null` for a delete,

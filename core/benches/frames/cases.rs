@@ -18,24 +18,24 @@ use crate::{
 /// A kind of frame, the reason why it is expensive, and the function that sends it.
 pub(crate) struct Case {
     pub(crate) frame: &'static str,
-    pub(crate) what: &'static str,
+    pub(crate) description: &'static str,
     pub(crate) run: fn(&mut Victim),
 }
 
 pub(crate) const CASES: &[Case] = &[
     Case {
         frame: "HELLO",
-        what: "names authors that nobody knows",
+        description: "names authors that nobody knows",
         run: |victim| victim.hello(&unknown(3_300), HelloFlags::default()),
     },
     Case {
         frame: "HELLO",
-        what: "holds nothing: all is sent",
+        description: "holds nothing: all is sent",
         run: |victim| victim.hello(&VersionVector::new(), HelloFlags::default()),
     },
     Case {
         frame: "HELLO",
-        what: "holds the same and has it compared",
+        description: "holds the same and has it compared",
         run: |victim| {
             let vector = victim.vector.clone();
             let audit = HelloFlags {
@@ -47,17 +47,17 @@ pub(crate) const CASES: &[Case] = &[
     },
     Case {
         frame: "HAVE",
-        what: "has lost values, each in a block of its own",
+        description: "has lost values, each in a block of its own",
         run: |victim| victim.have(true, |at| (at as u64 * 2, [1, 0, 0, 0])),
     },
     Case {
         frame: "HAVE",
-        what: "has staged all events that there can be",
+        description: "has staged all events that there can be",
         run: |victim| victim.have(false, |at| (at as u64, [u64::MAX; 4])),
     },
     Case {
         frame: "EVENTS",
-        what: "deletes of nothing",
+        description: "deletes of nothing",
         run: |victim| {
             victim.answer(|writer, out| {
                 for n in 1.. {
@@ -71,7 +71,7 @@ pub(crate) const CASES: &[Case] = &[
     },
     Case {
         frame: "EVENTS",
-        what: "deletes that remove 1,024 dots each",
+        description: "deletes that remove 1,024 dots each",
         run: |victim| {
             let dots: Dots = victim
                 .vector
@@ -91,7 +91,7 @@ pub(crate) const CASES: &[Case] = &[
     },
     Case {
         frame: "EVENTS",
-        what: "short values under keys of 1 KiB",
+        description: "short values under keys of 1 KiB",
         run: |victim| {
             let long = "k".repeat(1_000);
             victim.answer(|writer, out| live(writer, out, |n| format!("{long}{n:08}")));
@@ -99,16 +99,16 @@ pub(crate) const CASES: &[Case] = &[
     },
     Case {
         frame: "EVENTS",
-        what: "values under one key",
+        description: "values under one key",
         run: |victim| {
             victim.answer(|writer, out| live(writer, out, |_| "key".into()));
         },
     },
     Case {
         frame: "LEAVES",
-        what: "one dot a block, and all else dead",
+        description: "one dot a block, and all else dead",
         run: |victim| {
-            let tag = victim.asked();
+            let tag = victim.hello_tag();
             let mut writer = EventWriter::new(AuthorTable::new(&victim.vector), STAMP_ORIGIN);
             let mut leaves = LeafWriter::default();
             let author = hostile(1);
@@ -141,9 +141,9 @@ pub(crate) const CASES: &[Case] = &[
     },
     Case {
         frame: "END",
-        what: "1,000 new authors and as many tips",
+        description: "1,000 new authors and as many tips",
         run: |victim| {
-            let tag = victim.asked();
+            let tag = victim.hello_tag();
             let vector: Vec<_> = unknown(1_000).iter().collect();
             let end = End {
                 judged: true,
@@ -156,15 +156,15 @@ pub(crate) const CASES: &[Case] = &[
     },
     Case {
         frame: "END",
-        what: "90,000 new authors",
-        run: |victim| victim.crowd_authors(),
+        description: "90,000 new authors",
+        run: |victim| victim.flood_authors(),
     },
     Case {
         frame: "TXN",
-        what: "one more, where there are 90,000 authors",
+        description: "one more, where there are 90,000 authors",
         run: |victim| {
-            victim.crowd_authors();
-            victim.watch();
+            victim.flood_authors();
+            victim.start_timing();
             for n in 1..10 {
                 victim.gossip(txn(1 << 40, n, vec![value_of(n, "one more")]));
             }
@@ -172,19 +172,19 @@ pub(crate) const CASES: &[Case] = &[
     },
     Case {
         frame: "HELLO",
-        what: "holds nothing, where there are 90,000 authors",
+        description: "holds nothing, where there are 90,000 authors",
         run: |victim| {
-            victim.crowd_authors();
-            victim.watch();
+            victim.flood_authors();
+            victim.start_timing();
             victim.hello(&VersionVector::new(), HelloFlags::default());
         },
     },
     Case {
         frame: "HELLO",
-        what: "holds the same and has it compared, where 50,000 blocks have one entry",
+        description: "holds the same and has it compared, where 50,000 blocks have one entry",
         run: |victim| {
-            victim.crowd_blocks();
-            victim.watch();
+            victim.flood_blocks();
+            victim.start_timing();
             let vector = victim.node.replica.vector().clone();
             let audit = HelloFlags {
                 audit: true,
@@ -195,28 +195,28 @@ pub(crate) const CASES: &[Case] = &[
     },
     Case {
         frame: "DIGEST",
-        what: "another one each time",
+        description: "another one each time",
         run: |victim| victim.receive(Frame::Digest(unknown(1).digest(), 1).encode()),
     },
     Case {
         frame: "ASK",
-        what: "a vector of 1,000 authors",
+        description: "a vector of 1,000 authors",
         run: |victim| {
-            let tag = victim.asked();
+            let tag = victim.hello_tag();
             let store = StoreId::from_name("bench");
             victim.receive(Frame::Ask { tag, store, salt: 1 }.encode());
         },
     },
     Case {
         frame: "JUDGE, NODES",
-        what: "another print of each part of the store",
+        description: "another print of each part of the store",
         run: |victim| {
-            let tag = victim.asked();
+            let tag = victim.hello_tag();
             let judge = Frame::Judge {
                 tag,
                 sequence: 0,
                 salt: 1,
-                share: SampleRate(1),
+                sample_rate: SampleRate(1),
                 limits: &[],
             };
             victim.receive(judge.encode());
@@ -234,7 +234,7 @@ pub(crate) const CASES: &[Case] = &[
     },
     Case {
         frame: "TXN",
-        what: "thousands of deletes",
+        description: "thousands of deletes",
         run: |victim| {
             let events = (0..12_000).map(|_| Event {
                 op: Op::Delete,
@@ -245,7 +245,7 @@ pub(crate) const CASES: &[Case] = &[
     },
     Case {
         frame: "TXN",
-        what: "deletes that remove 900 dots each",
+        description: "deletes that remove 900 dots each",
         run: |victim| {
             let dots: Dots = victim
                 .vector
@@ -262,7 +262,7 @@ pub(crate) const CASES: &[Case] = &[
     },
     Case {
         frame: "TXN",
-        what: "early, where 4,096 wait",
+        description: "early, where 4,096 wait",
         run: |victim| {
             for author in 0..5_000 {
                 victim.gossip(txn(author, 2, vec![value_of(1, "early")]));
@@ -271,10 +271,10 @@ pub(crate) const CASES: &[Case] = &[
     },
     Case {
         frame: "TXN",
-        what: "one more value under a key that has 15,000",
+        description: "one more value under a key that has 15,000",
         run: |victim| {
-            victim.crowd_key();
-            victim.watch();
+            victim.flood_key();
+            victim.start_timing();
             for n in 15_001..15_100 {
                 victim.gossip(txn(1, n, vec![value_of(n, "crowded")]));
             }
@@ -282,7 +282,7 @@ pub(crate) const CASES: &[Case] = &[
     },
     Case {
         frame: "TXN",
-        what: "one more transaction that is concurrent to 1,000",
+        description: "one more transaction that is concurrent to 1,000",
         run: |victim| {
             for author in 0..1_010 {
                 victim.gossip(txn(author, 1, vec![value_of(1, "tip")]));
@@ -291,7 +291,7 @@ pub(crate) const CASES: &[Case] = &[
     },
     Case {
         frame: "TXN",
-        what: "a counter that 10,000 others count under, too",
+        description: "a counter that 10,000 others count under, too",
         run: |victim| {
             let count = |author| {
                 let op = Op::Put {
@@ -304,36 +304,36 @@ pub(crate) const CASES: &[Case] = &[
             };
             victim.node.steps = None;
             (0..10_000).for_each(|author| victim.gossip(count(author)));
-            victim.watch();
+            victim.start_timing();
             (10_000..10_010).for_each(|author| victim.gossip(count(author)));
         },
     },
     Case {
         frame: "ANNOUNCE",
-        what: "of what nobody has",
+        description: "of what nobody has",
         run: |victim| {
             let txn = txn(1, 1 << 40, vec![value_of(1, "announced")]);
-            victim.hear(Gossip::encode(&txn, 0));
+            victim.receive_gossip(Gossip::encode(&txn, 0));
         },
     },
     Case {
         frame: "PRESENCE",
-        what: "thousands of tabs",
+        description: "thousands of tabs",
         run: |victim| {
             let presences = (0..3_000).map(|id| Presence {
                 id: PresenceId(id),
-                home: PresenceHost(id),
+                host: PresenceHost(id),
                 clock: 1_700_000_000_000,
                 age: 0,
                 value: Some(Value::from([])),
             });
-            let messages = Gossip::present(presences, FRAME_BYTES);
-            messages.into_iter().for_each(|message| victim.hear(message));
+            let messages = Gossip::encode_presences(presences, FRAME_BYTES);
+            messages.into_iter().for_each(|message| victim.receive_gossip(message));
         },
     },
     Case {
         frame: "BODY",
-        what: "the last part of a value of 16 MiB",
+        description: "the last part of a value of 16 MiB",
         run: |victim| {
             let value = Value::from(vec![7; 16 * 1024 * 1024]);
             let tag = victim.answer(|writer, out| {
@@ -343,7 +343,7 @@ pub(crate) const CASES: &[Case] = &[
                 let frame = Frame::Body {
                     tag,
                     sequence,
-                    which: 0,
+                    index: 0,
                     bytes,
                 };
                 victim.receive(frame.encode());
@@ -352,21 +352,21 @@ pub(crate) const CASES: &[Case] = &[
     },
     Case {
         frame: "any",
-        what: "none that is right, after a million events that were",
+        description: "none that is right, after a million events that were",
         run: |victim| {
             victim.node.steps = None;
             victim.stage(1_000_000);
-            victim.watch();
+            victim.start_timing();
             victim.receive(vec![0]);
         },
     },
     Case {
         frame: "END",
-        what: "of a million events",
+        description: "of a million events",
         run: |victim| {
             victim.node.steps = None;
             let (tag, sequence, mut writer) = victim.stage(1_000_000);
-            victim.watch();
+            victim.start_timing();
             let end = End {
                 judged: true,
                 ..End::default()
@@ -376,9 +376,9 @@ pub(crate) const CASES: &[Case] = &[
     },
     Case {
         frame: "read",
-        what: "a key that has 15,000 values, by its own page",
+        description: "a key that has 15,000 values, by its own page",
         run: |victim| {
-            victim.crowd_key();
+            victim.flood_key();
             let start = cpu_time::ThreadTime::now();
             let siblings = victim.node.replica.siblings("crowded");
             let time = start.elapsed();

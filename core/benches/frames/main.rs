@@ -23,21 +23,21 @@ use victim::Victim;
 const ROUNDS: usize = 3;
 
 fn main() {
-    let chosen = std::env::args().skip_while(|arg| arg != "--only").nth(1);
+    let filter = std::env::args().skip_while(|arg| arg != "--only").nth(1);
     let cases = CASES
         .iter()
-        .filter(|case| chosen.as_ref().is_none_or(|chosen| case.what.contains(chosen)));
+        .filter(|case| filter.as_ref().is_none_or(|filter| case.description.contains(filter)));
     let rows = cases.map(|case| {
         let longest = (0..ROUNDS).map(|_| longest(case)).min_by_key(|step| step.time);
         let longest = longest.expect("at least one round ran");
         json!({
             "frame": case.frame,
-            "what": case.what,
+            "what": case.description,
             "longest": longest.input,
             "longestMillis": longest.time.as_secs_f64() * 1e3,
         })
     });
-    out::deliver("frames.json", &json!(rows.collect::<Vec<_>>()));
+    out::write_figures("frames.json", &json!(rows.collect::<Vec<_>>()));
 }
 
 /// Runs a case and returns its longest step. The preparation of the replica is not measured.

@@ -30,16 +30,16 @@ pub(crate) struct Victim {
 impl Victim {
     pub(crate) fn new() -> Self {
         let mut node = Node::new(1);
-        authors::hear(&mut node, &authors::gossip(AUTHORS, KEYS));
+        authors::feed_gossip(&mut node, &authors::gossip(AUTHORS, KEYS));
         node.feed(Input::PeerUp { peer: PEER });
         let vector = node.replica.vector().clone();
         let mut victim = Self { node, vector };
-        victim.watch();
+        victim.start_timing();
         victim
     }
 
     /// Starts the measurement, and discards earlier steps.
-    pub(crate) fn watch(&mut self) {
+    pub(crate) fn start_timing(&mut self) {
         self.node.steps = Some(Vec::new());
     }
 
@@ -48,7 +48,7 @@ impl Victim {
         self.node.feed(Input::Drained { peer: PEER });
     }
 
-    pub(crate) fn hear(&mut self, message: Vec<u8>) {
+    pub(crate) fn receive_gossip(&mut self, message: Vec<u8>) {
         let (peer, message) = (Some(PEER), Gossip::decode(&message).expect("a valid message"));
         self.node.feed(Input::Gossiped { peer, message });
         // A driver sends a tick when the replica's timeout has passed.
@@ -56,11 +56,11 @@ impl Victim {
     }
 
     pub(crate) fn gossip(&mut self, txn: Txn) {
-        self.hear(Gossip::encode(&txn, FRAME_BYTES));
+        self.receive_gossip(Gossip::encode(&txn, FRAME_BYTES));
     }
 
     /// Returns the tag of the replica's last HELLO.
-    pub(crate) fn asked(&mut self) -> Tag {
+    pub(crate) fn hello_tag(&mut self) -> Tag {
         let frames = self.node.take_sent();
         let tags = frames.iter().rev().find_map(|frame| match Frame::parse(frame) {
             Ok(Frame::Hello(hello)) => Some(hello.tag),
@@ -69,12 +69,12 @@ impl Victim {
         tags.expect("a HELLO")
     }
 
-    pub(crate) fn hello(&mut self, vector: &VersionVector, wishes: HelloFlags) {
+    pub(crate) fn hello(&mut self, vector: &VersionVector, flags: HelloFlags) {
         let store = StoreId::from_name("bench");
         let frames = Hello::frames(
             store,
             Tag(1),
-            wishes,
+            flags,
             (Base::Empty, 1),
             AuthorTable::default(),
             vector.iter(),
@@ -114,7 +114,7 @@ impl Victim {
     /// Answers the replica's HELLO with one frame of events and, if there are many events, with an
     /// END.
     pub(crate) fn answer(&mut self, write: impl FnOnce(&mut EventWriter, &mut Vec<u8>)) -> Tag {
-        let tag = self.asked();
+        let tag = self.hello_tag();
         let mut writer = EventWriter::new(AuthorTable::new(&self.vector), STAMP_ORIGIN);
         let mut events = Vec::new();
         write(&mut writer, &mut events);
@@ -143,7 +143,7 @@ impl Victim {
 
     /// Gossips 15,000 concurrent values of one key. Their order differs from the order of their
     /// timestamps.
-    pub(crate) fn crowd_key(&mut self) {
+    pub(crate) fn flood_key(&mut self) {
         self.node.steps = None;
         for n in 1..=15_000 {
             self.gossip(txn(1, n, vec![value_of(n, "crowded")]));
@@ -158,7 +158,7 @@ impl Victim {
     /// Sends live entries without ending the session.
     fn stage_each(&mut self, count: u64, entry_of: impl Fn(u64) -> Entry) -> (Tag, u64, EventWriter) {
         const EACH: u64 = 5_000;
-        let tag = self.asked();
+        let tag = self.hello_tag();
         let mut writer = EventWriter::new(AuthorTable::new(&self.vector), STAMP_ORIGIN);
         for sequence in 0..count / EACH {
             let mut events = Vec::new();
@@ -177,7 +177,7 @@ impl Victim {
     }
 
     /// Sends a session with 50,000 blocks that have one live entry each.
-    pub(crate) fn crowd_blocks(&mut self) {
+    pub(crate) fn flood_blocks(&mut self) {
         self.node.steps = None;
         let (tag, frames, mut writer) = self.stage_each(50_000, |block| {
             entry(256 * block + 1, &format!("{block}"), Value::from([7]))
@@ -190,8 +190,8 @@ impl Victim {
         assert!(self.node.replica.len() >= KEYS + 50_000);
     }
 
-    pub(crate) fn crowd_authors(&mut self) {
-        let tag = self.asked();
+    pub(crate) fn flood_authors(&mut self) {
+        let tag = self.hello_tag();
         let end = End {
             judged: true,
             vector: unknown(90_000).iter().collect(),

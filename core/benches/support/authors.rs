@@ -22,13 +22,13 @@ const TXN_WRITES: usize = 100;
 /// Returns the gossip of `authors` that wrote the first `keys` keys one after the other. Each
 /// transaction depends on the one before it.
 pub fn gossip(authors: usize, keys: usize) -> Vec<Vec<u8>> {
-    let each = keys / authors;
+    let per_author = keys / authors;
     let mut deps = Tips::default();
     let mut messages = Vec::new();
     for author in 0..authors {
-        for start in (0..each).step_by(TXN_WRITES) {
-            let places = (start..each.min(start + TXN_WRITES)).map(|at| author * each + at);
-            let events = places.map(|at| Event {
+        for start in (0..per_author).step_by(TXN_WRITES) {
+            let indexes = (start..per_author.min(start + TXN_WRITES)).map(|at| author * per_author + at);
+            let events = indexes.map(|at| Event {
                 op: Op::Put {
                     key: key(at),
                     value: value(at),
@@ -52,7 +52,7 @@ pub fn gossip(authors: usize, keys: usize) -> Vec<Vec<u8>> {
 }
 
 /// Feeds gossip to a replica.
-pub fn hear(node: &mut Node, messages: &[Vec<u8>]) {
+pub fn feed_gossip(node: &mut Node, messages: &[Vec<u8>]) {
     for message in messages {
         node.feed(Input::Gossiped {
             peer: None,

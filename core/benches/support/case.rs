@@ -5,7 +5,7 @@ use gossipstore_core::replica::{Config, Write};
 use serde::Serialize;
 
 use super::{
-    node::{Cost, Node, config, meet},
+    node::{Cost, Node, config, sync},
     workload::{delete, key, new_key, put, scattered, value},
 };
 
@@ -106,12 +106,12 @@ impl Case {
                 (kind, _) => kind,
             };
             let key = if change == Kind::Insert { new_key(at) } else { key(at) };
-            let dying = (ring == Ring::Lost).then(|| put(key.clone(), value(2 * keys + i)));
+            let overwritten = (ring == Ring::Lost).then(|| put(key.clone(), value(2 * keys + i)));
             let last = match change {
                 Kind::Delete => delete(key),
                 _ => put(key, value(keys + i)),
             };
-            dying.into_iter().chain([last])
+            overwritten.into_iter().chain([last])
         })
     }
 
@@ -127,7 +127,7 @@ impl Case {
         });
         changed.fill(self.keys);
         let mut other = Node::new(2);
-        meet(&mut changed, &mut other);
+        sync(&mut changed, &mut other);
         for write in self.writes() {
             changed.transact(vec![write]);
         }
@@ -137,6 +137,6 @@ impl Case {
     /// Measures the session that follows the changes.
     pub fn cost(&self) -> Cost {
         let (mut changed, mut other) = self.replicas();
-        meet(&mut changed, &mut other)
+        sync(&mut changed, &mut other)
     }
 }

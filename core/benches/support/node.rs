@@ -131,7 +131,7 @@ impl Node {
 
 fn name(input: &Input) -> &'static str {
     match input {
-        Input::Command { .. } | Input::Call { .. } => "command",
+        Input::Command { .. } | Input::Request { .. } => "command",
         Input::PeerUp { .. } => "peer up",
         Input::PeerDown { .. } | Input::PeerLeft { .. } => "peer down",
         Input::Received { frame, .. } => match frame.first() {
@@ -150,13 +150,13 @@ fn name(input: &Input) -> &'static str {
         Input::Gossiped { .. } => "gossip",
         Input::Persisted { .. }
         | Input::PersistFailed { .. }
-        | Input::StorageWorks
-        | Input::Kept { .. }
+        | Input::StorageRecovered
+        | Input::ValuesPersisted { .. }
         | Input::Loaded { .. } => "storage",
-        Input::Present { .. } | Input::Recalled { .. } => "presence",
+        Input::SetPresence { .. } | Input::RestorePresences { .. } => "presence",
         Input::GuestUp { .. } | Input::Replay { .. } => "guest",
         Input::Mailbox { .. } | Input::Uploaded { .. } => "mailbox",
-        Input::Await { .. } => "await",
+        Input::AwaitValues { .. } => "await",
         Input::Tick => "tick",
     }
 }
@@ -172,7 +172,7 @@ pub struct Cost {
 }
 
 /// Links two replicas, delivers frames until neither sends any, and cuts the link.
-pub fn meet(a: &mut Node, b: &mut Node) -> Cost {
+pub fn sync(a: &mut Node, b: &mut Node) -> Cost {
     let mut cost = Cost::default();
     link(a, b);
     for trip in 1.. {
@@ -212,11 +212,11 @@ pub fn exchange(a: &mut Node, b: &mut Node) -> usize {
             .map(|frame| length_bytes(frame) + frame.len())
             .sum::<usize>()
     };
-    let crossed = bytes(&to_b) + bytes(&to_a);
+    let total = bytes(&to_b) + bytes(&to_a);
     for (node, frames) in [(b, to_b), (a, to_a)] {
         for frame in frames {
             node.feed(Input::Received { peer: PEER, frame });
         }
     }
-    crossed
+    total
 }

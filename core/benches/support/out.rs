@@ -16,7 +16,7 @@ pub fn folder() -> Option<PathBuf> {
 }
 
 /// Writes the figures to a file in the folder given by `--out`, or prints them if there is none.
-pub fn deliver(file: &str, figures: &Value) {
+pub fn write_figures(file: &str, figures: &Value) {
     let text = serde_json::to_string_pretty(figures).expect("the figures can be written as JSON");
     match folder() {
         Some(folder) => fs::write(folder.join(file), text).expect("the folder given by --out is writable"),

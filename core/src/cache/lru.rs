@@ -167,11 +167,11 @@ impl<K: Hash + Eq, V, S: BuildHasher> LruCache<K, V, S> {
         }
         if let Some(slot) = self.slot_of(&key) {
             self.touch(slot);
-            let held = &mut self.slots[slot as usize];
-            let replaced = held.entry.replace((key, value)).map(|(_, old)| old);
+            let node = &mut self.slots[slot as usize];
+            let replaced = node.entry.replace((key, value)).map(|(_, old)| old);
             // Until there is room, the entry weighs nothing. So the loop ends before it reaches
             // this entry, which is the newest, and the sum is right at every call of `on_evict`.
-            self.bytes -= core::mem::take(&mut held.bytes);
+            self.bytes -= core::mem::take(&mut node.bytes);
             self.make_room(bytes, &mut on_evict);
             self.slots[slot as usize].bytes = bytes;
             self.bytes += bytes;
@@ -226,8 +226,8 @@ impl<K: Hash + Eq, V, S: BuildHasher> LruCache<K, V, S> {
     pub fn iter(&self) -> Iter<'_, K, V> {
         Iter {
             slots: &self.slots,
-            at: self.slots[HEAD as usize].older,
-            left: self.len(),
+            cursor: self.slots[HEAD as usize].older,
+            remaining: self.len(),
         }
     }
 
@@ -254,11 +254,11 @@ impl<K: Hash + Eq, V, S: BuildHasher> LruCache<K, V, S> {
         }
     }
 
-    fn evict_oldest(&mut self, why: Eviction, on_evict: &mut impl FnMut(K, V, Eviction)) {
+    fn evict_oldest(&mut self, reason: Eviction, on_evict: &mut impl FnMut(K, V, Eviction)) {
         let (key, value) = self
             .remove_oldest()
             .expect("an empty cache is within its limits, which are at least 1");
-        on_evict(key, value, why);
+        on_evict(key, value, reason);
     }
 
     fn add(&mut self, key: K, value: V, bytes: u64) {
@@ -290,10 +290,10 @@ impl<K: Hash + Eq, V, S: BuildHasher> LruCache<K, V, S> {
     /// Frees a slot that was removed from the hash table, and returns its entry.
     fn release(&mut self, slot: u32) -> (K, V) {
         self.unlink(slot);
-        let held = &mut self.slots[slot as usize];
-        let entry = held.entry.take().expect("every slot in the hash table has an entry");
-        self.bytes -= core::mem::take(&mut held.bytes);
-        held.older = self.free;
+        let node = &mut self.slots[slot as usize];
+        let entry = node.entry.take().expect("every slot in the hash table has an entry");
+        self.bytes -= core::mem::take(&mut node.bytes);
+        node.older = self.free;
         self.free = slot;
         entry
     }
@@ -342,23 +342,25 @@ impl<'a, K: Hash + Eq, V, S: BuildHasher> IntoIterator for &'a LruCache<K, V, S>
 /// Iterates over the entries of a cache, the most recently used first.
 pub struct Iter<'a, K, V> {
     slots: &'a [Slot<K, V>],
-    at: u32,
-    left: usize,
+    cursor: u32,
+    remaining: usize,
 }
 
 impl<K, V> Clone for Iter<'_, K, V> {
     fn clone(&self) -> Self {
         Self {
             slots: self.slots,
-            at: self.at,
-            left: self.left,
+            cursor: self.cursor,
+            remaining: self.remaining,
         }
     }
 }
 
 impl<K, V> fmt::Debug for Iter<'_, K, V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Iter").field("left", &self.left).finish_non_exhaustive()
+        f.debug_struct("Iter")
+            .field("remaining", &self.remaining)
+            .finish_non_exhaustive()
     }
 }
 
@@ -367,15 +369,15 @@ impl<'a, K, V> Iterator for Iter<'a, K, V> {
 
     fn next(&mut self) -> Option<Self::Item> {
         // The head has no entry: reaching it ends the iteration.
-        let slot = &self.slots[self.at as usize];
+        let slot = &self.slots[self.cursor as usize];
         let (key, value) = slot.entry.as_ref()?;
-        self.at = slot.older;
-        self.left -= 1;
+        self.cursor = slot.older;
+        self.remaining -= 1;
         Some((key, value))
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {
-        (self.left, Some(self.left))
+        (self.remaining, Some(self.remaining))
     }
 }
 

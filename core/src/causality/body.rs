@@ -32,12 +32,12 @@ const _: () = assert!(size_of::<StoredValue>() == size_of::<Value>());
 
 impl StoredValue {
     /// Returns an evicted value with this hash and length in bytes.
-    pub fn away(hash: ContentHash, length: u32) -> Self {
+    pub fn evicted(hash: ContentHash, length: u32) -> Self {
         Self::Evicted(Box::new(ContentId { hash, length }))
     }
 
     /// Returns the value if it is in memory.
-    pub fn here(&self) -> Option<&Value> {
+    pub fn loaded(&self) -> Option<&Value> {
         match self {
             Self::Loaded(value) => Some(value),
             Self::Evicted(_) => None,
@@ -48,7 +48,7 @@ impl StoredValue {
     pub fn len(&self) -> usize {
         match self {
             Self::Loaded(value) => value.len(),
-            Self::Evicted(print) => print.length as usize,
+            Self::Evicted(content_id) => content_id.length as usize,
         }
     }
 
@@ -59,15 +59,15 @@ impl StoredValue {
 
     /// Whether the value may be evicted or deferred: it is longer than its [`ContentId`] (36
     /// bytes). A shorter one always stays in memory and is never sent as a hash.
-    pub fn can_leave(&self) -> bool {
+    pub fn is_evictable(&self) -> bool {
         self.len() > size_of::<ContentId>()
     }
 
     /// Returns hash and length of the value. Computes the hash if the value is in memory.
-    pub fn print(&self) -> ContentId {
+    pub fn content_id(&self) -> ContentId {
         match self {
             Self::Loaded(value) => ContentId::of(value),
-            Self::Evicted(print) => **print,
+            Self::Evicted(content_id) => **content_id,
         }
     }
 }
@@ -76,7 +76,7 @@ impl PartialEq for StoredValue {
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Loaded(one), Self::Loaded(other)) => one == other,
-            _ => self.len() == other.len() && self.print() == other.print(),
+            _ => self.len() == other.len() && self.content_id() == other.content_id(),
         }
     }
 }
@@ -101,23 +101,23 @@ impl ContentId {
 }
 
 /// Returns the index of the first occurrence of each distinct value, in ascending order.
-pub fn distinct<'a>(bodies: impl Iterator<Item = &'a StoredValue> + Clone) -> Vec<usize> {
-    let here: Option<Vec<&Value>> = bodies.clone().map(StoredValue::here).collect();
-    match here {
-        Some(here) => firsts(&here),
-        None => firsts(&bodies.map(|body| body.print().hash.0).collect::<Vec<_>>()),
+pub fn distinct<'a>(values: impl Iterator<Item = &'a StoredValue> + Clone) -> Vec<usize> {
+    let loaded: Option<Vec<&Value>> = values.clone().map(StoredValue::loaded).collect();
+    match loaded {
+        Some(loaded) => first_occurrences(&loaded),
+        None => first_occurrences(&values.map(|value| value.content_id().hash.0).collect::<Vec<_>>()),
     }
 }
 
-fn firsts<T: Ord>(values: &[T]) -> Vec<usize> {
-    let mut places: Vec<usize> = (0..values.len()).collect();
+fn first_occurrences<T: Ord>(values: &[T]) -> Vec<usize> {
+    let mut indexes: Vec<usize> = (0..values.len()).collect();
     // The first of several equal values stays first.
-    ordered::sort_by(&mut places, |one, other| {
+    ordered::sort_by(&mut indexes, |one, other| {
         (&values[*one], one) < (&values[*other], other)
     });
-    places.dedup_by(|later, first| values[*later] == values[*first]);
-    ordered::sort(&mut places);
-    places
+    indexes.dedup_by(|later, first| values[*later] == values[*first]);
+    ordered::sort(&mut indexes);
+    indexes
 }
 
 /// A reference to an evicted value, as a request to read or fetch it.
@@ -128,18 +128,18 @@ pub struct ValueRef {
     /// The key of the entry.
     pub key: Key,
     /// Hash and length of the value.
-    pub print: ContentId,
+    pub content_id: ContentId,
 }
 
 impl ValueRef {
     /// Returns a reference to the value if it is evicted, and `None` if it is in memory.
-    pub fn of(dot: Dot, key: &Key, body: &StoredValue) -> Option<Self> {
-        match body {
+    pub fn of(dot: Dot, key: &Key, value: &StoredValue) -> Option<Self> {
+        match value {
             StoredValue::Loaded(_) => None,
-            StoredValue::Evicted(print) => Some(Self {
+            StoredValue::Evicted(content_id) => Some(Self {
                 dot,
                 key: key.clone(),
-                print: **print,
+                content_id: **content_id,
             }),
         }
     }
@@ -151,10 +151,10 @@ mod tests {
 
     #[test]
     fn loaded_and_evicted_values_are_equal_if_their_bytes_are() {
-        let here = |bytes: &[u8]| StoredValue::Loaded(Value::from(bytes));
-        let away = |bytes: &[u8]| StoredValue::Evicted(Box::new(ContentId::of(bytes)));
-        for one in [here, away] {
-            for other in [here, away] {
+        let loaded = |bytes: &[u8]| StoredValue::Loaded(Value::from(bytes));
+        let evicted = |bytes: &[u8]| StoredValue::Evicted(Box::new(ContentId::of(bytes)));
+        for one in [loaded, evicted] {
+            for other in [loaded, evicted] {
                 assert_eq!(one(b"abc"), other(b"abc"));
                 assert_ne!(one(b"abc"), other(b"abd"));
                 assert_ne!(one(b"abc"), other(b""));

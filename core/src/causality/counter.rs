@@ -29,7 +29,7 @@ pub fn encode(number: i64) -> Value {
 /// Decodes a number. Returns `None` for any bytes that [`encode`] does not produce.
 pub fn decode(bytes: &[u8]) -> Option<i64> {
     let (head, rest) = bytes.split_first()?;
-    let (width, least) = match head & 0x1f {
+    let (width, min) = match head & 0x1f {
         0..24 => (0, 0),
         24 => (1, 24),
         25 => (2, 0x100),
@@ -44,7 +44,7 @@ pub fn decode(bytes: &[u8]) -> Option<i64> {
         0 => u64::from(head & 0x1f),
         _ => rest.iter().fold(0, |argument, byte| argument << 8 | u64::from(*byte)),
     };
-    let argument = i64::try_from(argument).ok().filter(|_| argument >= least)?;
+    let argument = i64::try_from(argument).ok().filter(|_| argument >= min)?;
     match head >> 5 {
         0 => Some(argument),
         1 => Some(!argument),
@@ -65,8 +65,8 @@ impl Sum {
     }
 
     /// Adds a subtotal, as [`Self::add`] does. Counters are never evicted.
-    pub fn add_body(&mut self, subtotal: &StoredValue) {
-        if let Some(subtotal) = subtotal.here() {
+    pub fn add_stored(&mut self, subtotal: &StoredValue) {
+        if let Some(subtotal) = subtotal.loaded() {
             self.add(subtotal);
         }
     }

@@ -79,7 +79,7 @@ impl Txn {
     }
 
     /// Iterates over the events with their dots.
-    pub fn dotted(&self) -> impl Iterator<Item = (Dot, &Event)> {
+    pub fn events_with_dots(&self) -> impl Iterator<Item = (Dot, &Event)> {
         (self.first..)
             .zip(&self.events)
             .map(|(n, event)| (Dot::new(self.author, n), event))

@@ -10,7 +10,7 @@ pub struct Equivocation {
     /// The dot with two contents. For transactions, the dot of their last event.
     pub dot: Dot,
     /// The evidence: the two contents that were found under the dot.
-    pub found: Evidence,
+    pub evidence: Evidence,
 }
 
 /// Two contents found under one dot, in ascending order.
@@ -30,20 +30,20 @@ impl Equivocation {
     /// Compares two hashes of the transaction at `dot`. Returns `None` if they are equal.
     pub fn of_transactions(dot: Dot, one: TxnHash, other: TxnHash) -> Option<Self> {
         let differ = one != other;
-        let found = Evidence::Transactions(one.min(other), one.max(other));
-        differ.then_some(Self { dot, found })
+        let evidence = Evidence::Transactions(one.min(other), one.max(other));
+        differ.then_some(Self { dot, evidence })
     }
 
     /// Returns the equivocation of an event that is live on one replica and removed on another,
     /// although both have applied the same events.
     pub fn of_removal(dot: Dot) -> Self {
-        let found = Evidence::Removal;
-        Self { dot, found }
+        let evidence = Evidence::Removal;
+        Self { dot, evidence }
     }
 
     /// Compares two fingerprints of a live event. Returns `None` if they are equal.
     pub fn of_events(dot: Dot, one: u64, other: u64) -> Option<Self> {
-        let found = Evidence::Events(one.min(other), one.max(other));
-        (one != other).then_some(Self { dot, found })
+        let evidence = Evidence::Events(one.min(other), one.max(other));
+        (one != other).then_some(Self { dot, evidence })
     }
 }

@@ -77,8 +77,8 @@ impl Frontier {
     /// Whether a transaction depends on at least one tip, so that it replaces that tip.
     pub fn is_continued_by(&self, txn: &Txn) -> bool {
         let previous = Dot::new(txn.author, txn.first - 1);
-        let mut known = txn.deps.iter().map(|tip| tip.dot).chain([previous]);
-        known.any(|dot| self.hash_of(&dot).is_some())
+        let mut predecessors = txn.deps.iter().map(|tip| tip.dot).chain([previous]);
+        predecessors.any(|dot| self.hash_of(&dot).is_some())
     }
 
     /// Adds a transaction whose dependencies are visible, and removes the tips that it depends on.
@@ -88,22 +88,22 @@ impl Frontier {
     /// if the transaction names it directly.
     pub fn advance(&mut self, last: Tip, deps: &[Tip]) {
         // Both lists may be long. Sorting one of them avoids quadratic time.
-        let mut named: Vec<Dot> = Vec::new();
+        let mut sorted_deps: Vec<Dot> = Vec::new();
         if self.tips.len() > 1 && deps.len() > 1 {
-            named.extend(deps.iter().map(|tip| tip.dot));
-            ordered::sort(&mut named);
+            sorted_deps.extend(deps.iter().map(|tip| tip.dot));
+            ordered::sort(&mut sorted_deps);
         }
-        let is_named = |dot: &Dot| {
-            if named.is_empty() {
+        let is_dependency = |dot: &Dot| {
+            if sorted_deps.is_empty() {
                 deps.iter().any(|tip| tip.dot == *dot)
             } else {
-                named.binary_search(dot).is_ok()
+                sorted_deps.binary_search(dot).is_ok()
             }
         };
         let kept = self
             .tips
             .iter()
-            .filter(|tip| tip.dot.author != last.dot.author && !is_named(&tip.dot));
+            .filter(|tip| tip.dot.author != last.dot.author && !is_dependency(&tip.dot));
         if kept.clone().next().is_none() {
             // The usual case: a transaction depends on all tips that its author knows.
             *self = Self::at(last);
@@ -115,7 +115,7 @@ impl Frontier {
     /// Adds the tips of another replica with an equal vector. The two frontiers differ only if a
     /// member has lied to one of the replicas. A surplus tip does no harm: the next transaction
     /// joins it.
-    pub fn unite(&mut self, other: &Self) {
+    pub fn union_with(&mut self, other: &Self) {
         *self = Self::new(self.tips.iter().chain(&other.tips).copied());
     }
 
@@ -126,9 +126,9 @@ impl Frontier {
     /// have it as a tip: then it has a successor there. See PROTOCOL.md, section 3, Why this is
     /// right.
     pub fn merge(&mut self, vector: &VersionVector, other: &Self, other_vector: &VersionVector) {
-        let kept = |tips: &[Tip], elsewhere: &Self, seen: &VersionVector| -> Vec<Tip> {
+        let kept = |tips: &[Tip], counterpart: &Self, covered: &VersionVector| -> Vec<Tip> {
             tips.iter()
-                .filter(|tip| !seen.covers(&tip.dot) || elsewhere.hash_of(&tip.dot).is_some())
+                .filter(|tip| !covered.covers(&tip.dot) || counterpart.hash_of(&tip.dot).is_some())
                 .copied()
                 .collect()
         };
@@ -148,7 +148,7 @@ mod tests {
     }
 
     /// Returns the tip of a transaction with this hash.
-    fn hashed(author: u8, n: u64, hash: u8) -> Tip {
+    fn tip_with_hash(author: u8, n: u64, hash: u8) -> Tip {
         Tip {
             dot: dot(author, n),
             hash: TxnHash([hash; 16]),
@@ -156,7 +156,7 @@ mod tests {
     }
 
     fn tip(author: u8, n: u64) -> Tip {
-        hashed(author, n, author)
+        tip_with_hash(author, n, author)
     }
 
     fn vector(pairs: &[(u8, u64)]) -> VersionVector {
@@ -166,15 +166,15 @@ mod tests {
     #[test]
     fn uniting_frontiers_in_either_order_gives_all_tips() {
         let (one, other) = (
-            Frontier::new([tip(1, 4), hashed(2, 1, 5)]),
-            Frontier::new([hashed(2, 1, 7), tip(3, 2)]),
+            Frontier::new([tip(1, 4), tip_with_hash(2, 1, 5)]),
+            Frontier::new([tip_with_hash(2, 1, 7), tip(3, 2)]),
         );
         let united = [(&one, &other), (&other, &one)].map(|(one, other)| {
             let mut one = one.clone();
-            one.unite(other);
+            one.union_with(other);
             one.tips().to_vec()
         });
-        assert_eq!(united[0], [tip(1, 4), hashed(2, 1, 7), tip(3, 2)]);
+        assert_eq!(united[0], [tip(1, 4), tip_with_hash(2, 1, 7), tip(3, 2)]);
         assert_eq!(united[0], united[1]);
     }
 
@@ -190,24 +190,24 @@ mod tests {
     #[test]
     fn merging_keeps_the_tips_of_the_union() {
         // Here, 1.2 depends on nothing but 1.1. There, 2.1 depends on 1.1, and 3.1 is independent.
-        let mut here = Frontier::new([tip(1, 2)]);
-        let there = Frontier::new([tip(2, 1), tip(3, 1)]);
-        here.merge(&vector(&[(1, 2)]), &there, &vector(&[(1, 1), (2, 1), (3, 1)]));
-        assert_eq!(here.tips(), [tip(1, 2), tip(2, 1), tip(3, 1)]);
+        let mut ours = Frontier::new([tip(1, 2)]);
+        let theirs = Frontier::new([tip(2, 1), tip(3, 1)]);
+        ours.merge(&vector(&[(1, 2)]), &theirs, &vector(&[(1, 1), (2, 1), (3, 1)]));
+        assert_eq!(ours.tips(), [tip(1, 2), tip(2, 1), tip(3, 1)]);
 
         // A replica that has only applied 1.1 learns that 2.1 follows it.
         let mut behind = Frontier::new([tip(1, 1)]);
-        behind.merge(&vector(&[(1, 1)]), &there, &vector(&[(1, 1), (2, 1), (3, 1)]));
+        behind.merge(&vector(&[(1, 1)]), &theirs, &vector(&[(1, 1), (2, 1), (3, 1)]));
         assert_eq!(behind.tips(), [tip(2, 1), tip(3, 1)]);
     }
 
     #[test]
     fn replicas_agree_on_one_of_two_tips_with_the_same_dot() {
-        let (one, other) = (hashed(1, 2, 3), hashed(1, 2, 4));
-        let seen = vector(&[(1, 2)]);
-        for (here, there) in [(one, other), (other, one)] {
-            let mut merged = Frontier::at(here);
-            merged.merge(&seen, &Frontier::at(there), &seen);
+        let (one, other) = (tip_with_hash(1, 2, 3), tip_with_hash(1, 2, 4));
+        let vector = vector(&[(1, 2)]);
+        for (ours, theirs) in [(one, other), (other, one)] {
+            let mut merged = Frontier::at(ours);
+            merged.merge(&vector, &Frontier::at(theirs), &vector);
             assert_eq!(merged, Frontier::at(other));
             assert_eq!(merged.hash_of(&other.dot), Some(other.hash));
         }

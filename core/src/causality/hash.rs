@@ -29,18 +29,18 @@ use crate::{
     time::Hlc,
 };
 
-const EVENT: [u8; 32] = *b"gossipstore 1 event\0\0\0\0\0\0\0\0\0\0\0\0\0";
-const TRANSACTION: [u8; 32] = *b"gossipstore 1 transaction\0\0\0\0\0\0\0";
+const EVENT_KEY: [u8; 32] = *b"gossipstore 1 event\0\0\0\0\0\0\0\0\0\0\0\0\0";
+const TRANSACTION_KEY: [u8; 32] = *b"gossipstore 1 transaction\0\0\0\0\0\0\0";
 
 /// How many bytes are collected before they are hashed. BLAKE3 is fastest with many bytes at once.
-const AT_ONCE: usize = 4 * 1024;
+const BUFFER_BYTES: usize = 4 * 1024;
 
 /// Hashes transactions incrementally, event by event. Reusable for one transaction after another.
 #[derive(Clone, Debug, Default)]
 pub struct TxnHasher {
     /// The bytes of the transaction that are not hashed yet.
-    rest: Vec<u8>,
-    /// Only used for a transaction that is longer than [`AT_ONCE`].
+    buffer: Vec<u8>,
+    /// Only used for a transaction that is longer than [`BUFFER_BYTES`].
     hasher: Option<Box<blake3::Hasher>>,
     /// A buffer for the bytes of one event.
     event: Vec<u8>,
@@ -68,13 +68,13 @@ impl TxnHasher {
     pub fn begin(&mut self, first: Dot, hlc: Hlc, deps: &[Tip]) {
         self.hasher = None;
         self.hlc = hlc;
-        self.rest.clear();
-        write_dot(first, &mut self.rest);
+        self.buffer.clear();
+        write_dot(first, &mut self.buffer);
         // A frontier has at most 4,096 tips.
-        self.rest.extend_from_slice(&(deps.len() as u32).to_le_bytes());
+        self.buffer.extend_from_slice(&(deps.len() as u32).to_le_bytes());
         for Tip { dot, hash } in deps {
-            write_dot(*dot, &mut self.rest);
-            self.rest.extend_from_slice(&hash.0);
+            write_dot(*dot, &mut self.buffer);
+            self.buffer.extend_from_slice(&hash.0);
         }
     }
 
@@ -84,7 +84,7 @@ impl TxnHasher {
             &mut self.event,
             entry.hlc,
             &entry.key,
-            entry.value.print(),
+            entry.value.content_id(),
             entry.kind,
             &entry.removes,
         );
@@ -97,25 +97,25 @@ impl TxnHasher {
         self.event.extend_from_slice(&self.hlc.0.to_le_bytes());
         self.event.push(0);
         write_dots(removes, &mut self.event);
-        let hash = *blake3::keyed_hash(&EVENT, &self.event).as_bytes();
+        let hash = *blake3::keyed_hash(&EVENT_KEY, &self.event).as_bytes();
         self.push(&hash);
     }
 
     /// Returns the hash of the transaction.
     pub fn finish(&mut self) -> TxnHash {
         TxnHash::of(&match &mut self.hasher {
-            Some(hasher) => hasher.update(&self.rest).finalize(),
-            None => blake3::keyed_hash(&TRANSACTION, &self.rest),
+            Some(hasher) => hasher.update(&self.buffer).finalize(),
+            None => blake3::keyed_hash(&TRANSACTION_KEY, &self.buffer),
         })
     }
 
     fn push(&mut self, hash: &[u8; 32]) {
-        if self.rest.len() >= AT_ONCE {
-            let begin = || Box::new(blake3::Hasher::new_keyed(&TRANSACTION));
-            self.hasher.get_or_insert_with(begin).update(&self.rest);
-            self.rest.clear();
+        if self.buffer.len() >= BUFFER_BYTES {
+            let begin = || Box::new(blake3::Hasher::new_keyed(&TRANSACTION_KEY));
+            self.hasher.get_or_insert_with(begin).update(&self.buffer);
+            self.buffer.clear();
         }
-        self.rest.extend_from_slice(hash);
+        self.buffer.extend_from_slice(hash);
     }
 }
 
@@ -130,7 +130,7 @@ pub fn event_fingerprint(salt: u64, entry: &EntryRef<'_>) -> u64 {
         &mut Vec::new(),
         entry.hlc,
         entry.key,
-        entry.value.print(),
+        entry.value.content_id(),
         entry.kind,
         &entry.removes,
     );
@@ -142,7 +142,7 @@ pub fn event_fingerprint(salt: u64, entry: &EntryRef<'_>) -> u64 {
 }
 
 /// Returns the hash of an event that puts a value. Uses `bytes` as a buffer and overwrites it.
-fn put_hash(bytes: &mut Vec<u8>, hlc: Hlc, key: &str, print: ContentId, kind: Kind, removes: &Dots) -> [u8; 32] {
+fn put_hash(bytes: &mut Vec<u8>, hlc: Hlc, key: &str, content_id: ContentId, kind: Kind, removes: &Dots) -> [u8; 32] {
     bytes.clear();
     bytes.extend_from_slice(&hlc.0.to_le_bytes());
     bytes.push(match kind {
@@ -152,10 +152,10 @@ fn put_hash(bytes: &mut Vec<u8>, hlc: Hlc, key: &str, print: ContentId, kind: Ki
     // Keys have at most 1,024 bytes.
     bytes.extend_from_slice(&(key.len() as u16).to_le_bytes());
     bytes.extend_from_slice(key.as_bytes());
-    bytes.extend_from_slice(&print.length.to_le_bytes());
-    bytes.extend_from_slice(&print.hash.0);
+    bytes.extend_from_slice(&content_id.length.to_le_bytes());
+    bytes.extend_from_slice(&content_id.hash.0);
     write_dots(removes, bytes);
-    *blake3::keyed_hash(&EVENT, bytes).as_bytes()
+    *blake3::keyed_hash(&EVENT_KEY, bytes).as_bytes()
 }
 
 fn write_dots(dots: &[Dot], out: &mut Vec<u8>) {
@@ -176,7 +176,7 @@ mod tests {
 
     #[test]
     fn fingerprints_depend_on_the_salt() {
-        let print = |salt, value: &[u8]| {
+        let fingerprint = |salt, value: &[u8]| {
             let entry = Entry {
                 dot: Dot::default(),
                 key: "key".into(),
@@ -188,10 +188,13 @@ mod tests {
             };
             event_fingerprint(salt, &entry.as_ref())
         };
-        assert_eq!(print(1, b"a"), print(1, b"a"));
-        assert_ne!(print(1, b"a"), print(1, b"b"));
+        assert_eq!(fingerprint(1, b"a"), fingerprint(1, b"a"));
+        assert_ne!(fingerprint(1, b"a"), fingerprint(1, b"b"));
         // Otherwise two events could be prepared whose fingerprints are equal under every salt.
-        assert_ne!(print(1, b"a") ^ print(1, b"b"), print(2, b"a") ^ print(2, b"b"));
-        assert_ne!(print(1, b"a"), print(2, b"a"));
+        assert_ne!(
+            fingerprint(1, b"a") ^ fingerprint(1, b"b"),
+            fingerprint(2, b"a") ^ fingerprint(2, b"b")
+        );
+        assert_ne!(fingerprint(1, b"a"), fingerprint(2, b"a"));
     }
 }

@@ -11,20 +11,20 @@ use crate::{
 pub struct VersionVector {
     // Never contains a zero: an author without events is not in the map, so equal vectors are equal
     // maps.
-    seen: OrderedMap<AuthorId, u64>,
+    counts: OrderedMap<AuthorId, u64>,
 }
 
 impl VersionVector {
     /// Returns the vector of the empty state.
     pub const fn new() -> Self {
         Self {
-            seen: OrderedMap::new(),
+            counts: OrderedMap::new(),
         }
     }
 
     /// Returns the number of the highest event of `author`, or 0.
     pub fn get(&self, author: &AuthorId) -> u64 {
-        self.seen.get(author).copied().unwrap_or(0)
+        self.counts.get(author).copied().unwrap_or(0)
     }
 
     /// Whether the vector covers the event.
@@ -40,8 +40,8 @@ impl VersionVector {
     /// Raises the author's count to `n`. Never lowers it.
     pub fn advance(&mut self, author: AuthorId, n: u64) {
         if n > 0 {
-            let seen = self.seen.entry(author).or_insert(0);
-            *seen = n.max(*seen);
+            let count = self.counts.entry(author).or_insert(0);
+            *count = n.max(*count);
         }
     }
 
@@ -49,14 +49,14 @@ impl VersionVector {
     /// differences.
     pub fn set(&mut self, author: AuthorId, n: u64) {
         if n == 0 {
-            self.seen.remove(&author);
+            self.counts.remove(&author);
         } else {
-            self.seen.insert(author, n);
+            self.counts.insert(author, n);
         }
     }
 
     /// Raises several counts. Each must be higher than the author's present count.
-    pub fn raise(&mut self, counts: &[(AuthorId, u64)]) {
+    pub fn advance_all(&mut self, counts: &[(AuthorId, u64)]) {
         counts.iter().for_each(|(author, n)| self.advance(*author, *n));
     }
 
@@ -69,17 +69,17 @@ impl VersionVector {
 
     /// Iterates over authors and their counts, ordered by author id.
     pub fn iter(&self) -> impl Iterator<Item = (AuthorId, u64)> + '_ {
-        self.seen.iter().map(|(author, n)| (*author, *n))
+        self.counts.iter().map(|(author, n)| (*author, *n))
     }
 
     /// Returns the number of authors.
     pub fn len(&self) -> usize {
-        self.seen.len()
+        self.counts.len()
     }
 
     /// Whether the vector covers no event.
     pub fn is_empty(&self) -> bool {
-        self.seen.is_empty()
+        self.counts.is_empty()
     }
 
     /// Iterates over the authors whose counts are higher here than in `other`, with the counts
@@ -88,7 +88,7 @@ impl VersionVector {
         let mut theirs = other.iter().peekable();
         self.iter().filter(move |(author, n)| {
             while theirs.next_if(|(other, _)| other < author).is_some() {}
-            theirs.peek().is_none_or(|(other, seen)| other != author || seen < n)
+            theirs.peek().is_none_or(|(other, count)| other != author || count < n)
         })
     }
 
@@ -99,12 +99,12 @@ impl VersionVector {
         core::iter::from_fn(move || {
             loop {
                 match (ours.peek(), theirs.peek()) {
-                    (Some((author, n)), Some((other, seen))) if author == other => {
-                        let differ = n != seen;
+                    (Some((author, n)), Some((other, count))) if author == other => {
+                        let differ = n != count;
                         theirs.next();
-                        let here = ours.next();
+                        let next = ours.next();
                         if differ {
-                            return here;
+                            return next;
                         }
                     }
                     (Some((author, _)), Some((other, _))) if author < other => return ours.next(),
@@ -126,9 +126,9 @@ impl VersionVector {
     pub fn digest(&self) -> Digest {
         // BLAKE3 is several times as fast with many bytes at once.
         const AUTHOR_BYTES: usize = 24;
-        const AT_ONCE: usize = 170;
+        const BUFFER_AUTHORS: usize = 170;
         let mut hasher = blake3::Hasher::new_derive_key("gossipstore 1 version vector");
-        let (mut bytes, mut filled) = ([0; AT_ONCE * AUTHOR_BYTES], 0);
+        let (mut bytes, mut filled) = ([0; BUFFER_AUTHORS * AUTHOR_BYTES], 0);
         for (author, n) in self.iter() {
             if filled == bytes.len() {
                 hasher.update(&bytes);
@@ -146,7 +146,7 @@ impl VersionVector {
 impl FromIterator<(AuthorId, u64)> for VersionVector {
     fn from_iter<I: IntoIterator<Item = (AuthorId, u64)>>(pairs: I) -> Self {
         Self {
-            seen: pairs.into_iter().filter(|(_, n)| *n > 0).collect(),
+            counts: pairs.into_iter().filter(|(_, n)| *n > 0).collect(),
         }
     }
 }
@@ -156,7 +156,7 @@ impl<'a> IntoIterator for &'a VersionVector {
     type IntoIter = ordered::Iter<'a, AuthorId, u64>;
 
     fn into_iter(self) -> Self::IntoIter {
-        self.seen.iter()
+        self.counts.iter()
     }
 }
 

@@ -36,7 +36,7 @@ const MAGIC: &[u8; 16] = b"GossipStore file";
 /// The version of the file around the records. The records have a version of their own.
 const VERSION: u8 = 1;
 
-const SUM_BYTES: usize = 32;
+const CHECKSUM_BYTES: usize = 32;
 
 /// The approximate size of an entry beyond its key and value, in bytes.
 const ENTRY_OVERHEAD: usize = 32;
@@ -44,9 +44,9 @@ const ENTRY_OVERHEAD: usize = 32;
 /// The reason why a file is not a valid snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
-pub enum BackupError {
+pub enum SnapshotError {
     /// It is another kind of file.
-    Other,
+    WrongFormat,
     /// A newer version of GossipStore has written the file, in this version of the format.
     Version(u8),
     /// The file is damaged or truncated.
@@ -62,12 +62,12 @@ pub struct Export {
     /// The entries whose pages are not written yet, in key order.
     entries: Peekable<IntoIter<Entry>>,
     /// The first key of the next page, or `None` if all pages are written.
-    page: Option<Key>,
+    next_page: Option<Key>,
     /// Large values. Their records follow the pages.
     bodies: OrderedMap<Dot, Value>,
     file: Vec<u8>,
-    sum: blake3::Hasher,
-    summed: usize,
+    hasher: blake3::Hasher,
+    hashed_bytes: usize,
 }
 
 impl Export {
@@ -77,8 +77,8 @@ impl Export {
         let mut bodies = OrderedMap::new();
         let mut bytes = 0;
         for entry in &mut entries {
-            let absent = ValueRef::of(entry.dot, &entry.key, &entry.value);
-            let read = absent.map_or_else(|| entry.value.here().cloned(), |absent| value(&absent));
+            let evicted = ValueRef::of(entry.dot, &entry.key, &entry.value);
+            let read = evicted.map_or_else(|| entry.value.loaded().cloned(), |evicted| value(&evicted));
             // A value that is not in the file must be fetched from a peer.
             entry.deferred = read.is_none();
             match read {
@@ -94,11 +94,11 @@ impl Export {
         }
         let mut export = Self {
             entries: entries.into_iter().peekable(),
-            page: Some(Key::new()),
+            next_page: Some(Key::new()),
             bodies,
             file: Vec::with_capacity(bytes),
-            sum: blake3::Hasher::new(),
-            summed: 0,
+            hasher: blake3::Hasher::new(),
+            hashed_bytes: 0,
         };
         export.file.extend(MAGIC);
         export.file.push(VERSION);
@@ -108,7 +108,7 @@ impl Export {
             frontier: store.frontier().clone(),
             forks: store.equivocations().copied().collect(),
             totals: store.totals(),
-            ..State::nothing(id)
+            ..State::empty(id)
         };
         export.put(RecordKey::State, state.encode());
         if store.records_pushed() > 0 {
@@ -124,24 +124,24 @@ impl Export {
         while !is_complete && self.file.len() < end {
             is_complete = !self.write_record();
         }
-        self.sum.update(&self.file[self.summed..]);
-        self.summed = self.file.len();
+        self.hasher.update(&self.file[self.hashed_bytes..]);
+        self.hashed_bytes = self.file.len();
         is_complete.then(|| {
-            let sum = self.sum.finalize();
-            self.file.extend(sum.as_bytes());
+            let checksum = self.hasher.finalize();
+            self.file.extend(checksum.as_bytes());
             mem::take(&mut self.file)
         })
     }
 
     /// Writes the rest of the file and returns it.
-    pub fn complete(mut self) -> Vec<u8> {
+    pub fn finish(mut self) -> Vec<u8> {
         self.step(usize::MAX).unwrap_or_default()
     }
 
     /// Writes the next record, or the mark after the last one. Returns whether there may be another
     /// record.
     fn write_record(&mut self) -> bool {
-        if let Some(first) = self.page.take() {
+        if let Some(first) = self.next_page.take() {
             let mut entries = Vec::new();
             let (sizes, mut bytes) = (Sizes::default(), 0);
             while let Some(entry) = self.entries.next_if(|next| {
@@ -153,8 +153,8 @@ impl Export {
                 bytes += page::weight(&entry.as_ref());
                 entries.push(entry);
             }
-            self.page = self.entries.peek().map(|next| next.key.clone());
-            let payload = page::encode(self.page.as_deref(), entries.iter().map(Entry::as_ref));
+            self.next_page = self.entries.peek().map(|next| next.key.clone());
+            let payload = page::encode(self.next_page.as_deref(), entries.iter().map(Entry::as_ref));
             self.put(RecordKey::Page(&first), payload);
             return true;
         }
@@ -179,8 +179,8 @@ impl Export {
 #[derive(Debug)]
 pub struct Import {
     file: Vec<u8>,
-    sum: blake3::Hasher,
-    summed: usize,
+    hasher: blake3::Hasher,
+    hashed_bytes: usize,
 }
 
 /// A record: its key and its bytes.
@@ -191,17 +191,17 @@ impl Import {
     ///
     /// # Errors
     /// If it is another kind of file, or has another version.
-    pub fn new(file: Vec<u8>) -> Result<Self, BackupError> {
-        let rest = file.strip_prefix(MAGIC).ok_or(BackupError::Other)?;
+    pub fn new(file: Vec<u8>) -> Result<Self, SnapshotError> {
+        let rest = file.strip_prefix(MAGIC).ok_or(SnapshotError::WrongFormat)?;
         match rest.first() {
-            Some(&VERSION) if rest.len() > SUM_BYTES => {}
-            Some(&newer) if newer != VERSION => return Err(BackupError::Version(newer)),
-            _ => return Err(BackupError::Damaged),
+            Some(&VERSION) if rest.len() > CHECKSUM_BYTES => {}
+            Some(&newer) if newer != VERSION => return Err(SnapshotError::Version(newer)),
+            _ => return Err(SnapshotError::Damaged),
         }
         Ok(Self {
             file,
-            sum: blake3::Hasher::new(),
-            summed: 0,
+            hasher: blake3::Hasher::new(),
+            hashed_bytes: 0,
         })
     }
 
@@ -209,18 +209,18 @@ impl Import {
     ///
     /// # Errors
     /// If the file is damaged.
-    pub fn check(&mut self, bytes: usize) -> Result<bool, BackupError> {
-        let length = self.file.len() - SUM_BYTES;
-        let end = self.summed.saturating_add(bytes).min(length);
-        self.sum.update(&self.file[self.summed..end]);
-        self.summed = end;
+    pub fn check(&mut self, bytes: usize) -> Result<bool, SnapshotError> {
+        let length = self.file.len() - CHECKSUM_BYTES;
+        let end = self.hashed_bytes.saturating_add(bytes).min(length);
+        self.hasher.update(&self.file[self.hashed_bytes..end]);
+        self.hashed_bytes = end;
         if end < length {
             return Ok(false);
         }
-        if self.sum.finalize().as_bytes() == &self.file[length..] {
+        if self.hasher.finalize().as_bytes() == &self.file[length..] {
             Ok(true)
         } else {
-            Err(BackupError::Damaged)
+            Err(SnapshotError::Damaged)
         }
     }
 
@@ -229,30 +229,30 @@ impl Import {
     ///
     /// # Errors
     /// If the file is damaged.
-    pub fn records(&mut self) -> Result<(StoreId, Vec<Record<'_>>), BackupError> {
+    pub fn records(&mut self) -> Result<(StoreId, Vec<Record<'_>>), SnapshotError> {
         self.check(usize::MAX)?;
-        let records = &self.file[MAGIC.len() + 1..self.summed];
-        read(&mut Reader::new(records)).map_err(|_| BackupError::Damaged)
+        let records = &self.file[MAGIC.len() + 1..self.hashed_bytes];
+        read(&mut Reader::new(records)).map_err(|_| SnapshotError::Damaged)
     }
 }
 
-fn read<'a>(from: &mut Reader<'a>) -> Result<(StoreId, Vec<Record<'a>>), WireError> {
-    let (id, mut records) = (StoreId(from.array()?), Vec::new());
+fn read<'a>(reader: &mut Reader<'a>) -> Result<(StoreId, Vec<Record<'a>>), WireError> {
+    let (id, mut records) = (StoreId(reader.array()?), Vec::new());
     loop {
-        let length = from.length("key", usize::MAX)?;
+        let length = reader.length("key", usize::MAX)?;
         if length == 0 {
             return Ok((id, records));
         }
-        let key = from.take(length)?;
-        let length = from.length("record", usize::MAX)?;
-        records.push((key, from.take(length)?));
+        let key = reader.take(length)?;
+        let length = reader.length("record", usize::MAX)?;
+        records.push((key, reader.take(length)?));
     }
 }
 
-impl fmt::Display for BackupError {
+impl fmt::Display for SnapshotError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Other => write!(f, "the file is not a GossipStore export"),
+            Self::WrongFormat => write!(f, "the file is not a GossipStore export"),
             Self::Version(version) => write!(
                 f,
                 "the file has version {version}, and this version of GossipStore supports versions up to {VERSION}; use a newer one"
@@ -262,4 +262,4 @@ impl fmt::Display for BackupError {
     }
 }
 
-impl core::error::Error for BackupError {}
+impl core::error::Error for SnapshotError {}

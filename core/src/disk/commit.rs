@@ -43,7 +43,7 @@ use crate::{
 };
 
 /// The flags of a batch.
-const CALL: u8 = 1;
+const REQUEST: u8 = 1;
 const TOTALS: u8 = 2;
 const HASHES: u8 = 4;
 const FORKS: u8 = 8;
@@ -51,46 +51,46 @@ const OWN_AUTHORS: u8 = 16;
 
 /// Returns an encoder for the events of one record. Records are encoded independently of each
 /// other.
-pub(super) fn writer() -> EventWriter {
+pub(super) fn event_writer() -> EventWriter {
     EventWriter::new(AuthorTable::default(), STAMP_ORIGIN).with_inline_max(INLINE_BYTES_MAX)
 }
 
-pub(super) fn reader() -> EventReader {
+pub(super) fn event_reader() -> EventReader {
     EventReader::new(AuthorTable::default(), STAMP_ORIGIN).with_inline_max(INLINE_BYTES_MAX)
 }
 
 /// The encoded events of a batch, or of a part of one.
 #[derive(Clone, Debug)]
-pub(super) struct Events {
+pub(super) struct BatchEncoder {
     writer: EventWriter,
     bytes: Vec<u8>,
 }
 
-impl Default for Events {
+impl Default for BatchEncoder {
     fn default() -> Self {
         Self {
-            writer: writer(),
+            writer: event_writer(),
             bytes: Vec::new(),
         }
     }
 }
 
-impl Events {
+impl BatchEncoder {
     pub(super) fn len(&self) -> usize {
         self.bytes.len()
     }
 
-    pub(super) fn live(&mut self, entry: &Entry) {
+    pub(super) fn push_live(&mut self, entry: &Entry) {
         self.writer.live(&entry.as_ref(), false, &mut self.bytes);
     }
 
-    pub(super) fn dead(&mut self, dot: Dot, removes: &[Dot]) {
+    pub(super) fn push_dead(&mut self, dot: Dot, removes: &[Dot]) {
         self.writer.dead(dot, removes, &mut self.bytes);
     }
 
     /// Appends a batch with nothing but these events: a part of a batch that is split into several
     /// commits.
-    pub(super) fn end_part(self, out: &mut Vec<u8>) {
+    pub(super) fn finish_part(self, out: &mut Vec<u8>) {
         out.varint(0);
         write_dots(&Frontier::default(), out);
         out.push(0);
@@ -100,18 +100,18 @@ impl Events {
 
     /// Appends a batch that ends with these events. `unnamed` are the removed dots that no event of
     /// the batch names.
-    pub(super) fn end(self, batch: &Batch, unnamed: &[Dot], out: &mut Vec<u8>) {
+    pub(super) fn finish(self, batch: &Batch, unnamed: &[Dot], out: &mut Vec<u8>) {
         out.varint(batch.vector.len() as u64);
         for (author, n) in &batch.vector {
             write_dot(Dot::new(*author, *n), out);
         }
         write_dots(&batch.frontier, out);
-        let call = if batch.call.is_some() { CALL } else { 0 };
+        let request = if batch.request.is_some() { REQUEST } else { 0 };
         let forks = if batch.forks.is_empty() { 0 } else { FORKS };
         let own_authors = if batch.own_authors.is_empty() { 0 } else { OWN_AUTHORS };
-        out.push(call | TOTALS | HASHES | forks | own_authors);
-        if let Some(RequestId { caller, n }) = batch.call {
-            out.extend(caller.0.to_le_bytes());
+        out.push(request | TOTALS | HASHES | forks | own_authors);
+        if let Some(RequestId { client, n }) = batch.request {
+            out.extend(client.0.to_le_bytes());
             out.varint(n);
         }
         write_totals(batch.totals, out);
@@ -137,12 +137,12 @@ impl Events {
 
 /// A batch as it was read.
 #[derive(Debug, Default)]
-pub(super) struct Committed {
+pub(super) struct DecodedBatch {
     pub(super) vector: Vec<(AuthorId, u64)>,
     pub(super) frontier: Frontier,
     pub(super) forks: Vec<Equivocation>,
     pub(super) own_authors: Vec<(AuthorId, Delivery)>,
-    pub(super) call: Option<RequestId>,
+    pub(super) request: Option<RequestId>,
     /// `None` in all but the last part of a batch that is split into several commits.
     pub(super) totals: Option<Totals>,
     /// All dots that the batch removed, whether an event names them or not.
@@ -153,65 +153,65 @@ pub(super) struct Committed {
     pub(super) records: Vec<(Dot, Dots)>,
 }
 
-/// Decodes a commit and passes each of its batches to `take`.
-pub(super) fn decode(payload: &[u8], mut take: impl FnMut(Committed)) -> Result<(), WireError> {
-    let mut from = Reader::new(payload);
-    while !from.is_empty() {
-        let mut committed = Committed::default();
-        for _ in 0..from.length("authors", usize::MAX)? {
-            let Dot { author, n } = read_dot(&mut from)?;
-            committed.vector.push((author, n));
+/// Decodes a commit and passes each of its batches to `on_batch`.
+pub(super) fn decode(payload: &[u8], mut on_batch: impl FnMut(DecodedBatch)) -> Result<(), WireError> {
+    let mut reader = Reader::new(payload);
+    while !reader.is_empty() {
+        let mut batch = DecodedBatch::default();
+        for _ in 0..reader.length("authors", usize::MAX)? {
+            let Dot { author, n } = read_dot(&mut reader)?;
+            batch.vector.push((author, n));
         }
-        let tips = read_dots(&mut from)?;
-        let flags = from.byte()?;
-        if flags & !(CALL | TOTALS | HASHES | FORKS | OWN_AUTHORS) != 0 {
+        let tips = read_dots(&mut reader)?;
+        let flags = reader.byte()?;
+        if flags & !(REQUEST | TOTALS | HASHES | FORKS | OWN_AUTHORS) != 0 {
             return Err(WireError::OutOfRange("flags of a commit"));
         }
-        if flags & CALL != 0 {
-            let caller = ClientId(u64::from_le_bytes(from.array()?));
-            let n = from.varint()?;
-            committed.call = Some(RequestId { caller, n });
+        if flags & REQUEST != 0 {
+            let client = ClientId(u64::from_le_bytes(reader.array()?));
+            let n = reader.varint()?;
+            batch.request = Some(RequestId { client, n });
         }
         if flags & TOTALS != 0 {
-            committed.totals = Some(read_totals(&mut from)?);
+            batch.totals = Some(read_totals(&mut reader)?);
         }
         if flags & HASHES != 0 {
-            committed.frontier = read_hashes(tips, &mut from)?;
+            batch.frontier = read_hashes(tips, &mut reader)?;
         } else if !tips.is_empty() {
             return Err(WireError::OutOfRange("frontier without hashes"));
         }
         if flags & FORKS != 0 {
-            committed.forks = read_forks(&mut from)?;
+            batch.forks = read_forks(&mut reader)?;
         }
         if flags & OWN_AUTHORS != 0 {
-            committed.own_authors = read_own_authors(&mut from)?;
+            batch.own_authors = read_own_authors(&mut reader)?;
         }
         // Collect the items one by one instead of reserving memory for the count: each takes bytes,
         // so the end of the record limits them.
-        for _ in 0..from.length("removed dots", usize::MAX)? {
-            committed.removed.insert(read_dot(&mut from)?);
+        for _ in 0..reader.length("removed dots", usize::MAX)? {
+            batch.removed.insert(read_dot(&mut reader)?);
         }
-        let events = from.length("events", usize::MAX)?;
-        reader().read(
-            from.take(events)?,
+        let events = reader.length("events", usize::MAX)?;
+        event_reader().read(
+            reader.take(events)?,
             |_| None,
             |event| {
                 match event {
                     EventRecord::Live(mut entry) => {
                         entry.deferred |= is_missing(&entry.value);
-                        committed.removed.extend(entry.removes.iter().copied());
-                        committed.entries.push(entry);
+                        batch.removed.extend(entry.removes.iter().copied());
+                        batch.entries.push(entry);
                     }
                     EventRecord::Dead { dot, removes } => {
-                        committed.removed.extend(removes.iter().copied());
-                        committed.records.push((dot, removes));
+                        batch.removed.extend(removes.iter().copied());
+                        batch.records.push((dot, removes));
                     }
                     EventRecord::Forgotten { .. } => return Err(WireError::OutOfRange("forgotten event in a commit")),
                 }
                 Ok(())
             },
         )?;
-        take(committed);
+        on_batch(batch);
     }
     Ok(())
 }

@@ -21,7 +21,7 @@ pub enum DiskError {
     /// A record differs from the one that was written under its key.
     Damaged {
         /// The kind of the record.
-        what: &'static str,
+        kind: &'static str,
         /// The decoding error. `None` if the checksum is wrong.
         error: Option<WireError>,
     },
@@ -43,11 +43,11 @@ impl fmt::Display for DiskError {
             Self::StateMissing => write!(f, "the state record is missing"),
             Self::MembershipMissing => write!(f, "the membership record is missing"),
             Self::Key => write!(f, "there is a record with an unknown key"),
-            Self::Damaged { what, error: None } => write!(f, "a {what} record is damaged"),
+            Self::Damaged { kind, error: None } => write!(f, "a {kind} record is damaged"),
             Self::Damaged {
-                what,
+                kind,
                 error: Some(error),
-            } => write!(f, "a {what} record is damaged: {error}"),
+            } => write!(f, "a {kind} record is damaged: {error}"),
             Self::PageMissing(first) => write!(f, "the page that begins at key \"{first}\" is missing"),
             Self::CommitMissing(number) => write!(f, "commit {number} is missing"),
         }

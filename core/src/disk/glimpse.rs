@@ -29,7 +29,7 @@ pub enum PointRead {
     /// The value, or `None` if the key has none.
     Value(Option<Value>),
     /// The value has a record of its own, or is lost.
-    Away(ValueRef),
+    Evicted(ValueRef),
 }
 
 impl PointReader {
@@ -43,17 +43,17 @@ impl PointReader {
 
     /// Returns the key under which to look for the page of `key`. The page is the last record at or
     /// before it, if that record is a page.
-    pub fn place(key: &str) -> Vec<u8> {
+    pub fn page_key(key: &str) -> Vec<u8> {
         RecordKey::Page(key).bytes()
     }
 
-    /// Returns the value of a key, given the record that was found for [`Self::place`].
+    /// Returns the value of a key, given the record that was found for [`Self::page_key`].
     ///
     /// # Errors
     /// If the record is damaged, or the page of the key is missing.
     pub fn read(&self, key: &str, found: Option<(&[u8], &[u8])>) -> Result<PointRead, DiskError> {
         let mut entries = match found {
-            Some((place, record)) => self.on_page(key, place, record)?,
+            Some((record_key, record)) => self.page_entries(key, record_key, record)?,
             None => Vec::new(),
         };
         // Add the entries of the journal. If an entry is in both, its value may have arrived after
@@ -72,21 +72,21 @@ impl PointReader {
         edit.finish(Origin::Remote);
         Ok(match store.winner(key) {
             None => PointRead::Value(None),
-            Some((dot, body)) => match ValueRef::of(dot, &Key::from(key), body) {
-                Some(absent) => PointRead::Away(absent),
-                None => PointRead::Value(body.here().cloned()),
+            Some((dot, value)) => match ValueRef::of(dot, &Key::from(key), value) {
+                Some(evicted) => PointRead::Evicted(evicted),
+                None => PointRead::Value(value.loaded().cloned()),
             },
         })
     }
 
     /// Returns the entries of a key in its page, without those that the journal removed.
-    fn on_page(&self, key: &str, place: &[u8], record: &[u8]) -> Result<Vec<Entry>, DiskError> {
-        let RecordKey::Page(first) = RecordKey::parse(place)? else {
+    fn page_entries(&self, key: &str, record_key: &[u8], record: &[u8]) -> Result<Vec<Entry>, DiskError> {
+        let RecordKey::Page(first) = RecordKey::parse(record_key)? else {
             return Ok(Vec::new());
         };
-        let what = RecordKey::Page(first);
-        let payload = unseal(place, record, what.what())?;
-        let (next, mut entries) = page::decode(payload).map_err(|error| what.damaged(error))?;
+        let page_key = RecordKey::Page(first);
+        let payload = unseal(record_key, record, page_key.name())?;
+        let (next, mut entries) = page::decode(payload).map_err(|error| page_key.damaged(error))?;
         if let Some(next) = next.filter(|next| next.as_str() <= key) {
             return Err(DiskError::PageMissing(next));
         }

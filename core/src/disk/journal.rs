@@ -4,7 +4,7 @@ use alloc::{collections::VecDeque, vec::Vec};
 
 use super::{
     Sizes,
-    record::{FIRST_COMMIT, Key, SUM_BYTES, Transaction},
+    record::{CHECKSUM_BYTES, FIRST_COMMIT, Key, Transaction},
 };
 
 /// The maximum number of fences that are kept. Each blocks one process that lost the disk and may
@@ -28,11 +28,11 @@ pub(super) struct Journal {
 impl Journal {
     /// Creates the journal of an empty disk.
     pub(super) fn new() -> Self {
-        Self::found(VecDeque::new(), FIRST_COMMIT, VecDeque::new())
+        Self::restore(VecDeque::new(), FIRST_COMMIT, VecDeque::new())
     }
 
     /// Creates the journal with these commits, given by number and length in bytes, and fences.
-    pub(super) fn found(commits: VecDeque<(u64, usize)>, next: u64, fences: VecDeque<u64>) -> Self {
+    pub(super) fn restore(commits: VecDeque<(u64, usize)>, next: u64, fences: VecDeque<u64>) -> Self {
         Self {
             bytes: commits.iter().map(|(_, length)| length).sum(),
             commits,
@@ -58,7 +58,7 @@ impl Journal {
 
     /// Appends a sealed commit.
     pub(super) fn append(&mut self, record: Vec<u8>, transaction: &mut Transaction) {
-        let length = record.len() - SUM_BYTES;
+        let length = record.len() - CHECKSUM_BYTES;
         self.commits.push_back((self.next, length));
         self.bytes += length;
         self.grown_bytes += length;
@@ -81,19 +81,19 @@ impl Journal {
     }
 
     /// Notes that pages were written.
-    pub(super) fn note_checkpoint(&mut self) {
+    pub(super) fn on_checkpoint(&mut self) {
         self.grown_bytes = 0;
     }
 
     /// Cuts the journal before the commit with the number `needed`. Returns whether it did.
     pub(super) fn cut(&mut self, needed: u64, transaction: &mut Transaction) -> bool {
-        let superfluous = self.commits.iter().take_while(|(number, _)| *number < needed).count();
+        let obsolete = self.commits.iter().take_while(|(number, _)| *number < needed).count();
         // Each cut writes the version vector and a segment of the ring. It is worth that if it
         // removes half of the journal.
-        if superfluous == 0 || superfluous * 2 < self.commits.len() {
+        if obsolete == 0 || obsolete * 2 < self.commits.len() {
             return false;
         }
-        for (number, length) in self.commits.drain(..superfluous) {
+        for (number, length) in self.commits.drain(..obsolete) {
             self.bytes -= length;
             // An empty commit is a fence and stays on the disk.
             if length == 0 {

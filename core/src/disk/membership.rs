@@ -56,7 +56,7 @@ impl StoredMembership {
     pub fn read([state, last]: [Option<(&[u8], &[u8])>; 2]) -> Result<Self, DiskError> {
         if let Some((key, record)) = state {
             // Reject a newer format with its number, before anything else is read.
-            State::format(unseal(key, record, Key::State.what())?)?;
+            State::strip_format(unseal(key, record, Key::State.name())?)?;
         }
         match last {
             Some((key, record)) if key == Key::Membership.bytes() => Membership::read(record).map(Self::Member),
@@ -69,13 +69,16 @@ impl StoredMembership {
 impl Membership {
     /// Returns a transaction that writes the record if there is none. It fails if another process
     /// has written one meanwhile.
-    pub fn keep(&self) -> Transaction {
+    pub fn insert(&self) -> Transaction {
         let guard = Some(Key::Membership.bytes());
-        Transaction { guard, ..self.renew() }
+        Transaction {
+            guard,
+            ..self.replace()
+        }
     }
 
     /// Returns a transaction that writes the record in place of an existing one.
-    pub fn renew(&self) -> Transaction {
+    pub fn replace(&self) -> Transaction {
         let mut payload = Vec::from(*self.secret.bytes());
         payload.extend(self.replica.0);
         payload.varint(self.relays.len() as u64);
@@ -88,20 +91,20 @@ impl Membership {
     }
 
     fn read(record: &[u8]) -> Result<Self, DiskError> {
-        let payload = unseal(&Key::Membership.bytes(), record, Key::Membership.what())?;
+        let payload = unseal(&Key::Membership.bytes(), record, Key::Membership.name())?;
         Self::decode(payload).map_err(|error| Key::Membership.damaged(error))
     }
 
     fn decode(payload: &[u8]) -> Result<Self, WireError> {
-        let mut from = Reader::new(payload);
-        let secret = Secret::new(from.array()?);
-        let replica = ReplicaId(from.array()?);
+        let mut reader = Reader::new(payload);
+        let secret = Secret::new(reader.array()?);
+        let replica = ReplicaId(reader.array()?);
         // Collect the relays one by one instead of reserving memory for the count: each takes
         // bytes, so the end of the record limits them.
-        let count = from.length("relays", usize::MAX)?;
-        let relays: Result<_, _> = (0..count).map(|_| Ok(from.text(usize::MAX)?.into())).collect();
+        let count = reader.length("relays", usize::MAX)?;
+        let relays: Result<_, _> = (0..count).map(|_| Ok(reader.text(usize::MAX)?.into())).collect();
         let relays = relays?;
-        from.finish()?;
+        reader.finish()?;
         Ok(Self {
             secret,
             replica,
@@ -134,10 +137,10 @@ mod tests {
         let mut records = OrderedMap::new();
         assert_eq!(read(&records), Ok(StoredMembership::New));
         let (first, second) = (membership(&["/dns4/a", ""]), membership(&[]));
-        assert!(first.keep().carry_out(&mut records));
-        assert!(!second.keep().carry_out(&mut records));
+        assert!(first.insert().apply(&mut records));
+        assert!(!second.insert().apply(&mut records));
         assert_eq!(read(&records), Ok(StoredMembership::Member(first)));
-        assert!(second.renew().carry_out(&mut records));
+        assert!(second.replace().apply(&mut records));
         assert_eq!(read(&records), Ok(StoredMembership::Member(second)));
     }
 
@@ -148,14 +151,14 @@ mod tests {
             let mut older = Transaction::default();
             older.put(Key::State, [format].into());
             let mut records = OrderedMap::new();
-            older.carry_out(&mut records);
+            older.apply(&mut records);
             assert_eq!(read(&records), expected);
         }
     }
 
     #[test]
     fn rejects_damaged_records() {
-        let transaction = membership(&["/dns4/relay.example.org"]).renew();
+        let transaction = membership(&["/dns4/relay.example.org"]).replace();
         let (key, record) = transaction.changes.into_iter().next().unwrap();
         let record = record.unwrap();
         for at in 0..record.len() {

@@ -28,7 +28,7 @@
 //! taken the disk over, the former one must not write any more. Therefore commits are numbered
 //! without gaps, and a transaction is executed only if there is no record yet under the number of
 //! the next commit ([`Transaction::guard`]). The process that takes over uses this number up with a
-//! *fence*, an empty commit ([`Reading::fencing_transaction`]). All later transactions of the
+//! *fence*, an empty commit ([`DiskReader::fencing_transaction`]). All later transactions of the
 //! former process then fail. Fences stay on the disk when the journal is cut.
 //!
 //! # Pages
@@ -36,13 +36,13 @@
 //! Pages are sorted by key, not by dot. An overwrite then changes one page and leaves no gap in
 //! another, and a key or a range can be read without the other pages. Before a dirty page is
 //! written, those of its values that were evicted from memory are read again
-//! ([`StoragePlanner::wants`]).
+//! ([`StoragePlanner::take_loads`]).
 //!
 //! # Modules
 //!
-//! [`StoragePlanner`] decides which records to write, and when. [`Reading`] reads all records when
-//! a store is opened, and a [`PointReader`] reads single keys before that is done. None of them
-//! does I/O. [`Export`] writes the same records into one file.
+//! [`StoragePlanner`] decides which records to write, and when. [`DiskReader`] reads all records
+//! when a store is opened, and a [`PointReader`] reads single keys before that is done. None of
+//! them does I/O. [`Export`] writes the same records into one file.
 //!
 //! Events are encoded as in a session (`wire::events`), but with another limit for inline values:
 //! [`INLINE_BYTES_MAX`]. Numbers in keys are big-endian, so that the keys sort by number.
@@ -63,13 +63,13 @@ mod state;
 mod waiting;
 mod writing;
 
-pub use backup::{BackupError, Export, Import, Record};
+pub use backup::{Export, Import, Record, SnapshotError};
 pub use error::DiskError;
 pub use glimpse::{PointRead, PointReader};
 pub use membership::{Membership, StoredMembership};
 pub use place::values;
-pub use reading::{DiskEntry, Kept, Reading};
-pub use record::{Fate, Transaction};
+pub use reading::{DiskContents, DiskEntry, DiskReader};
+pub use record::{Outcome, Transaction};
 pub use writing::{Maintenance, StoragePlanner};
 
 use crate::{cache::Limits, causality::StoredValue};
@@ -94,7 +94,7 @@ pub struct Sizes {
     /// Beyond this length in bytes, the journal is checkpointed whenever no write is waiting. Its
     /// commits have to be applied at each opening, which takes some ten milliseconds for this
     /// length.
-    pub journal_bytes_long: usize,
+    pub journal_bytes_soft_max: usize,
     /// The maximum number of bytes of pages in one transaction, once the journal has outgrown its
     /// limit.
     pub checkpoint_bytes_max: usize,
@@ -107,13 +107,13 @@ pub struct Sizes {
 impl Sizes {
     /// Returns the sizes for a store with these limits on values in memory. Values that only the
     /// journal has cannot be evicted, so the journal is limited to a fraction of that memory.
-    pub fn within(values: &Limits) -> Self {
-        let all = Self::default();
+    pub fn for_limits(values: &Limits) -> Self {
+        let defaults = Self::default();
         let bytes = usize::try_from(values.max_bytes()).unwrap_or(usize::MAX);
         Self {
-            journal_bytes_long: all.journal_bytes_long.min(bytes / 16),
-            journal_bytes_max: all.journal_bytes_max.min(bytes / 8),
-            ..all
+            journal_bytes_soft_max: defaults.journal_bytes_soft_max.min(bytes / 16),
+            journal_bytes_max: defaults.journal_bytes_max.min(bytes / 8),
+            ..defaults
         }
     }
 }
@@ -127,7 +127,7 @@ impl Default for Sizes {
             prepared_bytes: 1024 * 1024,
             checkpoint_bytes: 128 * 1024,
             checkpoint_bytes_max: 4 * 1024 * 1024,
-            journal_bytes_long: 512 * 1024,
+            journal_bytes_soft_max: 512 * 1024,
             journal_bytes_max: 4 * 1024 * 1024,
         }
     }
@@ -144,5 +144,5 @@ pub const INLINE_BYTES_MAX: usize = 4 * 1024;
 /// Returns whether a value belongs into the commit or page of its entry, but is not in memory. If
 /// it cannot be read, it must be fetched from a peer, like a deferred one.
 fn is_missing(value: &StoredValue) -> bool {
-    value.here().is_none() && value.len() <= INLINE_BYTES_MAX
+    value.loaded().is_none() && value.len() <= INLINE_BYTES_MAX
 }

@@ -32,7 +32,7 @@ pub(super) fn weight(entry: &EntryRef<'_>) -> usize {
 }
 
 pub(super) fn encode<'a>(next: Option<&str>, entries: impl Iterator<Item = EntryRef<'a>>) -> Vec<u8> {
-    let (mut writer, mut out) = (commit::writer(), Vec::new());
+    let (mut writer, mut out) = (commit::event_writer(), Vec::new());
     let next = next.unwrap_or_default();
     out.varint(next.len() as u64);
     out.put(next.as_bytes());
@@ -45,10 +45,10 @@ pub(super) fn encode<'a>(next: Option<&str>, entries: impl Iterator<Item = Entry
 
 /// Returns the first key of the next page, and the entries.
 pub(super) fn decode(payload: &[u8]) -> Result<(Option<Key>, Vec<Entry>), WireError> {
-    let (mut from, mut entries) = (Reader::new(payload), Vec::new());
-    let next = from.length("key", KEY_BYTES_MAX)?;
-    let next = core::str::from_utf8(from.take(next)?).map_err(|_| WireError::NotUtf8)?;
-    let take = |event| match event {
+    let (mut reader, mut entries) = (Reader::new(payload), Vec::new());
+    let next = reader.length("key", KEY_BYTES_MAX)?;
+    let next = core::str::from_utf8(reader.take(next)?).map_err(|_| WireError::NotUtf8)?;
+    let on_event = |event| match event {
         EventRecord::Live(mut entry) => {
             entry.deferred |= is_missing(&entry.value);
             entries.push(entry);
@@ -56,6 +56,6 @@ pub(super) fn decode(payload: &[u8]) -> Result<(Option<Key>, Vec<Entry>), WireEr
         }
         EventRecord::Dead { .. } | EventRecord::Forgotten { .. } => Err(WireError::OutOfRange("dead event in a page")),
     };
-    commit::reader().read(from.rest(), |_| None, take)?;
+    commit::event_reader().read(reader.rest(), |_| None, on_event)?;
     Ok(((!next.is_empty()).then(|| Key::from(next)), entries))
 }

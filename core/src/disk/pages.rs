@@ -22,23 +22,21 @@ pub(super) struct Pages {
     /// The pages by their first key. The value is the first commit that changed a page since the
     /// page was written, or `None` if the page is clean. The first page has the empty key. It is
     /// the only page that may have no record yet.
-    all: OrderedMap<Key, Option<u64>>,
+    by_first_key: OrderedMap<Key, Option<u64>>,
     /// The dirty pages, sorted by the first commit that changed them.
     dirty: OrderedSet<(u64, Key)>,
     /// Values of dirty pages that are not in memory and have to be read before the pages can be
     /// written.
-    wanted: Vec<ValueRef>,
-    /// Whether these values are being read.
-    is_reading: bool,
-    /// The values that were read.
-    read: OrderedMap<Dot, StoredValue>,
+    pending_loads: Vec<ValueRef>,
+    is_loading: bool,
+    loaded: OrderedMap<Dot, StoredValue>,
 }
 
 /// Dirty pages that are being written with one transaction.
 struct Checkpoint<'a> {
     store: &'a Store,
     /// Values that are not in memory, and were read for this checkpoint.
-    read: &'a OrderedMap<Dot, StoredValue>,
+    loaded: &'a OrderedMap<Dot, StoredValue>,
     /// How many bytes of pages to write.
     budget: Budget,
     transaction: &'a mut Transaction,
@@ -48,26 +46,26 @@ struct Checkpoint<'a> {
 
 impl Pages {
     /// Creates the pages with these first keys, all of them clean.
-    pub(super) fn new(firsts: Vec<Key>, sizes: Sizes) -> Self {
-        let firsts = [Key::new()].into_iter().chain(firsts);
+    pub(super) fn new(first_keys: Vec<Key>, sizes: Sizes) -> Self {
+        let first_keys = [Key::new()].into_iter().chain(first_keys);
         Self {
             sizes,
-            all: firsts.map(|first| (first, None)).collect(),
+            by_first_key: first_keys.map(|first| (first, None)).collect(),
             dirty: OrderedSet::new(),
-            wanted: Vec::new(),
-            is_reading: false,
-            read: OrderedMap::new(),
+            pending_loads: Vec::new(),
+            is_loading: false,
+            loaded: OrderedMap::new(),
         }
     }
 
     /// Marks the page of a key as dirty since this commit, unless it is dirty already.
     pub(super) fn mark_dirty(&mut self, key: &Key, commit: u64) {
-        let page = self.all.range::<Key>(..=key).next_back();
+        let page = self.by_first_key.range::<Key>(..=key).next_back();
         let (first, since) = page.expect("the first page has the empty key");
         if since.is_none() {
             let first = first.clone();
             self.dirty.insert((commit, first.clone()));
-            self.all.insert(first, Some(commit));
+            self.by_first_key.insert(first, Some(commit));
         }
     }
 
@@ -82,21 +80,21 @@ impl Pages {
     }
 
     /// Returns the values that must be read before dirty pages can be written.
-    pub(super) fn wants(&mut self) -> Vec<ValueRef> {
-        mem::take(&mut self.wanted)
+    pub(super) fn take_loads(&mut self) -> Vec<ValueRef> {
+        mem::take(&mut self.pending_loads)
     }
 
     /// Returns whether such values are being read. Until [`Self::supply`], no page can be written.
-    pub(super) fn is_reading(&self) -> bool {
-        self.is_reading
+    pub(super) fn is_loading(&self) -> bool {
+        self.is_loading
     }
 
     /// Takes the values that were read, with `None` for those that could not be read.
     pub(super) fn supply(&mut self, values: impl IntoIterator<Item = (ValueRef, Option<Value>)>) {
-        self.is_reading = false;
-        self.read.extend(values.into_iter().map(|(absent, value)| {
-            let value = value.map_or_else(|| StoredValue::Evicted(absent.print.into()), StoredValue::from);
-            (absent.dot, value)
+        self.is_loading = false;
+        self.loaded.extend(values.into_iter().map(|(evicted, value)| {
+            let value = value.map_or_else(|| StoredValue::Evicted(evicted.content_id.into()), StoredValue::from);
+            (evicted.dot, value)
         }));
     }
 
@@ -110,10 +108,10 @@ impl Pages {
         transaction: &mut Transaction,
         persisted: &mut Vec<Dot>,
     ) -> bool {
-        let read = mem::take(&mut self.read);
+        let loaded = mem::take(&mut self.loaded);
         let mut checkpoint = Checkpoint {
             store,
-            read: &read,
+            loaded: &loaded,
             budget: Budget::of(bytes),
             transaction,
             persisted,
@@ -125,14 +123,14 @@ impl Pages {
         {
             is_readable = self.write_page(first, since, &mut checkpoint);
         }
-        let is_written = checkpoint.budget.left() < bytes;
+        let is_written = checkpoint.budget.remaining() < bytes;
         if !is_written {
             // Keep the values that were read, because others may be evicted while the rest is read.
-            self.read = read;
+            self.loaded = loaded;
         }
         if !is_readable {
-            self.wanted = self.lacking(store, Budget::of(bytes));
-            self.is_reading = true;
+            self.pending_loads = self.values_to_load(store, Budget::of(bytes));
+            self.is_loading = true;
         }
         is_written
     }
@@ -144,19 +142,19 @@ impl Pages {
     /// page that belong to the keys of later pages, so the rest of the page can follow in other
     /// transactions.
     fn write_page(&mut self, first: Key, since: u64, checkpoint: &mut Checkpoint<'_>) -> bool {
-        let Checkpoint { store, read, .. } = *checkpoint;
+        let Checkpoint { store, loaded, .. } = *checkpoint;
         let mut chunk = Chunk::default();
         // The page may hold a whole store that was just joined. So each call looks only at the
         // entries that it writes.
         for entry in self.entries(&first, store, true) {
-            if is_lacking(&entry, read) {
+            if needs_load(&entry, loaded) {
                 self.dirty.insert((since, first));
                 return false;
             }
-            let entry = whole(entry, read);
+            let entry = with_value(entry, loaded);
             if !chunk.has_room(&entry, &self.sizes) {
                 let tail = chunk.split_off_tail();
-                checkpoint.budget.take(tail.bytes);
+                checkpoint.budget.spend(tail.bytes);
                 self.put(tail.first_key(), &tail, checkpoint);
                 if checkpoint.budget.is_spent() {
                     // The rest of the page has not been written, so it stays dirty since the same
@@ -167,21 +165,21 @@ impl Pages {
             }
             chunk.push(entry);
         }
-        checkpoint.budget.take(chunk.bytes.max(1));
+        checkpoint.budget.spend(chunk.bytes.max(1));
         // Join the small pages that follow.
-        while let Some(next) = self.after(&first).filter(|_| !checkpoint.budget.is_spent()) {
+        while let Some(next) = self.next_first_key(&first).filter(|_| !checkpoint.budget.is_spent()) {
             let mut joined = chunk.clone();
             let mut fits = |entry| {
                 let fits = joined.entries.len() < self.sizes.page_entries / 2
                     && joined.has_room(&entry, &self.sizes)
-                    && !is_lacking(&entry, read);
-                joined.push(whole(entry, read));
+                    && !needs_load(&entry, loaded);
+                joined.push(with_value(entry, loaded));
                 fits
             };
             if !self.entries(&next, store, false).all(&mut fits) {
                 break;
             }
-            checkpoint.budget.take(joined.bytes.max(1));
+            checkpoint.budget.spend(joined.bytes.max(1));
             self.remove(&next, checkpoint.transaction);
             chunk = joined;
         }
@@ -190,43 +188,43 @@ impl Pages {
     }
 
     fn put(&mut self, first: Key, chunk: &Chunk<'_>, checkpoint: &mut Checkpoint<'_>) {
-        let next = self.after(&first);
-        let is_inline = |value: &StoredValue| value.here().is_some() && value.len() <= INLINE_BYTES_MAX;
+        let next = self.next_first_key(&first);
+        let is_inline = |value: &StoredValue| value.loaded().is_some() && value.len() <= INLINE_BYTES_MAX;
         let entries = chunk.entries.iter();
         let persisted = entries.filter(|entry| !entry.persisted && is_inline(entry.value));
         checkpoint.persisted.extend(persisted.map(|entry| entry.dot));
         let payload = page::encode(next.as_deref(), chunk.entries.iter().cloned());
         checkpoint.transaction.put(RecordKey::Page(&first), payload);
-        self.all.insert(first, None);
+        self.by_first_key.insert(first, None);
     }
 
     fn remove(&mut self, first: &Key, transaction: &mut Transaction) {
         transaction.delete(RecordKey::Page(first));
-        if let Some(since) = self.all.remove(first).flatten() {
+        if let Some(since) = self.by_first_key.remove(first).flatten() {
             self.dirty.remove(&(since, first.clone()));
         }
     }
 
     /// Returns the values that must be read before the next dirty pages can be written, for pages
     /// of about `budget` bytes.
-    fn lacking(&self, store: &Store, mut budget: Budget) -> Vec<ValueRef> {
-        let mut lacking = Vec::new();
-        if store.is_whole() {
-            return lacking;
+    fn values_to_load(&self, store: &Store, mut budget: Budget) -> Vec<ValueRef> {
+        let mut to_load = Vec::new();
+        if store.is_fully_loaded() {
+            return to_load;
         }
         // In the order in which `write_page` reads them.
         let pages = self.dirty.iter();
         for entry in pages.flat_map(|(_, first)| self.entries(first, store, true)) {
-            budget.take(page::weight(&entry));
-            if is_lacking(&entry, &self.read) {
-                lacking.extend(ValueRef::of(entry.dot, entry.key, entry.value));
+            budget.spend(page::weight(&entry));
+            if needs_load(&entry, &self.loaded) {
+                to_load.extend(ValueRef::of(entry.dot, entry.key, entry.value));
             }
             // At least one value, so that the next call gets further.
-            if budget.is_spent() && !lacking.is_empty() {
+            if budget.is_spent() && !to_load.is_empty() {
                 break;
             }
         }
-        lacking
+        to_load
     }
 
     /// Iterates over the live entries that belong to a page.
@@ -236,7 +234,7 @@ impl Pages {
         store: &'a Store,
         reverse: bool,
     ) -> impl Iterator<Item = EntryRef<'a>> + use<'a> {
-        let end = self.after(first);
+        let end = self.next_first_key(first);
         store.entries(&Scan {
             gte: Some(first),
             lt: end.as_deref(),
@@ -246,24 +244,24 @@ impl Pages {
     }
 
     /// Returns the first key of the next page.
-    fn after(&self, first: &Key) -> Option<Key> {
-        let behind = (Bound::Excluded(first), Bound::Unbounded);
-        let next = self.all.range::<Key>(behind).next();
+    fn next_first_key(&self, first: &Key) -> Option<Key> {
+        let after = (Bound::Excluded(first), Bound::Unbounded);
+        let next = self.by_first_key.range::<Key>(after).next();
         next.map(|(next, _)| next.clone())
     }
 }
 
 /// Returns whether the page of an entry cannot be written yet, because the value of the entry has
 /// to be read first.
-fn is_lacking(entry: &EntryRef<'_>, read: &OrderedMap<Dot, StoredValue>) -> bool {
-    is_missing(entry.value) && !entry.deferred && !read.contains_key(&entry.dot)
+fn needs_load(entry: &EntryRef<'_>, loaded: &OrderedMap<Dot, StoredValue>) -> bool {
+    is_missing(entry.value) && !entry.deferred && !loaded.contains_key(&entry.dot)
 }
 
 /// Returns the entry with its value, if the value was read.
-fn whole<'a>(entry: EntryRef<'a>, read: &'a OrderedMap<Dot, StoredValue>) -> EntryRef<'a> {
+fn with_value<'a>(entry: EntryRef<'a>, loaded: &'a OrderedMap<Dot, StoredValue>) -> EntryRef<'a> {
     let value = match entry.value {
         StoredValue::Loaded(_) => entry.value,
-        StoredValue::Evicted(_) => read.get(&entry.dot).unwrap_or(entry.value),
+        StoredValue::Evicted(_) => loaded.get(&entry.dot).unwrap_or(entry.value),
     };
     EntryRef { value, ..entry }
 }
@@ -291,10 +289,13 @@ impl<'a> Chunk<'a> {
     /// Splits off the three quarters of the entries with the greatest keys. They become a page with
     /// some room; a full page would be split again by the next key.
     fn split_off_tail(&mut self) -> Self {
-        let all = self.entries.len();
-        let is_cut = |at: &usize| *at == all || self.entries[*at - 1].key != self.entries[*at].key;
-        let cut = (all * 3 / 4..=all).filter(|at| *at > 0).find(is_cut).unwrap_or(all);
-        let rest = self.entries.split_off(cut);
+        let len = self.entries.len();
+        let is_boundary = |at: &usize| *at == len || self.entries[*at - 1].key != self.entries[*at].key;
+        let boundary = (len * 3 / 4..=len)
+            .filter(|at| *at > 0)
+            .find(is_boundary)
+            .unwrap_or(len);
+        let rest = self.entries.split_off(boundary);
         let mut tail = mem::take(self);
         for entry in rest {
             tail.bytes -= page::weight(&entry);

@@ -32,19 +32,19 @@ impl ValueRef {
     ///
     /// # Errors
     /// If the record is damaged.
-    pub fn read(&self, (place, record): (&[u8], &[u8])) -> Result<Option<Value>, DiskError> {
-        let mut values = values(place, record)?.into_iter();
+    pub fn read(&self, (record_key, record): (&[u8], &[u8])) -> Result<Option<Value>, DiskError> {
+        let mut values = values(record_key, record)?.into_iter();
         let value = values.find_map(|(dot, value)| (dot == self.dot).then_some(value));
-        Ok(value.and_then(|value| self.checked(value)))
+        Ok(value.and_then(|value| self.verify(value)))
     }
 
     /// Returns the value if it has the expected hash and length.
-    pub fn checked(&self, value: Value) -> Option<Value> {
-        (ContentId::of(&value) == self.print).then_some(value)
+    pub fn verify(&self, value: Value) -> Option<Value> {
+        (ContentId::of(&value) == self.content_id).then_some(value)
     }
 
     fn is_large(&self) -> bool {
-        self.print.length as usize > INLINE_BYTES_MAX
+        self.content_id.length as usize > INLINE_BYTES_MAX
     }
 }
 
@@ -52,20 +52,20 @@ impl ValueRef {
 ///
 /// # Errors
 /// If the record is damaged.
-pub fn values(place: &[u8], record: &[u8]) -> Result<Vec<(Dot, Value)>, DiskError> {
-    let key = RecordKey::parse(place)?;
-    let payload = unseal(place, record, key.what())?;
+pub fn values(record_key: &[u8], record: &[u8]) -> Result<Vec<(Dot, Value)>, DiskError> {
+    let key = RecordKey::parse(record_key)?;
+    let payload = unseal(record_key, record, key.name())?;
     match key {
         RecordKey::Page(_) => {
             let (_, entries) = page::decode(payload).map_err(|error| key.damaged(error))?;
-            Ok(entries.into_iter().filter_map(value).collect())
+            Ok(entries.into_iter().filter_map(loaded_value).collect())
         }
         RecordKey::Body(dot) => Ok(Vec::from([(dot, Value::from(payload))])),
         _ => Ok(Vec::new()),
     }
 }
 
-fn value(entry: Entry) -> Option<(Dot, Value)> {
+fn loaded_value(entry: Entry) -> Option<(Dot, Value)> {
     match entry.value {
         StoredValue::Loaded(value) => Some((entry.dot, value)),
         StoredValue::Evicted(_) => None,

@@ -8,31 +8,31 @@ use super::{
     record::{FIRST_COMMIT, Key as RecordKey, Transaction, unseal},
     ring,
     state::State,
-    writing::Found,
+    writing::Layout,
 };
 use crate::{
     causality::{Dots, Entry, Equivocation, Frontier, Key, Value, VersionVector},
     id::{Dot, StoreId},
     ordered::{OrderedMap, OrderedSet},
-    store::{Calls, OwnAuthors, Totals},
+    store::{IdempotencyLog, OwnAuthors, Totals},
 };
 
 /// Reads the records of a disk in the order of their keys, and collects the parts of the replica.
 /// Once all commits are read, the entries can be taken as they arrive. Collecting all of them first
 /// would take twice the memory of the store.
 #[derive(Debug)]
-pub struct Reading {
+pub struct DiskReader {
     store: StoreId,
     sizes: Sizes,
     /// The state record, without the parts that the journal continues: version vector, frontier,
     /// equivocations, own authors and the idempotency log. Those are in fields of their own.
     state: Option<State>,
-    found: Found,
+    layout: Layout,
     vector: VersionVector,
     frontier: Frontier,
     forks: Vec<Equivocation>,
     own_authors: OwnAuthors,
-    calls: Calls,
+    idempotency_log: IdempotencyLog,
     /// The events that the journal removed.
     removed: OrderedSet<Dot>,
     /// The entries that the journal added and did not remove again. If an entry is in a page as
@@ -58,7 +58,7 @@ pub struct Reading {
     past_pages: bool,
     /// The errors that were skipped, when rescuing a damaged disk. `None` if an error ends the
     /// reading.
-    left_out: Option<Vec<DiskError>>,
+    skipped: Option<Vec<DiskError>>,
 }
 
 /// An entry as it was read from a disk. A large value is not loaded with it.
@@ -68,12 +68,12 @@ pub struct DiskEntry {
     pub entry: Entry,
     /// Whether its value can be read from the disk again: it is in a page or has a record of its
     /// own, and is not in the journal alone.
-    pub kept: bool,
+    pub persisted: bool,
 }
 
 /// The parts of a replica, as they were read from a disk.
 #[derive(Debug)]
-pub struct Kept {
+pub struct DiskContents {
     /// The version vector: per author, the highest event applied.
     pub vector: VersionVector,
     /// The frontier: the applied transactions that no other applied transaction depends on.
@@ -83,30 +83,30 @@ pub struct Kept {
     /// The authors under which the replica has written.
     pub own_authors: OwnAuthors,
     /// The idempotency log.
-    pub calls: Calls,
+    pub idempotency_log: IdempotencyLog,
     /// The entries that were not taken before.
     pub entries: Vec<DiskEntry>,
     /// Records of removals: the dots that recently dead events had removed, the oldest first.
     pub records: Vec<(Dot, Dots)>,
     /// The errors that were skipped on a damaged disk and not taken yet.
-    pub left_out: Vec<DiskError>,
+    pub skipped: Vec<DiskError>,
     /// The planner of the next transactions.
-    pub disk: StoragePlanner,
+    pub planner: StoragePlanner,
 }
 
-impl Reading {
+impl DiskReader {
     /// Creates a reader for the disk of a store.
     pub fn new(store: StoreId, sizes: Sizes) -> Self {
         Self {
             store,
             sizes,
             state: None,
-            found: Found::default(),
+            layout: Layout::default(),
             vector: VersionVector::new(),
             frontier: Frontier::default(),
             forks: Vec::new(),
             own_authors: OwnAuthors::default(),
-            calls: Calls::default(),
+            idempotency_log: IdempotencyLog::default(),
             removed: OrderedSet::new(),
             added: OrderedMap::new(),
             totals: None,
@@ -117,30 +117,30 @@ impl Reading {
             next_page: None,
             past_commits: false,
             past_pages: false,
-            left_out: None,
+            skipped: None,
         }
     }
 
-    /// Creates a reader that rescues the readable records of a damaged disk: [`Self::take`] skips
+    /// Creates a reader that rescues the readable records of a damaged disk: [`Self::push`] skips
     /// the others. The result must not be treated as the complete contents of the store.
-    pub fn of_damaged(store: StoreId) -> Self {
+    pub fn lenient(store: StoreId) -> Self {
         Self {
-            left_out: Some(Vec::new()),
+            skipped: Some(Vec::new()),
             ..Self::new(store, Sizes::default())
         }
     }
 
     /// Returns the errors that were skipped since the last call.
-    pub fn take_left_out(&mut self) -> Vec<DiskError> {
-        self.left_out.as_mut().map(mem::take).unwrap_or_default()
+    pub fn take_skipped(&mut self) -> Vec<DiskError> {
+        self.skipped.as_mut().map(mem::take).unwrap_or_default()
     }
 
     /// Handles a damaged or missing record: skips it when rescuing a damaged disk, and fails
     /// otherwise.
-    fn leave_out(&mut self, error: DiskError) -> Result<(), DiskError> {
-        match &mut self.left_out {
-            Some(left_out) => {
-                left_out.push(error);
+    fn skip_or_fail(&mut self, error: DiskError) -> Result<(), DiskError> {
+        match &mut self.skipped {
+            Some(skipped) => {
+                skipped.push(error);
                 Ok(())
             }
             None => Err(error),
@@ -151,41 +151,41 @@ impl Reading {
     ///
     /// # Errors
     /// If the record is damaged or one before it is missing. The disk then holds no valid replica.
-    pub fn take(&mut self, key: &[u8], record: &[u8]) -> Result<(), DiskError> {
+    pub fn push(&mut self, key: &[u8], record: &[u8]) -> Result<(), DiskError> {
         let parsed = match RecordKey::parse(key) {
             Ok(parsed) => parsed,
-            Err(error) => return self.leave_out(error),
+            Err(error) => return self.skip_or_fail(error),
         };
         let is_first = matches!(parsed, RecordKey::State | RecordKey::Membership);
         if !is_first && self.state.is_none() {
-            self.leave_out(DiskError::StateMissing)?;
-            self.state = Some(State::nothing(self.store));
+            self.skip_or_fail(DiskError::StateMissing)?;
+            self.state = Some(State::empty(self.store));
         }
         self.past_commits = !is_first && !matches!(parsed, RecordKey::Commit(_));
-        let taken = unseal(key, record, parsed.what()).and_then(|payload| self.take_payload(parsed, payload));
-        taken.or_else(|error| {
+        let result = unseal(key, record, parsed.name()).and_then(|payload| self.push_payload(parsed, payload));
+        result.or_else(|error| {
             match parsed {
                 // The first key of the damaged page still tells where the page before it ends.
                 RecordKey::Page(first) => {
                     self.close_page(Some(&Key::from(first)));
                     self.next_page = Some(None);
                 }
-                RecordKey::Commit(number) => self.found.journal.push((number, 0, Vec::new())),
+                RecordKey::Commit(number) => self.layout.journal.push((number, 0, Vec::new())),
                 _ => {}
             }
-            self.leave_out(error)
+            self.skip_or_fail(error)
         })
     }
 
-    fn take_payload(&mut self, parsed: RecordKey<'_>, payload: &[u8]) -> Result<(), DiskError> {
+    fn push_payload(&mut self, parsed: RecordKey<'_>, payload: &[u8]) -> Result<(), DiskError> {
         let damaged = |error| parsed.damaged(error);
         match parsed {
-            RecordKey::State => self.state(payload)?,
+            RecordKey::State => self.read_state(payload)?,
             // The membership record is read separately, before the others.
             RecordKey::Membership => {}
-            RecordKey::Commit(number) => self.commit(number, payload)?,
+            RecordKey::Commit(number) => self.read_commit(number, payload)?,
             RecordKey::Ring(number) => {
-                self.found.segments.push(number);
+                self.layout.segments.push(number);
                 let records = &mut self.records;
                 ring::decode(payload, |dot, removes| records.push_back((dot, removes))).map_err(damaged)?;
             }
@@ -218,7 +218,7 @@ impl Reading {
 
     /// Returns a reader for single keys. Call this once all commits are read, and before anything
     /// else is taken.
-    pub fn glimpse(&self) -> PointReader {
+    pub fn point_reader(&self) -> PointReader {
         PointReader::new(self.added.values(), self.removed.clone())
     }
 
@@ -257,7 +257,7 @@ impl Reading {
         let number = self.next_commit().unwrap_or(FIRST_COMMIT);
         let mut transaction = Transaction::default();
         if self.state.is_none() {
-            transaction.put(RecordKey::State, State::nothing(self.store).encode());
+            transaction.put(RecordKey::State, State::empty(self.store).encode());
         }
         transaction.guard = Some(RecordKey::Commit(number).bytes());
         transaction.put(RecordKey::Commit(number), Vec::new());
@@ -265,8 +265,8 @@ impl Reading {
     }
 
     fn next_commit(&self) -> Option<u64> {
-        let first = self.state.as_ref()?.first;
-        Some(self.found.journal.last().map_or(first, |(number, ..)| number + 1))
+        let first = self.state.as_ref()?.first_commit;
+        Some(self.layout.journal.last().map_or(first, |(number, ..)| number + 1))
     }
 
     /// Ends the pages, after which the entries that are only in the journal can be taken. Call this
@@ -278,9 +278,9 @@ impl Reading {
         if self.past_pages {
             return Ok(());
         }
-        let known = self.state.as_ref().map(|state| state.known);
-        if let Some(missing) = self.next_commit().filter(|next| Some(*next) < known) {
-            self.leave_out(DiskError::CommitMissing(missing))?;
+        let next_commit = self.state.as_ref().map(|state| state.next_commit);
+        if let Some(missing) = self.next_commit().filter(|next| Some(*next) < next_commit) {
+            self.skip_or_fail(DiskError::CommitMissing(missing))?;
         }
         self.expect_page(None)?;
         self.past_pages = true;
@@ -295,26 +295,26 @@ impl Reading {
     ///
     /// # Errors
     /// If records are missing.
-    pub fn finish(mut self) -> Result<Option<Kept>, DiskError> {
+    pub fn finish(mut self) -> Result<Option<DiskContents>, DiskError> {
         self.end_pages()?;
         let Some(next_commit) = self.next_commit() else {
             return Ok(None);
         };
-        self.found.next_commit = next_commit;
-        Ok(Some(Kept {
+        self.layout.next_commit = next_commit;
+        Ok(Some(DiskContents {
             vector: self.vector,
             frontier: self.frontier,
             forks: self.forks,
             own_authors: self.own_authors,
-            calls: self.calls,
+            idempotency_log: self.idempotency_log,
             entries: self.entries.into(),
             records: self.records.into(),
-            left_out: self.left_out.unwrap_or_default(),
-            disk: StoragePlanner::found(self.store, self.sizes, self.found),
+            skipped: self.skipped.unwrap_or_default(),
+            planner: StoragePlanner::restore(self.store, self.sizes, self.layout),
         }))
     }
 
-    fn state(&mut self, payload: &[u8]) -> Result<(), DiskError> {
+    fn read_state(&mut self, payload: &[u8]) -> Result<(), DiskError> {
         let mut state = State::decode(payload)?;
         if state.store != self.store {
             return Err(DiskError::Store(state.store));
@@ -323,47 +323,47 @@ impl Reading {
         self.frontier = mem::take(&mut state.frontier);
         self.forks = mem::take(&mut state.forks);
         self.own_authors = mem::take(&mut state.own_authors);
-        self.calls = mem::take(&mut state.calls);
+        self.idempotency_log = mem::take(&mut state.idempotency_log);
         self.totals = Some(state.totals);
         self.state = Some(state);
         Ok(())
     }
 
-    fn commit(&mut self, number: u64, payload: &[u8]) -> Result<(), DiskError> {
+    fn read_commit(&mut self, number: u64, payload: &[u8]) -> Result<(), DiskError> {
         let key = RecordKey::Commit(number);
         let expected = self.next_commit().unwrap_or(FIRST_COMMIT);
         // An empty commit before the beginning of the journal is a fence.
-        if payload.is_empty() && number < expected && self.found.journal.is_empty() {
-            self.found.fences.push_back(number);
+        if payload.is_empty() && number < expected && self.layout.journal.is_empty() {
+            self.layout.fences.push_back(number);
             return Ok(());
         }
         if number != expected {
-            self.leave_out(DiskError::CommitMissing(expected))?;
+            self.skip_or_fail(DiskError::CommitMissing(expected))?;
         }
         let mut keys = Vec::new();
-        commit::decode(payload, |committed| {
-            self.vector.raise(&committed.vector);
-            self.frontier = committed.frontier;
-            self.forks.extend(committed.forks);
-            self.own_authors.extend(committed.own_authors);
-            self.totals = committed.totals.or(self.totals);
-            if let Some(call) = committed.call {
-                self.calls.insert(call);
+        commit::decode(payload, |batch| {
+            self.vector.advance_all(&batch.vector);
+            self.frontier = batch.frontier;
+            self.forks.extend(batch.forks);
+            self.own_authors.extend(batch.own_authors);
+            self.totals = batch.totals.or(self.totals);
+            if let Some(request) = batch.request {
+                self.idempotency_log.insert(request);
             }
-            for entry in committed.entries {
+            for entry in batch.entries {
                 keys.push(entry.key.clone());
                 self.added.insert(entry.dot, entry);
             }
-            self.records.extend(committed.records);
-            for dot in &committed.removed {
+            self.records.extend(batch.records);
+            for dot in &batch.removed {
                 if let Some(entry) = self.added.remove(dot) {
-                    bury(entry, &mut self.records, &mut self.found.dead_bodies);
+                    record_removal(entry, &mut self.records, &mut self.layout.dead_bodies);
                 }
             }
-            self.removed.extend(committed.removed);
+            self.removed.extend(batch.removed);
         })
         .map_err(|error| key.damaged(error))?;
-        self.found.journal.push((number, payload.len(), keys));
+        self.layout.journal.push((number, payload.len(), keys));
         Ok(())
     }
 
@@ -380,30 +380,37 @@ impl Reading {
             let in_journal = self.added.remove(&entry.dot);
             if self.removed.contains(&entry.dot) {
                 // The commit that removed it is unknown, but the page is certainly outdated.
-                self.found.outdated.push(entry.key.clone());
-                bury(entry, &mut self.records, &mut self.found.dead_bodies);
-            } else if let Some(healed) = in_journal.filter(|healed| entry.deferred && !healed.deferred) {
+                self.layout.outdated.push(entry.key.clone());
+                record_removal(entry, &mut self.records, &mut self.layout.dead_bodies);
+            } else if let Some(restored) = in_journal.filter(|restored| entry.deferred && !restored.deferred) {
                 // The value arrived after the page was written.
-                self.add(healed, false);
+                self.add(restored, false);
             } else {
                 self.add(entry, true);
             }
         }
-        self.found.pages.push(first);
+        self.layout.pages.push(first);
     }
 
-    /// Checks that no page is missing before the page `found`, or before the end if that is `None`.
+    /// Checks that no page is missing before the page `layout`, or before the end if that is
+    /// `None`.
     fn expect_page(&mut self, found: Option<&Key>) -> Result<(), DiskError> {
         let expected = match &self.next_page {
             Some(next) => next.clone(),
             // As long as the journal has never been cut, it has all entries, and pages may be
             // missing from the first one on. Afterwards the first page must exist.
-            None if self.state.as_ref().is_none_or(|state| state.first == FIRST_COMMIT) => None,
+            None if self
+                .state
+                .as_ref()
+                .is_none_or(|state| state.first_commit == FIRST_COMMIT) =>
+            {
+                None
+            }
             None => Some(Key::new()),
         };
         match expected {
             Some(expected) if found.is_none_or(|found| *found > expected) => {
-                self.leave_out(DiskError::PageMissing(expected))
+                self.skip_or_fail(DiskError::PageMissing(expected))
             }
             _ => Ok(()),
         }
@@ -411,7 +418,7 @@ impl Reading {
 
     fn add(&mut self, entry: Entry, in_page: bool) {
         self.entries.push_back(DiskEntry {
-            kept: !entry.deferred && (in_page || entry.value.here().is_none()),
+            persisted: !entry.deferred && (in_page || entry.value.loaded().is_none()),
             entry,
         });
     }
@@ -419,9 +426,9 @@ impl Reading {
 
 /// Handles the removal of an entry: keeps the dots that its event had removed, and notes that the
 /// record of its large value must be deleted.
-fn bury(entry: Entry, records: &mut VecDeque<(Dot, Dots)>, dead_bodies: &mut Vec<Dot>) {
+fn record_removal(entry: Entry, records: &mut VecDeque<(Dot, Dots)>, dead_bodies: &mut Vec<Dot>) {
     records.push_back((entry.dot, entry.removes));
-    if entry.value.here().is_none() {
+    if entry.value.loaded().is_none() {
         dead_bodies.push(entry.dot);
     }
 }

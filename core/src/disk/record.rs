@@ -31,7 +31,7 @@ impl Transaction {
 
     /// Adds the changes of the next transaction. The guard of this one is enough, because the other
     /// was built to follow it.
-    pub fn join(&mut self, next: Self) {
+    pub fn merge(&mut self, next: Self) {
         self.changes.extend(next.changes);
     }
 
@@ -41,34 +41,34 @@ impl Transaction {
         self.changes.iter().map(bytes).sum()
     }
 
-    /// Returns the upper end of the range in which [`Self::fate`] needs the last record: the key of
-    /// the last possible commit.
-    pub fn last_commit() -> Vec<u8> {
+    /// Returns the upper end of the range in which [`Self::outcome`] needs the last record: the key
+    /// of the last possible commit.
+    pub fn last_commit_key() -> Vec<u8> {
         Key::Commit(u64::MAX).bytes()
     }
 
     /// Finds out whether the transaction was executed, if the storage did not report it. `last` is
-    /// the last record up to [`Self::last_commit`].
+    /// the last record up to [`Self::last_commit_key`].
     ///
     /// Checking whether there is a record under the guard's key would not be enough. Another
     /// process may have taken the disk over since, and may have cut this transaction's commits from
     /// the journal. The fence of that process stays on the disk.
-    pub fn fate(&self, last: Option<(&[u8], &[u8])>) -> Fate {
+    pub fn outcome(&self, last: Option<(&[u8], &[u8])>) -> Outcome {
         let Some((key, record)) = last.filter(|(key, _)| self.guard.as_deref().is_some_and(|guard| *key >= guard))
         else {
-            return Fate::Undone;
+            return Outcome::NotCommitted;
         };
         // No other process writes an equal record: a commit contains the dots of its events, and
         // each author belongs to one process.
         match self.changes.get(key) {
-            Some(Some(ours)) if ours == record => Fate::Done,
-            _ => Fate::Superseded,
+            Some(Some(ours)) if ours == record => Outcome::Committed,
+            _ => Outcome::Fenced,
         }
     }
 
     /// Executes the transaction on a map of records. Returns `false`, and changes nothing, if the
     /// guard forbids it.
-    pub fn carry_out(self, records: &mut OrderedMap<Vec<u8>, Vec<u8>>) -> bool {
+    pub fn apply(self, records: &mut OrderedMap<Vec<u8>, Vec<u8>>) -> bool {
         if self.guard.is_some_and(|guard| records.contains_key(&guard)) {
             return false;
         }
@@ -96,13 +96,13 @@ impl Transaction {
 
 /// The outcome of a transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Fate {
+pub enum Outcome {
     /// The transaction was executed.
-    Done,
+    Committed,
     /// The transaction was not executed and can be retried.
-    Undone,
+    NotCommitted,
     /// Another process has taken the replica over.
-    Superseded,
+    Fenced,
 }
 
 /// The key of a record, which says what the record contains.
@@ -165,7 +165,7 @@ impl<'a> Key<'a> {
         }
     }
 
-    pub(super) fn what(self) -> &'static str {
+    pub(super) fn name(self) -> &'static str {
         match self {
             Key::State => "state",
             Key::Membership => "membership",
@@ -178,7 +178,7 @@ impl<'a> Key<'a> {
 
     pub(super) fn damaged(self, error: WireError) -> DiskError {
         DiskError::Damaged {
-            what: self.what(),
+            kind: self.name(),
             error: Some(error),
         }
     }
@@ -187,32 +187,32 @@ impl<'a> Key<'a> {
 /// The length of a checksum, in bytes. It is the beginning of a BLAKE3 hash of key and payload, and
 /// detects records that are damaged or under the wrong key. It need not resist forgery: disks fail,
 /// but they do not forge.
-pub(super) const SUM_BYTES: usize = 8;
+pub(super) const CHECKSUM_BYTES: usize = 8;
 
-fn sum(key: &[u8], payload: &[u8]) -> [u8; SUM_BYTES] {
+fn checksum(key: &[u8], payload: &[u8]) -> [u8; CHECKSUM_BYTES] {
     let mut hasher = blake3::Hasher::new();
     hasher
         .update(&(key.len() as u64).to_le_bytes())
         .update(key)
         .update(payload);
-    let mut sum = [0; SUM_BYTES];
-    sum.copy_from_slice(&hasher.finalize().as_bytes()[..SUM_BYTES]);
-    sum
+    let mut checksum = [0; CHECKSUM_BYTES];
+    checksum.copy_from_slice(&hasher.finalize().as_bytes()[..CHECKSUM_BYTES]);
+    checksum
 }
 
 fn seal(key: &[u8], mut payload: Vec<u8>) -> Vec<u8> {
-    let sum = sum(key, &payload);
-    payload.extend(sum);
+    let checksum = checksum(key, &payload);
+    payload.extend(checksum);
     payload
 }
 
 /// Returns the payload of a record after checking its checksum.
-pub(super) fn unseal<'a>(key: &[u8], record: &'a [u8], what: &'static str) -> Result<&'a [u8], DiskError> {
+pub(super) fn unseal<'a>(key: &[u8], record: &'a [u8], kind: &'static str) -> Result<&'a [u8], DiskError> {
     record
         .split_last_chunk()
-        .filter(|(payload, found)| sum(key, payload) == **found)
+        .filter(|(payload, found)| checksum(key, payload) == **found)
         .map(|(payload, _)| payload)
-        .ok_or(DiskError::Damaged { what, error: None })
+        .ok_or(DiskError::Damaged { kind, error: None })
 }
 
 #[cfg(test)]
@@ -259,47 +259,47 @@ mod tests {
     }
 
     #[test]
-    fn the_last_commit_reveals_the_fate_of_a_transaction() {
+    fn the_last_commit_reveals_the_outcome_of_a_transaction() {
         let commit = |number: u64, payload: &[u8]| {
             let mut transaction = Transaction::default();
             transaction.put(Key::Commit(number), payload.to_vec());
             transaction.guard = Some(Key::Commit(number).bytes());
             transaction
         };
-        let fate = |transaction: &Transaction, records: &OrderedMap<Vec<u8>, Vec<u8>>| {
-            let last = records.range(..=Transaction::last_commit()).next_back();
-            transaction.fate(last.map(|(key, record)| (&key[..], &record[..])))
+        let outcome = |transaction: &Transaction, records: &OrderedMap<Vec<u8>, Vec<u8>>| {
+            let last = records.range(..=Transaction::last_commit_key()).next_back();
+            transaction.outcome(last.map(|(key, record)| (&key[..], &record[..])))
         };
         let mut records = OrderedMap::from([(Key::State.bytes(), Vec::new()), (Key::Page("").bytes(), Vec::new())]);
         let mut long = commit(7, b"first");
-        long.join(commit(8, b"second"));
-        let tidying = Transaction {
+        long.merge(commit(8, b"second"));
+        let maintenance = Transaction {
             guard: Some(Key::Commit(7).bytes()),
             ..Transaction::default()
         };
         for before in [None, Some(commit(6, b"before"))] {
             if let Some(before) = before {
-                assert!(before.carry_out(&mut records));
+                assert!(before.apply(&mut records));
             }
             assert_eq!(
-                (fate(&long, &records), fate(&tidying, &records)),
-                (Fate::Undone, Fate::Undone)
+                (outcome(&long, &records), outcome(&maintenance, &records)),
+                (Outcome::NotCommitted, Outcome::NotCommitted)
             );
         }
-        let mut seized = records.clone();
-        assert!(long.clone().carry_out(&mut records));
+        let mut fenced = records.clone();
+        assert!(long.clone().apply(&mut records));
         assert_eq!(
-            (fate(&long, &records), fate(&tidying, &records)),
-            (Fate::Done, Fate::Superseded)
+            (outcome(&long, &records), outcome(&maintenance, &records)),
+            (Outcome::Committed, Outcome::Fenced)
         );
         // Another process takes the disk over, before the transaction or after it, and cuts the
         // journal up to there.
-        assert!(commit(7, b"").carry_out(&mut seized));
-        assert_eq!(fate(&long, &seized), Fate::Superseded);
-        assert!(commit(9, b"").carry_out(&mut records));
+        assert!(commit(7, b"").apply(&mut fenced));
+        assert_eq!(outcome(&long, &fenced), Outcome::Fenced);
+        assert!(commit(9, b"").apply(&mut records));
         records.retain(|key, _| !matches!(Key::parse(key), Ok(Key::Commit(..=8))));
-        assert_eq!(fate(&long, &records), Fate::Superseded);
-        assert_eq!(fate(&Transaction::default(), &records), Fate::Undone);
+        assert_eq!(outcome(&long, &records), Outcome::Fenced);
+        assert_eq!(outcome(&Transaction::default(), &records), Outcome::NotCommitted);
     }
 
     #[test]
@@ -307,7 +307,7 @@ mod tests {
         let record = seal(&[1], Vec::from([7; 20]));
         assert_eq!(unseal(&[1], &record, "page"), Ok(&[7; 20][..]));
         let damaged = Err(DiskError::Damaged {
-            what: "page",
+            kind: "page",
             error: None,
         });
         assert_eq!(unseal(&[2], &record, "page"), damaged);

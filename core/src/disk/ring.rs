@@ -29,7 +29,7 @@ pub(super) struct Segments {
 impl Segments {
     /// Creates the list of the segments that were found on a disk. The next segment repeats their
     /// records.
-    pub(super) fn found(numbers: Vec<u64>) -> Self {
+    pub(super) fn restore(numbers: Vec<u64>) -> Self {
         Self {
             numbers: numbers.into(),
             written: 0,
@@ -56,20 +56,20 @@ impl Segments {
 }
 
 pub(super) fn encode(records: impl Iterator<Item = (Dot, Dots)>) -> Vec<u8> {
-    let (mut writer, mut out) = (commit::writer(), Vec::new());
+    let (mut writer, mut out) = (commit::event_writer(), Vec::new());
     for (dot, removes) in records {
         writer.dead(dot, &removes, &mut out);
     }
     out
 }
 
-pub(super) fn decode(payload: &[u8], mut take: impl FnMut(Dot, Dots)) -> Result<(), WireError> {
-    commit::reader().read(
+pub(super) fn decode(payload: &[u8], mut on_record: impl FnMut(Dot, Dots)) -> Result<(), WireError> {
+    commit::event_reader().read(
         payload,
         |_| None,
         |event| match event {
             EventRecord::Dead { dot, removes } => {
-                take(dot, removes);
+                on_record(dot, removes);
                 Ok(())
             }
             EventRecord::Live(_) | EventRecord::Forgotten { .. } => Err(WireError::OutOfRange("live event in a ring")),

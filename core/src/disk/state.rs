@@ -31,11 +31,11 @@ use crate::{
     causality::{Equivocation, Frontier, Tip, VersionVector},
     id::{AuthorId, Dot, StoreId, TxnHash},
     limits::FORKS_MAX,
-    store::{CALLERS_MAX, Calls, ClientId, ClientWindow, Delivery, OwnAuthors, Totals},
+    store::{CLIENTS_MAX, ClientId, ClientWindow, Delivery, IdempotencyLog, OwnAuthors, Totals},
     wire::{
         WireError,
         bytes::{Reader, Writer as _},
-        read_found, write_found,
+        read_evidence, write_evidence,
     },
 };
 
@@ -43,29 +43,29 @@ use crate::{
 pub(super) struct State {
     pub(super) store: StoreId,
     /// The first commit that is not in the pages yet.
-    pub(super) first: u64,
+    pub(super) first_commit: u64,
     /// The first commit that is not in the version vector and the frontier yet.
-    pub(super) known: u64,
+    pub(super) next_commit: u64,
     pub(super) vector: VersionVector,
     pub(super) frontier: Frontier,
     pub(super) forks: Vec<Equivocation>,
     pub(super) own_authors: OwnAuthors,
-    pub(super) calls: Calls,
+    pub(super) idempotency_log: IdempotencyLog,
     pub(super) totals: Totals,
 }
 
 impl State {
     /// Returns the state of an empty disk.
-    pub(super) fn nothing(store: StoreId) -> Self {
+    pub(super) fn empty(store: StoreId) -> Self {
         Self {
             store,
-            first: FIRST_COMMIT,
-            known: FIRST_COMMIT,
+            first_commit: FIRST_COMMIT,
+            next_commit: FIRST_COMMIT,
             vector: VersionVector::new(),
             frontier: Frontier::default(),
             forks: Vec::new(),
             own_authors: OwnAuthors::default(),
-            calls: Calls::default(),
+            idempotency_log: IdempotencyLog::default(),
             totals: Totals::default(),
         }
     }
@@ -73,16 +73,16 @@ impl State {
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::from([FORMAT]);
         out.extend(self.store.0);
-        out.varint(self.first);
-        out.varint(self.known);
+        out.varint(self.first_commit);
+        out.varint(self.next_commit);
         out.varint(self.vector.len() as u64);
         for (author, n) in self.vector.iter() {
             write_dot(Dot::new(author, n), &mut out);
         }
         write_dots(&self.frontier, &mut out);
-        out.varint(self.calls.callers().len() as u64);
-        for ClientWindow { caller, last, earlier } in self.calls.callers() {
-            out.extend(caller.0.to_le_bytes());
+        out.varint(self.idempotency_log.clients().len() as u64);
+        for ClientWindow { client, last, earlier } in self.idempotency_log.clients() {
+            out.extend(client.0.to_le_bytes());
             out.varint(*last);
             out.extend(earlier.to_le_bytes());
         }
@@ -95,7 +95,7 @@ impl State {
 
     /// Returns a state record without its format. Fails if this version does not support the
     /// format.
-    pub(super) fn format(payload: &[u8]) -> Result<&[u8], DiskError> {
+    pub(super) fn strip_format(payload: &[u8]) -> Result<&[u8], DiskError> {
         match payload.split_first() {
             Some((&FORMAT, rest)) => Ok(rest),
             Some((&other, _)) => Err(DiskError::Format(other)),
@@ -104,43 +104,43 @@ impl State {
     }
 
     pub(super) fn decode(payload: &[u8]) -> Result<Self, DiskError> {
-        let rest = Self::format(payload)?;
+        let rest = Self::strip_format(payload)?;
         Self::read(&mut Reader::new(rest)).map_err(|error| Key::State.damaged(error))
     }
 
-    fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        let store = StoreId(from.array()?);
-        let (first, known) = (from.varint()?, from.varint()?);
+    fn read(reader: &mut Reader<'_>) -> Result<Self, WireError> {
+        let store = StoreId(reader.array()?);
+        let (first_commit, next_commit) = (reader.varint()?, reader.varint()?);
         let mut vector = VersionVector::new();
         // Collect the items one by one instead of reserving memory for the count: each takes bytes,
         // so the end of the record limits them.
-        for _ in 0..from.length("authors", usize::MAX)? {
-            let dot = read_dot(from)?;
+        for _ in 0..reader.length("authors", usize::MAX)? {
+            let dot = read_dot(reader)?;
             vector.advance(dot.author, dot.n);
         }
-        let tips = read_dots(from)?;
-        let mut calls = Calls::default();
-        for _ in 0..from.length("callers", CALLERS_MAX)? {
-            calls.push(ClientWindow {
-                caller: ClientId(u64::from_le_bytes(from.array()?)),
-                last: from.varint()?,
-                earlier: u64::from_le_bytes(from.array()?),
+        let tips = read_dots(reader)?;
+        let mut idempotency_log = IdempotencyLog::default();
+        for _ in 0..reader.length("callers", CLIENTS_MAX)? {
+            idempotency_log.push(ClientWindow {
+                client: ClientId(u64::from_le_bytes(reader.array()?)),
+                last: reader.varint()?,
+                earlier: u64::from_le_bytes(reader.array()?),
             });
         }
-        let totals = read_totals(from)?;
-        let frontier = read_hashes(tips, from)?;
-        let forks = read_forks(from)?;
-        let own_authors = read_own_authors(from)?;
-        from.clone().finish()?;
+        let totals = read_totals(reader)?;
+        let frontier = read_hashes(tips, reader)?;
+        let forks = read_forks(reader)?;
+        let own_authors = read_own_authors(reader)?;
+        reader.clone().finish()?;
         Ok(Self {
             store,
-            first,
-            known,
+            first_commit,
+            next_commit,
             vector,
             frontier,
             forks,
             own_authors: own_authors.into_iter().collect(),
-            calls,
+            idempotency_log,
             totals,
         })
     }
@@ -151,10 +151,10 @@ pub(super) fn write_totals(totals: Totals, out: &mut Vec<u8>) {
     out.varint(totals.bytes);
 }
 
-pub(super) fn read_totals(from: &mut Reader<'_>) -> Result<Totals, WireError> {
+pub(super) fn read_totals(reader: &mut Reader<'_>) -> Result<Totals, WireError> {
     Ok(Totals {
-        keys: from.length("keys", usize::MAX)?,
-        bytes: from.varint()?,
+        keys: reader.length("keys", usize::MAX)?,
+        bytes: reader.varint()?,
     })
 }
 
@@ -163,8 +163,8 @@ pub(super) fn write_dot(dot: Dot, out: &mut Vec<u8>) {
     out.varint(dot.n);
 }
 
-pub(super) fn read_dot(from: &mut Reader<'_>) -> Result<Dot, WireError> {
-    Ok(Dot::new(AuthorId(from.array()?), from.varint()?))
+pub(super) fn read_dot(reader: &mut Reader<'_>) -> Result<Dot, WireError> {
+    Ok(Dot::new(AuthorId(reader.array()?), reader.varint()?))
 }
 
 /// Writes the dots of a frontier. [`write_hashes`] writes their hashes.
@@ -176,11 +176,11 @@ pub(super) fn write_dots(frontier: &Frontier, out: &mut Vec<u8>) {
 }
 
 /// Reads the dots written by [`write_dots`].
-pub(super) fn read_dots(from: &mut Reader<'_>) -> Result<Vec<Dot>, WireError> {
-    let count = from.length("frontier", usize::MAX)?;
+pub(super) fn read_dots(reader: &mut Reader<'_>) -> Result<Vec<Dot>, WireError> {
+    let count = reader.length("frontier", usize::MAX)?;
     // Collect the items one by one instead of reserving memory for the count: each takes bytes, so
     // the end of the record limits them.
-    (0..count).map(|_| read_dot(from)).collect()
+    (0..count).map(|_| read_dot(reader)).collect()
 }
 
 pub(super) fn write_hashes(frontier: &Frontier, out: &mut Vec<u8>) {
@@ -188,9 +188,9 @@ pub(super) fn write_hashes(frontier: &Frontier, out: &mut Vec<u8>) {
 }
 
 /// Reads the hashes written by [`write_hashes`], and returns the frontier with these dots.
-pub(super) fn read_hashes(dots: Vec<Dot>, from: &mut Reader<'_>) -> Result<Frontier, WireError> {
+pub(super) fn read_hashes(dots: Vec<Dot>, reader: &mut Reader<'_>) -> Result<Frontier, WireError> {
     let mut tip = |dot| {
-        let hash = TxnHash(from.array()?);
+        let hash = TxnHash(reader.array()?);
         Ok(Tip { dot, hash })
     };
     let tips: Result<Vec<Tip>, WireError> = dots.into_iter().map(&mut tip).collect();
@@ -201,16 +201,16 @@ pub(super) fn write_forks(forks: &[Equivocation], out: &mut Vec<u8>) {
     out.varint(forks.len() as u64);
     for fork in forks {
         write_dot(fork.dot, out);
-        write_found(fork.found, out);
+        write_evidence(fork.evidence, out);
     }
 }
 
 /// Reads the equivocations written by [`write_forks`].
-pub(super) fn read_forks(from: &mut Reader<'_>) -> Result<Vec<Equivocation>, WireError> {
-    let count = from.length("forks", FORKS_MAX)?;
+pub(super) fn read_forks(reader: &mut Reader<'_>) -> Result<Vec<Equivocation>, WireError> {
+    let count = reader.length("forks", FORKS_MAX)?;
     let mut fork = || {
-        let dot = read_dot(from)?;
-        read_found(dot, from)
+        let dot = read_dot(reader)?;
+        read_evidence(dot, reader)
     };
     (0..count).map(|_| fork()).collect()
 }
@@ -226,13 +226,13 @@ pub(super) fn write_own_authors(authors: impl Iterator<Item = (AuthorId, Deliver
 }
 
 /// Reads the authors written by [`write_own_authors`].
-pub(super) fn read_own_authors(from: &mut Reader<'_>) -> Result<Vec<(AuthorId, Delivery)>, WireError> {
-    let count = from.length("own authors", usize::MAX)?;
+pub(super) fn read_own_authors(reader: &mut Reader<'_>) -> Result<Vec<(AuthorId, Delivery)>, WireError> {
+    let count = reader.length("own authors", usize::MAX)?;
     let mut author = || {
-        let author = AuthorId(from.array()?);
+        let author = AuthorId(reader.array()?);
         let delivery = Delivery {
-            sent: from.varint()?.wrapping_sub(1),
-            acknowledged: from.varint()?.wrapping_sub(1),
+            sent: reader.varint()?.wrapping_sub(1),
+            acknowledged: reader.varint()?.wrapping_sub(1),
         };
         Ok((author, delivery))
     };

@@ -7,7 +7,7 @@
 use alloc::{collections::VecDeque, vec::Vec};
 use core::mem;
 
-use super::{Sizes, commit::Events, record::Key as RecordKey};
+use super::{Sizes, commit::BatchEncoder, record::Key as RecordKey};
 use crate::{
     causality::{Dots, Entry},
     id::Dot,
@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// The cost of an entry beyond its bytes, expressed as the number of bytes that take the same time.
-const ENTRY_AS_BYTES: usize = 200;
+const ENTRY_COST_BYTES: usize = 200;
 
 /// In this many consecutive turns, the slice grows by its initial length. It therefore outgrows the
 /// writes that arrive meanwhile, however many they are.
@@ -24,26 +24,26 @@ const TURNS_TO_GROW: usize = 8;
 
 /// The waiting batches, and the commits made of them so far.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Waiting {
+pub(super) struct PendingBatches {
     /// The batches that are in no commit yet.
     batches: VecDeque<Batch>,
-    begun: Option<Begun>,
+    current: Option<PartialBatch>,
     /// The commits that are complete, sealed, in the order of their numbers.
-    full: Vec<Vec<u8>>,
+    sealed: Vec<Vec<u8>>,
     /// The payload of the commit that is not complete yet.
-    open: Vec<u8>,
+    payload: Vec<u8>,
     last: Option<BatchId>,
     turns: usize,
 }
 
 /// A batch that is being encoded.
 #[derive(Clone, Debug)]
-struct Begun {
+struct PartialBatch {
     batch: Batch,
     /// How many of its items are encoded.
-    done: usize,
+    encoded: usize,
     /// The encoded events that are in no commit yet.
-    events: Events,
+    events: BatchEncoder,
     /// The dots that the batch removes, and whether an event that is encoded names them.
     removed: OrderedMap<Dot, bool>,
 }
@@ -60,7 +60,7 @@ pub(super) enum BatchItem<'a> {
     Skipped,
 }
 
-impl Waiting {
+impl PendingBatches {
     pub(super) fn push(&mut self, id: BatchId, batch: Batch) {
         self.batches.push_back(batch);
         self.last = Some(id);
@@ -71,102 +71,104 @@ impl Waiting {
     }
 
     /// Encodes a slice, into commits that are numbered from `first` on, and passes each item to
-    /// `tell`. Returns whether everything is ready.
-    pub(super) fn prepare(&mut self, first: u64, sizes: &Sizes, mut tell: impl FnMut(&BatchItem<'_>)) -> bool {
-        let grown = sizes.prepared_bytes.saturating_mul(TURNS_TO_GROW + self.turns);
-        let mut left = (grown / TURNS_TO_GROW).max(1);
+    /// `on_item`. Returns whether everything is ready.
+    pub(super) fn prepare(&mut self, first: u64, sizes: &Sizes, mut on_item: impl FnMut(&BatchItem<'_>)) -> bool {
+        let scaled = sizes.prepared_bytes.saturating_mul(TURNS_TO_GROW + self.turns);
+        let mut budget = (scaled / TURNS_TO_GROW).max(1);
         loop {
-            let next = || self.batches.pop_front().map(Begun::new);
-            let Some(mut begun) = self.begun.take().or_else(next) else {
+            let next = || self.batches.pop_front().map(PartialBatch::new);
+            let Some(mut current) = self.current.take().or_else(next) else {
                 self.turns = 0;
                 return true;
             };
             loop {
-                if left == 0 {
-                    self.begun = Some(begun);
+                if budget == 0 {
+                    self.current = Some(current);
                     self.turns += 1;
                     return false;
                 }
-                let Some(weight) = begun.go_on(&mut tell) else { break };
-                left = left.saturating_sub(weight);
-                if begun.events.len() >= sizes.commit_bytes {
+                let Some(weight) = current.encode_next(&mut on_item) else {
+                    break;
+                };
+                budget = budget.saturating_sub(weight);
+                if current.events.len() >= sizes.commit_bytes {
                     // The batch takes several commits. This part gets a commit of its own, without
                     // the batches before it.
-                    self.close(first);
-                    mem::take(&mut begun.events).end_part(&mut self.open);
-                    self.close(first);
+                    self.seal_commit(first);
+                    mem::take(&mut current.events).finish_part(&mut self.payload);
+                    self.seal_commit(first);
                 }
             }
-            begun.end(&mut self.open);
-            if self.open.len() >= sizes.commit_bytes {
-                self.close(first);
+            current.finish(&mut self.payload);
+            if self.payload.len() >= sizes.commit_bytes {
+                self.seal_commit(first);
             }
         }
     }
 
     /// Returns the sealed commits and the last batch in them. Call this once everything is ready.
     pub(super) fn take(&mut self, first: u64) -> (Option<BatchId>, Vec<Vec<u8>>) {
-        self.close(first);
-        (self.last.take(), mem::take(&mut self.full))
+        self.seal_commit(first);
+        (self.last.take(), mem::take(&mut self.sealed))
     }
 
-    fn close(&mut self, first: u64) {
-        if !self.open.is_empty() {
-            let key = RecordKey::Commit(first + self.full.len() as u64);
-            self.full.push(key.seal(mem::take(&mut self.open)));
+    fn seal_commit(&mut self, first: u64) {
+        if !self.payload.is_empty() {
+            let key = RecordKey::Commit(first + self.sealed.len() as u64);
+            self.sealed.push(key.seal(mem::take(&mut self.payload)));
         }
     }
 }
 
-impl Begun {
+impl PartialBatch {
     fn new(batch: Batch) -> Self {
         Self {
             batch,
-            done: 0,
-            events: Events::default(),
+            encoded: 0,
+            events: BatchEncoder::default(),
             removed: OrderedMap::new(),
         }
     }
 
     /// Encodes the next item. Returns its cost, or `None` if there are no items left.
-    fn go_on(&mut self, tell: &mut impl FnMut(&BatchItem<'_>)) -> Option<usize> {
+    fn encode_next(&mut self, on_item: &mut impl FnMut(&BatchItem<'_>)) -> Option<usize> {
         let Self {
             batch,
-            done,
+            encoded,
             events,
             removed,
         } = self;
-        let part = BatchItem::at(*done, batch, removed)?;
-        *done += 1;
-        let mut name = |removes: &[Dot]| {
+        let item = BatchItem::at(*encoded, batch, removed)?;
+        *encoded += 1;
+        let mut mark_named = |removes: &[Dot]| {
             for dot in removes {
                 if let Some(is_named) = removed.get_mut(dot) {
                     *is_named = true;
                 }
             }
         };
-        match &part {
+        match &item {
             BatchItem::Removed(Removed { dot, .. }) => {
                 removed.insert(*dot, false);
             }
             BatchItem::Written(entry) => {
-                name(&entry.removes);
-                events.live(entry);
+                mark_named(&entry.removes);
+                events.push_live(entry);
             }
             BatchItem::Record(dot, removes) => {
-                name(removes);
-                events.dead(*dot, removes);
+                mark_named(removes);
+                events.push_dead(*dot, removes);
             }
             BatchItem::Skipped => {}
         }
-        tell(&part);
-        Some(part.weight())
+        on_item(&item);
+        Some(item.weight())
     }
 
-    fn end(self, out: &mut Vec<u8>) {
+    fn finish(self, out: &mut Vec<u8>) {
         let unnamed = self.removed.into_iter().filter(|(_, is_named)| !is_named);
         let unnamed: Vec<_> = unnamed.map(|(dot, _)| dot).collect();
-        self.events.end(&self.batch, &unnamed, out);
+        self.events.finish(&self.batch, &unnamed, out);
     }
 }
 
@@ -178,7 +180,7 @@ impl<'a> BatchItem<'a> {
         let Batch {
             removed,
             entries,
-            healed,
+            restored,
             records,
             ..
         } = batch;
@@ -193,22 +195,22 @@ impl<'a> BatchItem<'a> {
             });
         }
         at -= entries.len();
-        if let Some(entry) = healed.get(at) {
+        if let Some(entry) = restored.get(at) {
             return Some(match is_removed.contains_key(&entry.dot) {
                 true => Self::Skipped,
                 false => Self::Written(entry),
             });
         }
-        at -= healed.len();
+        at -= restored.len();
         records.get(at).map(|(dot, removes)| Self::Record(*dot, removes))
     }
 
     fn weight(&self) -> usize {
         let bytes = match self {
             Self::Removed(_) | Self::Skipped => 0,
-            Self::Written(entry) => entry.key.len() + entry.value.here().map_or(0, |value| value.len()),
+            Self::Written(entry) => entry.key.len() + entry.value.loaded().map_or(0, |value| value.len()),
             Self::Record(_, removes) => size_of_val(&***removes),
         };
-        ENTRY_AS_BYTES + bytes
+        ENTRY_COST_BYTES + bytes
     }
 }

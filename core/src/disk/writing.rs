@@ -11,7 +11,7 @@ use super::{
     record::{FIRST_COMMIT, Key as RecordKey, Transaction},
     ring::Segments,
     state::State,
-    waiting::{BatchItem, Waiting},
+    waiting::{BatchItem, PendingBatches},
 };
 use crate::{
     causality::{Entry, Key, Value, ValueRef},
@@ -30,23 +30,22 @@ pub struct StoragePlanner {
     pages: Pages,
     journal: Journal,
     segments: Segments,
-    waiting: Waiting,
+    pending: PendingBatches,
     /// The records of large values that the next commit adds.
     bodies: OrderedMap<Dot, Vec<u8>>,
     /// Large values that the next commit removes.
-    dying_bodies: Vec<Dot>,
+    removed_bodies: Vec<Dot>,
     /// Large values that earlier commits removed. Their records are deleted one transaction later,
     /// because subscribers may still want to read the previous value of a changed key.
     dead_bodies: Vec<Dot>,
     /// Entries whose values are on the disk once the current transaction is done.
     unconfirmed: Vec<Dot>,
-    /// Whether the disk has a state record.
-    begun: bool,
+    has_state: bool,
 }
 
-/// The records that [`super::Reading`] found on a disk.
+/// The records that [`super::DiskReader`] found on a disk.
 #[derive(Debug, Default)]
-pub(super) struct Found {
+pub(super) struct Layout {
     /// The first keys of the pages.
     pub(super) pages: Vec<Key>,
     /// Of each commit in the journal: its number, its length in bytes and the keys that it changes.
@@ -83,54 +82,61 @@ impl StoragePlanner {
             pages,
             journal: Journal::new(),
             segments: Segments::default(),
-            waiting: Waiting::default(),
+            pending: PendingBatches::default(),
             bodies: OrderedMap::new(),
-            dying_bodies: Vec::new(),
+            removed_bodies: Vec::new(),
             dead_bodies: Vec::new(),
             unconfirmed: Vec::new(),
-            begun: false,
+            has_state: false,
         }
     }
 
-    pub(super) fn found(store: StoreId, sizes: Sizes, found: Found) -> Self {
-        let begins = found.pages.first().is_some_and(|first| first.is_empty());
-        let mut pages = Pages::new(found.pages, sizes);
+    pub(super) fn restore(store: StoreId, sizes: Sizes, layout: Layout) -> Self {
+        let has_first_page = layout.pages.first().is_some_and(|first_commit| first_commit.is_empty());
+        let mut pages = Pages::new(layout.pages, sizes);
         // The commit that changed the outdated keys is unknown, so assume the first.
-        let first = found.journal.first().map_or(found.next_commit, |(number, ..)| *number);
-        for key in &found.outdated {
-            pages.mark_dirty(key, first);
+        let first_commit = layout
+            .journal
+            .first()
+            .map_or(layout.next_commit, |(number, ..)| *number);
+        for key in &layout.outdated {
+            pages.mark_dirty(key, first_commit);
         }
-        if !begins {
-            pages.mark_dirty(&Key::new(), first);
+        if !has_first_page {
+            pages.mark_dirty(&Key::new(), first_commit);
         }
-        for (number, _, keys) in &found.journal {
+        for (number, _, keys) in &layout.journal {
             keys.iter().for_each(|key| pages.mark_dirty(key, *number));
         }
-        let commits = found.journal.iter().map(|(number, length, _)| (*number, *length));
+        let commits = layout.journal.iter().map(|(number, length, _)| (*number, *length));
         Self {
             pages,
-            journal: Journal::found(commits.collect(), found.next_commit, found.fences),
-            segments: Segments::found(found.segments),
-            dead_bodies: found.dead_bodies,
-            begun: true,
+            journal: Journal::restore(commits.collect(), layout.next_commit, layout.fences),
+            segments: Segments::restore(layout.segments),
+            dead_bodies: layout.dead_bodies,
+            has_state: true,
             ..Self::new(store, sizes)
         }
     }
 
-    /// Adds a batch that the replica wants stored. [`Self::next`] puts it into a transaction,
-    /// together with the other batches that have arrived by then.
-    pub fn take(&mut self, id: BatchId, batch: Batch) {
-        self.waiting.push(id, batch);
+    /// Adds a batch that the replica wants stored. [`Self::next_transaction`] puts it into a
+    /// transaction, together with the other batches that have arrived by then.
+    pub fn push(&mut self, id: BatchId, batch: Batch) {
+        self.pending.push(id, batch);
     }
 
     /// Returns the next transaction, and the last batch that is durable with it; all batches before
     /// that one are durable, too.
     ///
     /// Call it when the previous transaction is done and all outputs of the replica have been
-    /// taken. Call [`Self::done`] once the returned transaction is executed, or join the
+    /// taken. Call [`Self::on_committed`] once the returned transaction is executed, or join the
     /// transaction of another call to it before. A long batch is encoded in several turns, and each
     /// call is one of them. The method returns `None` until the batch is ready.
-    pub fn next(&mut self, store: &Store, leisure: Maintenance) -> Option<(Option<BatchId>, Transaction)> {
+    pub fn next_transaction(
+        &mut self,
+        store: &Store,
+        maintenance: Maintenance,
+    ) -> Option<(Option<BatchId>, Transaction)> {
         if !self.prepare() {
             return None;
         }
@@ -141,10 +147,10 @@ impl StoragePlanner {
             guard,
             ..Transaction::default()
         };
-        let (last, commits) = self.waiting.take(self.journal.next());
+        let (last, commits) = self.pending.take(self.journal.next());
         // Deleting the records of removed values is not urgent. It goes along with a write, a retry
         // or a checkpoint.
-        if last.is_some() || leisure != Maintenance::None {
+        if last.is_some() || maintenance != Maintenance::None {
             for dot in mem::take(&mut self.dead_bodies) {
                 transaction.delete(RecordKey::Body(dot));
             }
@@ -153,15 +159,15 @@ impl StoragePlanner {
         if last.is_some() {
             self.commit(commits, &mut transaction);
         }
-        let wanted = match last {
+        let is_checkpoint_due = match last {
             // Encoding and writing a long batch has taken enough time already.
             Some(_) if is_long => false,
             Some(_) => self.journal.bytes() > self.sizes.journal_bytes_max,
-            None => leisure == Maintenance::Full || self.journal.bytes() > self.sizes.journal_bytes_long,
+            None => maintenance == Maintenance::Full || self.journal.bytes() > self.sizes.journal_bytes_soft_max,
         };
         // Pages must match the state that is durable with them, so none is written while a step is
         // under way.
-        if wanted && self.begun && !self.pages.is_reading() && store.is_at_rest() {
+        if is_checkpoint_due && self.has_state && !self.pages.is_loading() && store.is_idle() {
             self.checkpoint(store, &mut transaction);
         }
         (!transaction.is_empty()).then_some((last, transaction))
@@ -169,14 +175,14 @@ impl StoragePlanner {
 
     /// Notes that the transaction is done. Returns the entries whose values are on the disk with
     /// it.
-    pub fn done(&mut self) -> Vec<Dot> {
+    pub fn on_committed(&mut self) -> Vec<Dot> {
         mem::take(&mut self.unconfirmed)
     }
 
     /// Returns the values that must be read before dirty pages can be written. Pass them to
     /// [`Self::supply`] afterwards.
-    pub fn wants(&mut self) -> Vec<ValueRef> {
-        self.pages.wants()
+    pub fn take_loads(&mut self) -> Vec<ValueRef> {
+        self.pages.take_loads()
     }
 
     /// Takes the values that were read, with `None` for those that could not be read. The page then
@@ -186,30 +192,30 @@ impl StoragePlanner {
     }
 
     /// Returns whether a batch is waiting to be written.
-    pub fn is_waiting(&self) -> bool {
-        !self.waiting.is_empty()
+    pub fn has_pending(&self) -> bool {
+        !self.pending.is_empty()
     }
 
     /// Returns whether there is work for an idle storage: a journal to cut, or dead values to
     /// delete. Returns `false` while the values for this work are being read.
     pub fn needs_checkpoint(&self) -> bool {
-        !self.pages.is_reading() && (!self.journal.is_empty() || !self.dead_bodies.is_empty())
+        !self.pages.is_loading() && (!self.journal.is_empty() || !self.dead_bodies.is_empty())
     }
 
     /// Encodes a part of the waiting batches. Returns whether all are ready. Until then,
-    /// [`Self::next`] returns `None`.
+    /// [`Self::next_transaction`] returns `None`.
     pub fn prepare(&mut self) -> bool {
         let Self {
             pages,
             bodies,
-            dying_bodies,
+            removed_bodies,
             ..
         } = self;
         let next = self.journal.next();
-        self.waiting.prepare(next, &self.sizes, |part| match part {
+        self.pending.prepare(next, &self.sizes, |item| match item {
             BatchItem::Written(Entry { dot, key, value, .. }) => {
                 pages.mark_dirty(key, next);
-                if let Some(large) = value.here().filter(|value| value.len() > INLINE_BYTES_MAX) {
+                if let Some(large) = value.loaded().filter(|value| value.len() > INLINE_BYTES_MAX) {
                     bodies.insert(*dot, RecordKey::Body(*dot).seal(large.to_vec()));
                 }
             }
@@ -219,7 +225,7 @@ impl StoragePlanner {
                     // There may be a waiting record of this value, for example if it was lost and
                     // has arrived again.
                     bodies.remove(&removed.dot);
-                    dying_bodies.push(removed.dot);
+                    removed_bodies.push(removed.dot);
                 }
             }
             BatchItem::Record(..) | BatchItem::Skipped => {}
@@ -228,17 +234,17 @@ impl StoragePlanner {
 
     /// Appends commits to the journal.
     fn commit(&mut self, commits: Vec<Vec<u8>>, transaction: &mut Transaction) {
-        if !self.begun {
-            self.begun = true;
+        if !self.has_state {
+            self.has_state = true;
             // Nothing is durable before this transaction, so the state record describes an empty
             // store, whatever the replica holds.
-            transaction.put(RecordKey::State, State::nothing(self.store).encode());
+            transaction.put(RecordKey::State, State::empty(self.store).encode());
         }
         for (dot, record) in mem::take(&mut self.bodies) {
             transaction.put_sealed(RecordKey::Body(dot), record);
             self.unconfirmed.push(dot);
         }
-        self.dead_bodies.append(&mut self.dying_bodies);
+        self.dead_bodies.append(&mut self.removed_bodies);
         for record in commits {
             self.journal.append(record, transaction);
         }
@@ -248,23 +254,23 @@ impl StoragePlanner {
     fn checkpoint(&mut self, store: &Store, transaction: &mut Transaction) {
         let bytes = self.journal.checkpoint_bytes(self.pages.dirty_count(), &self.sizes);
         if self.pages.write(store, bytes, transaction, &mut self.unconfirmed) {
-            self.journal.note_checkpoint();
+            self.journal.on_checkpoint();
         }
-        let known = self.journal.next();
-        let first = self.pages.dirty_since().unwrap_or(known);
-        if !self.journal.cut(first, transaction) {
+        let next_commit = self.journal.next();
+        let first_commit = self.pages.dirty_since().unwrap_or(next_commit);
+        if !self.journal.cut(first_commit, transaction) {
             return;
         }
-        self.segments.write(store, known, transaction);
+        self.segments.write(store, next_commit, transaction);
         let state = State {
             store: self.store,
-            first,
-            known,
+            first_commit,
+            next_commit,
             vector: store.vector().clone(),
             frontier: store.frontier().clone(),
             forks: store.equivocations().copied().collect(),
             own_authors: store.own_authors().clone(),
-            calls: store.calls().clone(),
+            idempotency_log: store.idempotency_log().clone(),
             totals: store.totals(),
         };
         transaction.put(RecordKey::State, state.encode());

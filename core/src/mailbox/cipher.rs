@@ -40,24 +40,28 @@ impl PackCipher {
         Self(ChaCha20Poly1305::new(hasher.finalize().as_bytes().into()))
     }
 
-    pub(super) fn seal_summary(&self, text: &[u8]) -> Vec<u8> {
-        self.seal(SUMMARY, 0, text.into())
+    pub(super) fn seal_summary(&self, plaintext: &[u8]) -> Vec<u8> {
+        self.seal(SUMMARY, 0, plaintext.into())
     }
 
     pub(super) fn open_summary(&self, sealed: &[u8]) -> Option<Vec<u8>> {
         self.open(SUMMARY, 0, sealed)
     }
 
-    fn seal(&self, kind: u8, number: u64, mut text: Vec<u8>) -> Vec<u8> {
-        let sealed = self.0.encrypt_in_place(&nonce(kind, number).into(), b"", &mut text);
+    fn seal(&self, kind: u8, number: u64, mut plaintext: Vec<u8>) -> Vec<u8> {
+        let sealed = self
+            .0
+            .encrypt_in_place(&nonce(kind, number).into(), b"", &mut plaintext);
         sealed.expect("a chunk is much shorter than the cipher's limit of 256 GiB");
-        text
+        plaintext
     }
 
     fn open(&self, kind: u8, number: u64, sealed: &[u8]) -> Option<Vec<u8>> {
-        let mut text = Vec::from(sealed);
-        let opened = self.0.decrypt_in_place(&nonce(kind, number).into(), b"", &mut text);
-        opened.ok().map(|()| text)
+        let mut plaintext = Vec::from(sealed);
+        let opened = self
+            .0
+            .decrypt_in_place(&nonce(kind, number).into(), b"", &mut plaintext);
+        opened.ok().map(|()| plaintext)
     }
 }
 
@@ -79,7 +83,7 @@ fn nonce(kind: u8, number: u64) -> [u8; 12] {
 pub(super) struct PackWriter {
     cipher: PackCipher,
     number: u64,
-    text: Vec<u8>,
+    plaintext: Vec<u8>,
     sealed: Vec<u8>,
 }
 
@@ -88,22 +92,22 @@ impl PackWriter {
         Self {
             cipher,
             number: 0,
-            text: Vec::new(),
+            plaintext: Vec::new(),
             sealed: Vec::new(),
         }
     }
 
-    pub(super) fn frame(&mut self, frame: &[u8]) {
-        self.text.varint(frame.len() as u64);
-        self.text.put(frame);
-        if self.text.len() >= CHUNK_BYTES {
-            self.chunk(CHUNK);
+    pub(super) fn push_frame(&mut self, frame: &[u8]) {
+        self.plaintext.varint(frame.len() as u64);
+        self.plaintext.put(frame);
+        if self.plaintext.len() >= CHUNK_BYTES {
+            self.seal_chunk(CHUNK);
         }
     }
 
     /// Seals the last chunk.
     pub(super) fn finish(&mut self) {
-        self.chunk(LAST);
+        self.seal_chunk(LAST);
     }
 
     /// Takes the bytes that are sealed so far.
@@ -116,9 +120,9 @@ impl PackWriter {
         self.sealed.len()
     }
 
-    fn chunk(&mut self, kind: u8) {
-        let text = core::mem::take(&mut self.text);
-        let sealed = self.cipher.seal(kind, self.number, text);
+    fn seal_chunk(&mut self, kind: u8) {
+        let plaintext = core::mem::take(&mut self.plaintext);
+        let sealed = self.cipher.seal(kind, self.number, plaintext);
         self.number += 1;
         self.sealed.varint(sealed.len() as u64);
         self.sealed.put(&sealed);
@@ -131,7 +135,7 @@ pub struct PackReader {
     cipher: PackCipher,
     number: u64,
     /// Bytes of the next chunk.
-    rest: Vec<u8>,
+    buffer: Vec<u8>,
     is_complete: bool,
 }
 
@@ -140,7 +144,7 @@ impl PackReader {
         Self {
             cipher,
             number: 0,
-            rest: Vec::new(),
+            buffer: Vec::new(),
             is_complete: false,
         }
     }
@@ -150,26 +154,26 @@ impl PackReader {
     /// # Errors
     /// If the pack is damaged.
     pub fn push(&mut self, bytes: &[u8], frames: &mut Vec<Vec<u8>>) -> Result<(), WireError> {
-        self.rest.put(bytes);
-        let rest = core::mem::take(&mut self.rest);
-        let mut from = Reader::new(&rest);
+        self.buffer.put(bytes);
+        let rest = core::mem::take(&mut self.buffer);
+        let mut reader = Reader::new(&rest);
         loop {
-            let before = from.clone();
-            let sealed = match from.length("chunk of a pack", SEALED_BYTES_MAX) {
-                Ok(length) => from.take(length),
+            let before = reader.clone();
+            let sealed = match reader.length("chunk of a pack", SEALED_BYTES_MAX) {
+                Ok(length) => reader.take(length),
                 Err(WireError::Truncated) => Err(WireError::Truncated),
                 Err(error) => return Err(error),
             };
             let Ok(sealed) = sealed else {
-                self.rest = before.rest().into();
+                self.buffer = before.rest().into();
                 return Ok(());
             };
             if self.is_complete {
                 return Err(WireError::Trailing { bytes: sealed.len() });
             }
             let opened = self.cipher.open(CHUNK, self.number, sealed);
-            let text = match opened {
-                Some(text) => text,
+            let plaintext = match opened {
+                Some(plaintext) => plaintext,
                 None => {
                     self.is_complete = true;
                     let last = self.cipher.open(LAST, self.number, sealed);
@@ -177,17 +181,17 @@ impl PackReader {
                 }
             };
             self.number += 1;
-            let mut text = Reader::new(&text);
-            while !text.is_empty() {
-                let length = text.length("frame", FRAME_BYTES_MAX)?;
-                frames.push(text.take(length)?.into());
+            let mut plaintext = Reader::new(&plaintext);
+            while !plaintext.is_empty() {
+                let length = plaintext.length("frame", FRAME_BYTES_MAX)?;
+                frames.push(plaintext.take(length)?.into());
             }
         }
     }
 
     /// Returns whether the last chunk was read.
     pub fn is_complete(&self) -> bool {
-        self.is_complete && self.rest.is_empty()
+        self.is_complete && self.buffer.is_empty()
     }
 }
 
@@ -205,7 +209,7 @@ mod tests {
 
     fn pack(frames: &[Vec<u8>]) -> Vec<u8> {
         let mut writer = PackWriter::new(cipher());
-        frames.iter().for_each(|frame| writer.frame(frame));
+        frames.iter().for_each(|frame| writer.push_frame(frame));
         writer.finish();
         writer.take()
     }

@@ -40,9 +40,9 @@ pub struct Packs {
     damaged: Vec<PackId>,
     /// Whether a newer version has written some packs. They may build on those that are readable
     /// here, so none may be replaced.
-    is_mixed: bool,
+    has_newer_version: bool,
     /// The union of the vectors of all readable packs.
-    held: VersionVector,
+    vector: VersionVector,
 }
 
 /// A pack in a mailbox.
@@ -83,8 +83,8 @@ impl Packs {
             key,
             packs: Vec::new(),
             damaged: Vec::new(),
-            is_mixed: false,
-            held: VersionVector::new(),
+            has_newer_version: false,
+            vector: VersionVector::new(),
         };
         for listed in read_list(answer)? {
             let parent = listed.parent.map(|parent| packs.find(parent));
@@ -93,12 +93,12 @@ impl Packs {
                 Some(parent) => parent.map(|parent| Arc::clone(&parent.vector)),
             };
             let summary = packs.cipher(listed.id, listed.parent).open_summary(listed.summary);
-            let raised = summary.map(|summary| read_summary(&summary));
-            match (since, raised) {
-                (_, Some(Err(WireError::Version(_)))) => packs.is_mixed = true,
-                (Some(since), Some(Ok(raised))) => {
+            let counts = summary.map(|summary| read_summary(&summary));
+            match (since, counts) {
+                (_, Some(Err(WireError::Version(_)))) => packs.has_newer_version = true,
+                (Some(since), Some(Ok(counts))) => {
                     let mut vector = VersionVector::clone(&since);
-                    vector.raise(&raised);
+                    vector.advance_all(&counts);
                     packs.push(Pack {
                         id: listed.id,
                         parent: listed.parent,
@@ -115,30 +115,30 @@ impl Packs {
     }
 
     /// Returns the vector of all events that the mailbox holds.
-    pub fn held(&self) -> &VersionVector {
-        &self.held
+    pub fn vector(&self) -> &VersionVector {
+        &self.vector
     }
 
     /// Returns whether a newer version has written packs that cannot be read here.
-    pub fn is_mixed(&self) -> bool {
-        self.is_mixed
+    pub fn has_newer_version(&self) -> bool {
+        self.has_newer_version
     }
 
     /// Returns whether a new pack would add entries whose values have yet to arrive in the store.
     /// The mailbox would then seem to hold them, and nobody would upload the values.
     pub fn would_lack_values(&self, store: &Store) -> bool {
-        let lacks = |(author, n)| {
+        let has_deferred = |(author, n)| {
             store
-                .live(author, self.held.get(&author), n)
+                .live(author, self.vector.get(&author), n)
                 .any(|entry| store.is_deferred(&entry.dot))
         };
-        store.deferred() > 0 && store.vector().beyond(&self.held).any(lacks)
+        store.deferred_count() > 0 && store.vector().beyond(&self.vector).any(has_deferred)
     }
 
     /// Notes that the bytes of a pack cannot be decrypted. Its events count as missing, and so do
     /// those of the packs that build on it.
     pub fn mark_damaged(&mut self, id: PackId) {
-        self.held = VersionVector::new();
+        self.vector = VersionVector::new();
         for pack in core::mem::take(&mut self.packs) {
             if pack.id == id || pack.parent.is_some_and(|parent| self.damaged.contains(&parent)) {
                 self.damaged.push(pack.id);
@@ -155,7 +155,7 @@ impl Packs {
     }
 
     /// Drops the bytes of packs that came with the list.
-    pub fn forget_bytes(&mut self) {
+    pub fn drop_bytes(&mut self) {
         self.packs.iter_mut().for_each(|pack| pack.bytes = None);
     }
 
@@ -170,15 +170,15 @@ impl Packs {
     }
 
     /// Plans the next pack, with a random id. Returns `None` if the mailbox holds all events of
-    /// `vector` and needs no repair. `is_whole` tells whether the replica has all values: if not,
-    /// the new pack replaces none, because they may have values that are missing here.
+    /// `vector` and needs no repair. `has_all_values` tells whether the replica has all values: if
+    /// not, the new pack replaces none, because they may have values that are missing here.
     ///
     /// Afterwards each pack is larger than all newer ones together; the new pack replaces those
     /// that are not. So the number of packs, and of uploads of each event, grows with the logarithm
     /// of the size (tiered compaction, as in log-structured merge trees).
-    pub fn plan(&self, id: PackId, vector: &VersionVector, is_whole: bool) -> Option<Upload> {
-        let missing = vector.events_beyond(&self.held);
-        let may_replace = is_whole && !self.is_mixed;
+    pub fn plan(&self, id: PackId, vector: &VersionVector, has_all_values: bool) -> Option<Upload> {
+        let missing = vector.events_beyond(&self.vector);
+        let may_replace = has_all_values && !self.has_newer_version;
         let needs_repair = !self.damaged.is_empty() || self.packs.len() > PACKS_UNMERGED_MAX;
         if missing == 0 && !(may_replace && needs_repair) {
             return None;
@@ -232,7 +232,7 @@ impl Packs {
     }
 
     /// Notes that the mailbox has accepted the new pack, which has `length` bytes.
-    pub fn uploaded(&mut self, upload: Upload, vector: VersionVector, length: u64) {
+    pub fn on_uploaded(&mut self, upload: Upload, vector: VersionVector, length: u64) {
         let is_replaced = |id: &PackId| upload.replaces.contains(id);
         self.packs.retain(|pack| !is_replaced(&pack.id));
         self.damaged.retain(|id| !is_replaced(id));
@@ -247,7 +247,7 @@ impl Packs {
     }
 
     fn push(&mut self, pack: Pack) {
-        self.held.merge(&pack.vector);
+        self.vector.merge(&pack.vector);
         self.packs.push(pack);
     }
 
@@ -274,14 +274,14 @@ impl Upload {
 }
 
 fn read_summary(summary: &[u8]) -> Result<Vec<(AuthorId, u64)>, WireError> {
-    let mut from = Reader::new(summary);
-    match from.byte()? {
+    let mut reader = Reader::new(summary);
+    match reader.byte()? {
         VERSION => {}
         other => return Err(WireError::Version(other)),
     }
-    let mut raised = Vec::new();
-    while !from.is_empty() {
-        raised.push((AuthorId(from.array()?), from.varint()?));
+    let mut counts = Vec::new();
+    while !reader.is_empty() {
+        counts.push((AuthorId(reader.array()?), reader.varint()?));
     }
-    Ok(raised)
+    Ok(counts)
 }

@@ -28,29 +28,29 @@ impl Recorder {
     pub(super) fn new(cipher: PackCipher, since: Arc<VersionVector>, store: &Store) -> Self {
         let options = AnswerOptions {
             // The receiver may have removed the event that names the key.
-            spell: true,
+            full_keys: true,
             audit: false,
             event_bytes_max: Frame::PAYLOAD_BYTES_MAX,
             leaves_bytes_max: usize::MAX,
             salt: 0,
-            share: SampleRate::default(),
+            sample_rate: SampleRate::default(),
             mutated: Mutated::default(),
         };
         let staged = (LiveDots::default(), LiveDots::default());
-        let now = Arc::new(store.vector().clone());
+        let vector = Arc::new(store.vector().clone());
         Self {
-            session: Outgoing::new(Tag::RECORDED, since, staged, now, options),
+            session: Outgoing::new(Tag::RECORDED, since, staged, vector, options),
             writer: PackWriter::new(cipher),
         }
     }
 
     /// Records some events. Returns the store's vector once the pack is complete. If it is not,
-    /// read the values of [`Self::lacks`] and continue.
+    /// read the values of [`Self::take_loads`] and continue.
     pub fn step(&mut self, store: &Store, budget: &mut Budget) -> Option<VersionVector> {
         let mut frames = Vec::new();
         let is_complete = self.session.fill(store, &mut frames, FRAMES_PER_STEP, budget);
-        self.session.want_all(&mut frames);
-        frames.iter().for_each(|frame| self.writer.frame(frame));
+        self.session.queue_all_offered(&mut frames);
+        frames.iter().for_each(|frame| self.writer.push_frame(frame));
         is_complete.then(|| {
             self.writer.finish();
             store.vector().clone()
@@ -63,13 +63,13 @@ impl Recorder {
     }
 
     /// Returns the number of bytes that [`Self::take`] would return.
-    pub fn recorded(&self) -> usize {
+    pub fn buffered_bytes(&self) -> usize {
         self.writer.len()
     }
 
     /// Returns the values that must be read before the next step.
-    pub fn lacks(&mut self) -> Vec<ValueRef> {
-        self.session.lacks()
+    pub fn take_loads(&mut self) -> Vec<ValueRef> {
+        self.session.take_loads()
     }
 
     /// Takes values that were read. `None` marks a lost value.

@@ -35,7 +35,7 @@ pub const RELAYS_MAX: usize = 16;
 /// The longest relay address, in bytes.
 pub const RELAY_BYTES_MAX: usize = 512;
 
-const SUM_BYTES: usize = 4;
+const CHECKSUM_BYTES: usize = 4;
 
 /// The most characters that any invitation can have. Longer text is rejected before it is decoded.
 const TEXT_CHARS_MAX: usize = (SECRET_BYTES + NAME_BYTES_MAX + RELAYS_MAX * (RELAY_BYTES_MAX + 2) + 32) * 4 / 3;
@@ -68,7 +68,7 @@ pub enum InvitationError {
         at: usize,
     },
     /// The end of the invitation is missing.
-    Cut {
+    Truncated {
         /// The number of characters given.
         found: usize,
         /// The number of characters of the whole invitation.
@@ -100,7 +100,7 @@ impl fmt::Display for InvitationError {
                 "character {at} of the invitation is '{}', which no invitation contains; copy the whole link, and nothing else",
                 found.escape_default()
             ),
-            Self::Cut { found, expected } => write!(
+            Self::Truncated { found, expected } => write!(
                 f,
                 "the invitation is cut off after {found} of {expected} characters; copy the whole link"
             ),
@@ -116,7 +116,7 @@ impl fmt::Display for InvitationError {
                 f,
                 "the invitation has version {version}, which this software does not support; update the software"
             ),
-            Self::Malformed(what) => write!(f, "the invitation {what}; ask for a new one"),
+            Self::Malformed(problem) => write!(f, "the invitation {problem}; ask for a new one"),
             Self::Expired(_) => write!(
                 f,
                 "the invitation has expired by this device's clock; correct the clock if it is wrong, or ask for a new one"
@@ -133,7 +133,7 @@ impl Invitation {
     /// # Errors
     /// [`InvitationError::Malformed`] if the name or the relays exceed their bounds.
     pub fn encode(&self) -> Result<String, InvitationError> {
-        check(&self.name, &self.relays)?;
+        validate(&self.name, &self.relays)?;
         let mut content = Vec::from(*self.secret.bytes());
         content.varint(self.expires.unwrap_or(0));
         content.text(&self.name);
@@ -141,47 +141,47 @@ impl Invitation {
         for relay in &self.relays {
             content.text(relay);
         }
-        let mut whole = Vec::from([VERSION]);
-        whole.varint(content.len() as u64);
-        whole.put(&content);
-        let sum = sum(&whole);
-        whole.put(&sum);
-        Ok(BASE64URL_NOPAD.encode(&whole))
+        let mut bytes = Vec::from([VERSION]);
+        bytes.varint(content.len() as u64);
+        bytes.put(&content);
+        let checksum = checksum(&bytes);
+        bytes.put(&checksum);
+        Ok(BASE64URL_NOPAD.encode(&bytes))
     }
 
     /// Decodes an invitation. `now`, in seconds since 1970, decides whether it has expired.
     ///
     /// # Errors
     /// An [`InvitationError`] that names the cause and a remedy.
-    pub fn decode(given: &str, now: u64) -> Result<Self, InvitationError> {
-        let text = fragment(given)?;
-        let whole = bytes(text);
-        let mut from = Reader::new(&whole);
-        match from.byte() {
+    pub fn decode(input: &str, now: u64) -> Result<Self, InvitationError> {
+        let text = fragment(input)?;
+        let bytes = decode_prefix(text);
+        let mut reader = Reader::new(&bytes);
+        match reader.byte() {
             Ok(VERSION) => {}
             Ok(other) => return Err(InvitationError::Version(other)),
             Err(_) => return Err(InvitationError::Empty),
         }
         // A length above the bound means that the length itself is damaged.
-        let length = from.length("content", TEXT_CHARS_MAX);
+        let length = reader.length("content", TEXT_CHARS_MAX);
         let length = length.map_err(|_| InvitationError::Damaged)?;
-        let content = from.rest();
-        let expected = BASE64URL_NOPAD.encode_len(whole.len() - content.len() + length + SUM_BYTES);
+        let content = reader.rest();
+        let expected = BASE64URL_NOPAD.encode_len(bytes.len() - content.len() + length + CHECKSUM_BYTES);
         match text.len() {
-            found if found < expected => return Err(InvitationError::Cut { found, expected }),
+            found if found < expected => return Err(InvitationError::Truncated { found, expected }),
             found if found > expected => return Err(InvitationError::Trailing { found, expected }),
             _ => {}
         }
         // Not all bits of the last character are used. Comparing with the canonical text rejects
         // variants.
-        let is_whole = BASE64URL_NOPAD.encode(&whole) == text;
-        let sums = whole.split_last_chunk::<SUM_BYTES>();
-        if !is_whole || sums.is_none_or(|(said, claimed)| sum(said) != *claimed) {
+        let is_canonical = BASE64URL_NOPAD.encode(&bytes) == text;
+        let parts = bytes.split_last_chunk::<CHECKSUM_BYTES>();
+        if !is_canonical || parts.is_none_or(|(payload, claimed)| checksum(payload) != *claimed) {
             return Err(InvitationError::Damaged);
         }
         let malformed = |_| InvitationError::Malformed("has malformed contents");
         let invitation = Self::read(&content[..length]).map_err(malformed)?;
-        check(&invitation.name, &invitation.relays)?;
+        validate(&invitation.name, &invitation.relays)?;
         match invitation.expires {
             Some(expires) if expires <= now => Err(InvitationError::Expired(expires)),
             _ => Ok(invitation),
@@ -189,15 +189,15 @@ impl Invitation {
     }
 
     fn read(content: &[u8]) -> Result<Self, WireError> {
-        let from = &mut Reader::new(content);
-        let secret = Secret::new(from.array()?);
-        let expires = from.varint()?;
-        let name = from.text(NAME_BYTES_MAX)?.into();
-        let count = from.length("relays", RELAYS_MAX)?;
+        let reader = &mut Reader::new(content);
+        let secret = Secret::new(reader.array()?);
+        let expires = reader.varint()?;
+        let name = reader.text(NAME_BYTES_MAX)?.into();
+        let count = reader.length("relays", RELAYS_MAX)?;
         let relays = (0..count)
-            .map(|_| Ok(from.text(RELAY_BYTES_MAX)?.into()))
+            .map(|_| Ok(reader.text(RELAY_BYTES_MAX)?.into()))
             .collect::<Result<_, WireError>>()?;
-        from.clone().finish()?;
+        reader.clone().finish()?;
         Ok(Self {
             name,
             secret,
@@ -207,8 +207,8 @@ impl Invitation {
     }
 }
 
-fn check(name: &str, relays: &[String]) -> Result<(), InvitationError> {
-    let what = if name.is_empty() {
+fn validate(name: &str, relays: &[String]) -> Result<(), InvitationError> {
+    let problem = if name.is_empty() {
         "names no store"
     } else if name.len() > NAME_BYTES_MAX {
         "has a store name longer than 256 bytes"
@@ -222,16 +222,16 @@ fn check(name: &str, relays: &[String]) -> Result<(), InvitationError> {
     } else {
         return Ok(());
     };
-    Err(InvitationError::Malformed(what))
+    Err(InvitationError::Malformed(problem))
 }
 
 /// Strips the whitespace and the `#` that people paste along with a fragment, and checks the
 /// characters.
-fn fragment(given: &str) -> Result<&str, InvitationError> {
-    let text = given.trim();
+fn fragment(input: &str) -> Result<&str, InvitationError> {
+    let text = input.trim();
     let text = text.strip_prefix('#').unwrap_or(text);
-    let stray = |char: char| !(char.is_ascii_alphanumeric() || matches!(char, '-' | '_'));
-    match text.chars().enumerate().find(|(_, char)| stray(*char)) {
+    let is_invalid = |char: char| !(char.is_ascii_alphanumeric() || matches!(char, '-' | '_'));
+    match text.chars().enumerate().find(|(_, char)| is_invalid(*char)) {
         Some((at, found)) => Err(InvitationError::Character { found, at: at + 1 }),
         None if text.len() > TEXT_CHARS_MAX => Err(InvitationError::Trailing {
             found: text.len(),
@@ -242,14 +242,14 @@ fn fragment(given: &str) -> Result<&str, InvitationError> {
 }
 
 /// Decodes base64url text. If the end is missing, returns the bytes that are complete.
-fn bytes(text: &str) -> Vec<u8> {
-    let whole = BASE64URL_NOPAD.decode(text.as_bytes());
-    whole
+fn decode_prefix(text: &str) -> Vec<u8> {
+    let bytes = BASE64URL_NOPAD.decode(text.as_bytes());
+    bytes
         .or_else(|error| BASE64URL_NOPAD.decode(&text.as_bytes()[..error.position / 4 * 4]))
         .unwrap_or_default()
 }
 
-fn sum(bytes: &[u8]) -> [u8; SUM_BYTES] {
+fn checksum(bytes: &[u8]) -> [u8; CHECKSUM_BYTES] {
     *Sha256::digest(bytes)
         .first_chunk()
         .expect("a SHA-256 hash has 32 bytes")
@@ -302,15 +302,15 @@ mod tests {
     #[test]
     fn errors_name_the_cause() {
         let text = invitation().encode().unwrap();
-        let whole = text.len();
+        let length = text.len();
         assert_eq!(decode(" "), Err(InvitationError::Empty));
         assert_eq!(decode("#"), Err(InvitationError::Empty));
         let url = format!("https://example.org/#{text}");
         assert_eq!(decode(&url), Err(InvitationError::Character { found: ':', at: 6 }));
-        for found in 4..whole {
+        for found in 4..length {
             let error = decode(&text[..found]).unwrap_err();
             assert!(
-                matches!(error, InvitationError::Cut { .. }),
+                matches!(error, InvitationError::Truncated { .. }),
                 "{found} characters: {error}"
             );
         }

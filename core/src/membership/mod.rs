@@ -14,4 +14,4 @@ mod secret;
 
 pub use invitation::{Invitation, InvitationError, NAME_BYTES_MAX, RELAY_BYTES_MAX, RELAYS_MAX};
 pub use proof::{CHALLENGE_BYTES, PROOF_BYTES, Prover, Side};
-pub use secret::{SECRET_BYTES, Secret, Topics};
+pub use secret::{NamespaceKey, SECRET_BYTES, Secret};

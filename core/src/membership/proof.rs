@@ -47,21 +47,21 @@ impl Prover {
         Self(key)
     }
 
-    /// Returns the proof that `of` sends to `to`.
-    pub fn prove(&self, of: Side<'_>, to: Side<'_>) -> [u8; PROOF_BYTES] {
-        self.mac(of, to).finalize().into_bytes().into()
+    /// Returns the proof that `prover` sends to `verifier`.
+    pub fn prove(&self, prover: Side<'_>, verifier: Side<'_>) -> [u8; PROOF_BYTES] {
+        self.mac(prover, verifier).finalize().into_bytes().into()
     }
 
-    /// Whether `proof` shows `to` that `of` has the store secret. Runs in constant time, so that
-    /// the duration reveals nothing about the right proof.
-    pub fn verify(&self, of: Side<'_>, to: Side<'_>, proof: &[u8]) -> bool {
-        self.mac(of, to).verify_slice(proof).is_ok()
+    /// Whether `proof` shows `verifier` that `prover` has the store secret. Runs in constant time,
+    /// so that the duration reveals nothing about the right proof.
+    pub fn verify(&self, prover: Side<'_>, verifier: Side<'_>, proof: &[u8]) -> bool {
+        self.mac(prover, verifier).verify_slice(proof).is_ok()
     }
 
-    fn mac(&self, of: Side<'_>, to: Side<'_>) -> Hmac<Sha256> {
+    fn mac(&self, prover: Side<'_>, verifier: Side<'_>) -> Hmac<Sha256> {
         let mut mac = Hmac::<Sha256>::new_from_slice(&*self.0).expect("HMAC accepts keys of any length");
         mac.update(LABEL);
-        for Side { peer, challenge } in [of, to] {
+        for Side { peer, challenge } in [prover, verifier] {
             let length = u16::try_from(peer.len()).expect("peer ids have about 40 bytes");
             mac.update(&length.to_be_bytes());
             mac.update(peer);

@@ -36,7 +36,7 @@ impl Secret {
 
     /// Derives a secret from a name. Anyone who knows the name can derive it too, so use it only in
     /// tests and simulations.
-    pub fn of_name(name: &str) -> Self {
+    pub fn from_name(name: &str) -> Self {
         Self(derive(name.as_bytes(), b"gossipstore 1 public"))
     }
 
@@ -57,8 +57,8 @@ impl Secret {
     }
 
     /// Returns the names under which members find each other.
-    pub fn topics(&self) -> Topics {
-        Topics(self.derive("topic"))
+    pub fn namespace_key(&self) -> NamespaceKey {
+        NamespaceKey(self.derive("topic"))
     }
 
     /// Returns the key that encrypts the store's copies at relays.
@@ -89,15 +89,15 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// The names (namespaces) under which the members of a store find each other at a relay. Each is
+/// Derives the namespaces under which the members of a store find each other at a relay. Each is
 /// valid for one day. Without the secret, nobody can tell that two of them belong to the same
 /// store.
 #[derive(Clone)]
-pub struct Topics(Zeroizing<[u8; 32]>);
+pub struct NamespaceKey(Zeroizing<[u8; 32]>);
 
-impl Topics {
+impl NamespaceKey {
     /// Returns the name for the day that contains `time`, in seconds since 1970 (UTC).
-    pub fn at(&self, time: u64) -> String {
+    pub fn namespace_at(&self, time: u64) -> String {
         let day = time / DAY;
         let name: [u8; 16] = derive(&self.0[..], &day.to_be_bytes());
         name.iter()
@@ -105,9 +105,9 @@ impl Topics {
     }
 }
 
-impl fmt::Debug for Topics {
+impl fmt::Debug for NamespaceKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Topics(..)")
+        f.write_str("NamespaceKey(..)")
     }
 }
 
@@ -140,13 +140,13 @@ mod tests {
 
     #[test]
     fn names_change_daily() {
-        let topics = Secret::new([7; 32]).topics();
+        let key = Secret::new([7; 32]).namespace_key();
         let midnight = 20_000 * DAY;
-        let today = topics.at(midnight);
-        assert_eq!(topics.at(midnight + DAY - 1), today);
-        assert_ne!(topics.at(midnight - 1), today);
-        assert_ne!(topics.at(midnight + DAY), today);
-        assert_ne!(Secret::new([8; 32]).topics().at(midnight), today);
+        let today = key.namespace_at(midnight);
+        assert_eq!(key.namespace_at(midnight + DAY - 1), today);
+        assert_ne!(key.namespace_at(midnight - 1), today);
+        assert_ne!(key.namespace_at(midnight + DAY), today);
+        assert_ne!(Secret::new([8; 32]).namespace_key().namespace_at(midnight), today);
         assert_eq!(today.len(), "gossipstore/1/".len() + 32);
     }
 
@@ -155,7 +155,7 @@ mod tests {
         let secret = Secret::new([0xab; 32]);
         for printed in [
             format!("{secret:?}"),
-            format!("{:?}", secret.topics()),
+            format!("{:?}", secret.namespace_key()),
             format!("{:?}", secret.prover()),
         ] {
             assert!(!printed.contains("ab") && !printed.contains("171"), "{printed}");

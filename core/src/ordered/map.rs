@@ -31,7 +31,7 @@ type IterMut<'a, K, V> = iter::Map<EntriesMut<'a, K, V>, fn(&'a mut (K, V)) -> (
 type ValuesMut<'a, K, V> = iter::Map<EntriesMut<'a, K, V>, fn(&'a mut (K, V)) -> &'a mut V>;
 
 /// The position of an entry, or one at which it would be inserted: the chunk, and the index in it.
-type Place = (usize, usize);
+type Position = (usize, usize);
 
 impl<K, V> OrderedMap<K, V> {
     /// Creates an empty map.
@@ -98,40 +98,40 @@ impl<K, V> OrderedMap<K, V> {
 
     /// Removes and returns the entry with the least key.
     pub fn pop_first(&mut self) -> Option<(K, V)> {
-        (self.len > 0).then(|| self.take_out((0, 0)))
+        (self.len > 0).then(|| self.remove_at((0, 0)))
     }
 
     /// Removes and returns the entry with the greatest key.
     pub fn pop_last(&mut self) -> Option<(K, V)> {
         let chunk = self.chunks.len().checked_sub(1)?;
-        Some(self.take_out((chunk, self.chunks[chunk].len() - 1)))
+        Some(self.remove_at((chunk, self.chunks[chunk].len() - 1)))
     }
 
-    /// Keeps the entries for which `is_kept` returns `true`.
-    pub fn retain(&mut self, mut is_kept: impl FnMut(&K, &mut V) -> bool) {
+    /// Keeps the entries for which `keep` returns `true`.
+    pub fn retain(&mut self, mut keep: impl FnMut(&K, &mut V) -> bool) {
         self.len = 0;
         self.chunks.retain_mut(|chunk| {
-            chunk.retain_mut(|(key, value)| is_kept(key, value));
+            chunk.retain_mut(|(key, value)| keep(key, value));
             self.len += chunk.len();
             !chunk.is_empty()
         });
     }
 
-    fn take_out(&mut self, (chunk, at): Place) -> (K, V) {
+    fn remove_at(&mut self, (chunk, at): Position) -> (K, V) {
         let entry = self.chunks[chunk].remove(at);
         self.len -= 1;
         if self.chunks[chunk].is_empty() {
             self.chunks.remove(chunk);
         } else {
-            self.join(chunk);
-            self.join(chunk.wrapping_sub(1));
+            self.merge_with_next(chunk);
+            self.merge_with_next(chunk.wrapping_sub(1));
         }
         entry
     }
 
     /// Joins a chunk with the next one if both are small, so that a map that shrinks releases
     /// memory.
-    fn join(&mut self, chunk: usize) {
+    fn merge_with_next(&mut self, chunk: usize) {
         let len = |chunk: usize| self.chunks.get(chunk).map(Vec::len);
         if let (Some(one), Some(next)) = (len(chunk), len(chunk.wrapping_add(1)))
             && one + next <= CHUNK_MAX / 2
@@ -144,7 +144,7 @@ impl<K, V> OrderedMap<K, V> {
 
 impl<K: Ord, V> OrderedMap<K, V> {
     /// Returns the place of a key, or the place at which it would be inserted.
-    fn find<Q: Ord + ?Sized>(&self, key: &Q) -> Result<Place, Place>
+    fn find<Q: Ord + ?Sized>(&self, key: &Q) -> Result<Position, Position>
     where
         K: Borrow<Q>,
     {
@@ -203,15 +203,15 @@ impl<K: Ord, V> OrderedMap<K, V> {
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
         match self.find(&key) {
             Ok((chunk, at)) => Some(mem::replace(&mut self.chunks[chunk][at].1, value)),
-            Err(place) => {
-                self.put(place, key, value);
+            Err(position) => {
+                self.insert_at(position, key, value);
                 None
             }
         }
     }
 
     /// Inserts an entry at the place that [`Self::find`] has returned. Returns its place.
-    fn put(&mut self, (mut chunk, mut at): Place, key: K, value: V) -> Place {
+    fn insert_at(&mut self, (mut chunk, mut at): Position, key: K, value: V) -> Position {
         self.len += 1;
         let is_last = chunk + 1 == self.chunks.len();
         match self.chunks.get_mut(chunk) {
@@ -251,14 +251,18 @@ impl<K: Ord, V> OrderedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let place = self.find(key).ok()?;
-        Some(self.take_out(place))
+        let position = self.find(key).ok()?;
+        Some(self.remove_at(position))
     }
 
     /// Returns the entry of a key, to insert or change it.
     pub fn entry(&mut self, key: K) -> Entry<'_, K, V> {
-        let place = self.find(&key);
-        Entry { map: self, key, place }
+        let position = self.find(&key);
+        Entry {
+            map: self,
+            key,
+            position,
+        }
     }
 
     /// Iterates over the entries whose keys are in a range.
@@ -266,16 +270,16 @@ impl<K: Ord, V> OrderedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let place = |bound: Bound<&Q>, unbounded: Place, is_after: fn(bool) -> bool| match bound {
+        let position = |bound: Bound<&Q>, unbounded: Position, is_after: fn(bool) -> bool| match bound {
             Bound::Unbounded => unbounded,
             Bound::Included(key) | Bound::Excluded(key) => match self.find(key) {
-                Err(place) => place,
+                Err(position) => position,
                 Ok((chunk, at)) if is_after(matches!(bound, Bound::Included(_))) => (chunk, at + 1),
-                Ok(place) => place,
+                Ok(position) => position,
             },
         };
-        let front = place(range.start_bound(), (0, 0), |is_included| !is_included);
-        let back = place(range.end_bound(), (self.chunks.len(), 0), |is_included| is_included);
+        let front = position(range.start_bound(), (0, 0), |is_included| !is_included);
+        let back = position(range.end_bound(), (self.chunks.len(), 0), |is_included| is_included);
         Iter {
             chunks: &self.chunks,
             front,
@@ -288,15 +292,15 @@ impl<K: Ord, V> OrderedMap<K, V> {
 pub struct Entry<'a, K, V> {
     map: &'a mut OrderedMap<K, V>,
     key: K,
-    place: Result<Place, Place>,
+    position: Result<Position, Position>,
 }
 
 impl<'a, K: Ord, V> Entry<'a, K, V> {
     /// Returns the value. Inserts the result of `default` if there is none.
     pub fn or_insert_with(self, default: impl FnOnce() -> V) -> &'a mut V {
-        let (chunk, at) = match self.place {
-            Ok(place) => place,
-            Err(place) => self.map.put(place, self.key, default()),
+        let (chunk, at) = match self.position {
+            Ok(position) => position,
+            Err(position) => self.map.insert_at(position, self.key, default()),
         };
         &mut self.map.chunks[chunk][at].1
     }
@@ -319,9 +323,9 @@ impl<'a, K: Ord, V> Entry<'a, K, V> {
 pub struct Iter<'a, K, V> {
     chunks: &'a [Vec<(K, V)>],
     /// The place of the next entry. The index may be behind the last one of the chunk.
-    front: Place,
+    front: Position,
     /// The place behind the last entry.
-    back: Place,
+    back: Position,
 }
 
 impl<K, V> Clone for Iter<'_, K, V> {
@@ -352,8 +356,8 @@ impl<'a, K, V> Iterator for Iter<'a, K, V> {
             return (len, Some(len));
         }
         // At least the first and the last chunk, where the size is known without a loop.
-        let least = self.chunks[first].len().saturating_sub(from) + to;
-        (least, Some(least + (last - first - 1) * CHUNK_MAX))
+        let min = self.chunks[first].len().saturating_sub(from) + to;
+        (min, Some(min + (last - first - 1) * CHUNK_MAX))
     }
 }
 
@@ -472,9 +476,9 @@ mod tests {
         assert!(map.range(inner).eq(model.range(inner)));
         let (mut ends, mut expected) = (map.range(low..high), model.range(low..high));
         loop {
-            let (least, most) = ends.size_hint();
+            let (min, max) = ends.size_hint();
             let left = ends.clone().count();
-            assert!(least <= left && most.is_none_or(|most| left <= most));
+            assert!(min <= left && max.is_none_or(|max| left <= max));
             let both = (ends.next(), ends.next_back());
             assert_eq!(both, (expected.next(), expected.next_back()));
             if both.1.is_none() {
@@ -521,18 +525,18 @@ mod tests {
     #[test]
     fn takes_little_memory_whatever_the_order() {
         const COUNT: u32 = 10_000;
-        let places = |map: &OrderedMap<u32, u32>| map.chunks.iter().map(Vec::capacity).sum::<usize>();
+        let capacity = |map: &OrderedMap<u32, u32>| map.chunks.iter().map(Vec::capacity).sum::<usize>();
         // First some keys that make a full chunk, then others down to them.
         let keys = (0..CHUNK_MAX as u32).chain((CHUNK_MAX as u32..COUNT).rev());
         let mut map: OrderedMap<u32, u32> = keys.map(|key| (key, key)).collect();
-        assert!(places(&map) < 4 * map.len(), "{} places", places(&map));
+        assert!(capacity(&map) < 4 * map.len(), "{} places", capacity(&map));
         (0..COUNT).filter(|key| key % 50 > 0).for_each(|key| {
             map.remove(&key);
         });
         assert!(
-            places(&map) < 10 * map.len(),
+            capacity(&map) < 10 * map.len(),
             "{} places for {}",
-            places(&map),
+            capacity(&map),
             map.len()
         );
     }

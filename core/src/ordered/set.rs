@@ -58,9 +58,9 @@ impl<T> OrderedSet<T> {
         self.items.pop_last().map(|(item, ())| item)
     }
 
-    /// Keeps the items for which `is_kept` returns `true`.
-    pub fn retain(&mut self, mut is_kept: impl FnMut(&T) -> bool) {
-        self.items.retain(|item, ()| is_kept(item));
+    /// Keeps the items for which `keep` returns `true`.
+    pub fn retain(&mut self, mut keep: impl FnMut(&T) -> bool) {
+        self.items.retain(|item, ()| keep(item));
     }
 }
 

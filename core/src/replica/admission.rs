@@ -15,16 +15,16 @@ use super::Replica;
 use crate::{id::Peer, mutation::Mutation, ordered::OrderedMap, sync::SessionError, time::Timestamp};
 
 /// One peer may use one in this many of the free author slots per [`PERIOD`].
-const SHARE: usize = 10;
+const QUOTA_DIVISOR: usize = 10;
 
 const PERIOD: Duration = Duration::from_secs(60 * 60);
 
 /// A replica that knows at most this many authors beside its own is new to the store. It accepts
-/// all authors that its first session brings, but leaves one slot in [`RESERVE`] free.
+/// all authors that its first session brings, but leaves one slot in [`RESERVE_DIVISOR`] free.
 const NEWCOMER_AUTHORS_MAX: usize = 16;
 
 /// One in this many author slots is never used by a newcomer's first session.
-const RESERVE: usize = 100;
+const RESERVE_DIVISOR: usize = 100;
 
 /// The rate limits of the peers that brought new authors lately. All gossip shares one limit,
 /// because honest members forward it.
@@ -38,7 +38,7 @@ struct Quota {
     since: Timestamp,
     last_tried: Timestamp,
     /// How many authors were accepted since then.
-    brought: usize,
+    admitted: usize,
 }
 
 impl Quota {
@@ -46,15 +46,15 @@ impl Quota {
         Self {
             since: now,
             last_tried: now,
-            brought: 0,
+            admitted: 0,
         }
     }
 
-    /// Returns how many authors the peer may have brought by now, if `room` slots are free.
-    fn allowed(&self, room: usize) -> usize {
+    /// Returns how many authors the peer may have brought by now, if `free` slots are free.
+    fn allowed(&self, free: usize) -> usize {
         let hours = self.last_tried.0.saturating_sub(self.since.0) / PERIOD.as_millis() as u64;
         // The slots that the peer has used were free at the start.
-        let hourly = ((room + self.brought) / SHARE).max(1);
+        let hourly = ((free + self.admitted) / QUOTA_DIVISOR).max(1);
         hourly.saturating_mul(1 + usize::try_from(hours).unwrap_or(usize::MAX))
     }
 }
@@ -71,19 +71,19 @@ impl Replica {
         }
         let known = self.store.vector().len();
         let max = self.config.authors_max;
-        let room = max.saturating_sub(known);
+        let free = max.saturating_sub(known);
         let quotas = &mut self.admission.quotas;
         quotas.retain(|_, quota| now < quota.last_tried + PERIOD);
         let others = known.saturating_sub(self.store.own_authors().len());
-        if peer.is_some() && others <= NEWCOMER_AUTHORS_MAX && new <= room.saturating_sub(max / RESERVE) {
+        if peer.is_some() && others <= NEWCOMER_AUTHORS_MAX && new <= free.saturating_sub(max / RESERVE_DIVISOR) {
             return Ok(());
         }
         let quota = quotas.entry(peer).or_insert_with(|| Quota::new(now));
         quota.last_tried = now;
-        if new > room || quota.brought + new > quota.allowed(room) {
+        if new > free || quota.admitted + new > quota.allowed(free) {
             return Err(SessionError::TooManyAuthors);
         }
-        quota.brought += new;
+        quota.admitted += new;
         Ok(())
     }
 

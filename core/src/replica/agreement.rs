@@ -9,58 +9,59 @@ use crate::{id::Peer, time::Timestamp, wire::Frame};
 
 /// The longest time for which a peer's digest may differ before a session is opened although one
 /// side keeps changing.
-const DIFFERENCE_MAX: Duration = Duration::from_secs(10);
+const REPAIR_DELAY_MAX: Duration = Duration::from_secs(10);
 
 /// The longest pause before a peer is asked again after failed sessions.
-const RETRY_MAX: Duration = Duration::from_secs(60);
+const BACKOFF_MAX: Duration = Duration::from_secs(60);
 
-/// Returns the pause after so many failures: exponential backoff from `first` up to [`RETRY_MAX`].
-pub(super) fn retry_after(first: Duration, failures: u32) -> Duration {
-    first.saturating_mul(1 << failures.min(16)).min(RETRY_MAX)
+/// Returns the pause after so many failures: exponential backoff from `first` up to
+/// [`BACKOFF_MAX`].
+pub(super) fn backoff(first: Duration, failures: u32) -> Duration {
+    first.saturating_mul(1 << failures.min(16)).min(BACKOFF_MAX)
 }
 
 impl Replica {
     /// Sends a peer the current digests, unless it has them already.
     pub(super) fn send_digest(&mut self, peer: Peer) {
-        let (digest, contents) = (self.digest(), self.contents_told());
+        let (digest, content_digest) = (self.digest(), self.announced_content_digest());
         if let Some(link) = self.links.get_mut(&peer)
-            && link.last_digest_sent != Some((digest, contents))
+            && link.last_digest_sent != Some((digest, content_digest))
         {
-            link.last_digest_sent = Some((digest, contents));
+            link.last_digest_sent = Some((digest, content_digest));
             self.outputs.push_back(Output::Send {
                 peer,
-                frame: Frame::Digest(digest, contents).encode(),
+                frame: Frame::Digest(digest, content_digest).encode(),
             });
         }
     }
 
     /// Returns when to open a session because the peer differs: after neither side has changed for
-    /// a while, or after [`DIFFERENCE_MAX`] if one keeps changing.
+    /// a while, or after [`REPAIR_DELAY_MAX`] if one keeps changing.
     pub(super) fn repair_at(&self, link: &Link) -> Option<Timestamp> {
-        if link.incoming.is_some() || link.wanted {
+        if link.incoming.is_some() || link.wants_session {
             return None;
         }
         // Both have applied the same events. Only an audit can find a difference in the entries.
         if link.same_vector == Some(true) {
-            let vain = link.failures.max(link.inconclusive_audits);
-            let again = retry_after(self.config.repair_after, vain).max(self.config.repair_after);
+            let failures = link.failures.max(link.inconclusive_audits);
+            let delay = backoff(self.config.repair_delay, failures).max(self.config.repair_delay);
             return self
                 .needs_audit(link)
-                .then_some(link.heard_at.max(self.changed_at) + again);
+                .then_some(link.active_at.max(self.changed_at) + delay);
         }
-        let told_at = match link.digest {
+        let received_at = match link.digest {
             // A session between exactly these two states has ended. Another one would bring
             // nothing.
-            Some((theirs, _)) if link.compared == Some((self.digest(), theirs)) => return None,
-            Some((_, told_at)) => told_at,
+            Some((theirs, _)) if link.last_session == Some((self.digest(), theirs)) => return None,
+            Some((_, received_at)) => received_at,
             // The digest is unknown, but a session failed, so the peer may differ.
-            None if link.failures > 0 => link.heard_at,
+            None if link.failures > 0 => link.active_at,
             None => return None,
         };
-        let again = retry_after(self.config.repair_after, link.failures).max(self.config.repair_after);
-        let quiet = told_at.max(self.changed_at) + again;
-        let ceiling = link.differs_since.map_or(quiet, |since| since + DIFFERENCE_MAX);
-        Some(quiet.min(ceiling).max(link.heard_at + again))
+        let delay = backoff(self.config.repair_delay, link.failures).max(self.config.repair_delay);
+        let quiet = received_at.max(self.changed_at) + delay;
+        let deadline = link.differs_since.map_or(quiet, |since| since + REPAIR_DELAY_MAX);
+        Some(quiet.min(deadline).max(link.active_at + delay))
     }
 
     /// Marks all peers as out of sync after a local change. The digests are compared later, when
@@ -77,11 +78,11 @@ impl Replica {
 
     /// Compares the digests of all peers with the current ones, and notifies callers of each peer
     /// whose state has changed.
-    pub(super) fn report_sync(&mut self, now: Timestamp) {
+    pub(super) fn update_sync_state(&mut self, now: Timestamp) {
         if self.links.is_empty() {
             return;
         }
-        let (digest, contents) = (self.digest(), self.content_digest());
+        let (digest, content_digest) = (self.digest(), self.content_digest());
         let agreed: Vec<Peer> = self
             .links
             .iter()
@@ -89,12 +90,12 @@ impl Replica {
             .map(|(peer, _)| *peer)
             .collect();
         for peer in agreed {
-            self.bases.agree(peer, digest, &self.snapshot());
+            self.known_vectors.insert(peer, digest, &self.snapshot());
         }
         let mut is_confirmed = false;
         for (peer, link) in &mut self.links {
             link.same_vector = link.digest.map(|(theirs, _)| theirs == digest);
-            let is_same = link.contents == Some(contents);
+            let is_same = link.content_digest == Some(content_digest);
             let in_sync = link.same_vector.map(|same| same && is_same);
             if is_same {
                 link.inconclusive_audits = 0;
@@ -110,7 +111,7 @@ impl Replica {
             }
         }
         if is_confirmed {
-            self.note_confirmed();
+            self.mark_confirmed();
         }
     }
 }

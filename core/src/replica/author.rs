@@ -12,11 +12,11 @@ impl Replica {
     /// from it. This saves author ids, which stay in every version vector for ever, when a store
     /// moves between processes by agreement.
     pub fn resume_after(&mut self, last: Dot) -> bool {
-        let goes_on = self.author.is_none() && last.n > 0 && self.store.vector().get(&last.author) == last.n;
-        if goes_on {
+        let can_resume = self.author.is_none() && last.n > 0 && self.store.vector().get(&last.author) == last.n;
+        if can_resume {
             self.author = Some(last.author);
         }
-        goes_on
+        can_resume
     }
 
     /// Continues under this author id although that violates the protocol: a deliberate bug.
@@ -27,7 +27,7 @@ impl Replica {
 
     /// Notes that an event exists. If it has this replica's author id but is unknown here, another
     /// replica writes under the same id, so this one switches to a new id.
-    pub(super) fn heard_author(&mut self, dot: &Dot) {
+    pub(super) fn check_author_collision(&mut self, dot: &Dot) {
         if self.author == Some(dot.author) && !self.store.vector().covers(dot) {
             self.author = None;
         }
@@ -35,10 +35,10 @@ impl Replica {
 
     /// Switches to a new author id if another replica writes under this one. That happens after a
     /// browser profile was copied or a machine image was restored.
-    pub(super) fn abandon_author_id(&mut self, seen: &VersionVector) {
+    pub(super) fn check_vector_collision(&mut self, vector: &VersionVector) {
         if self
             .author
-            .is_some_and(|author| seen.get(&author) > self.store.vector().get(&author))
+            .is_some_and(|author| vector.get(&author) > self.store.vector().get(&author))
         {
             self.author = None;
         }

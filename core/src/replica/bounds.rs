@@ -1,19 +1,23 @@
 //! Checks that a replica keeps its own bounds, for simulations with hostile members.
 
-use super::{INPUT_BYTES_MAX, Replica, pending_txns::EARLY_BYTES_MAX, sessions::SESSIONS_MAX};
+use super::{INPUT_BYTES_MAX, Replica, pending_txns::PENDING_BYTES_MAX, sessions::SESSIONS_MAX};
 use crate::{presence::PRESENCES_MAX, sync::STAGE_BYTES_MAX, wire::FRAME_BYTES_MAX};
 
 impl Replica {
     /// Returns the name of a bound that the replica exceeds, or `None` if it keeps all of them.
-    pub fn over_bounds(&self) -> Option<&'static str> {
+    pub fn exceeded_bound(&self) -> Option<&'static str> {
         let receiving = self.links.values().filter_map(|link| link.incoming.as_ref());
         let bounds = [
             (
                 "early transactions",
-                self.early.len(),
+                self.pending_txns.len(),
                 self.config.buffered_transactions_max,
             ),
-            ("bytes of early transactions", self.early.bytes(), EARLY_BYTES_MAX),
+            (
+                "bytes of early transactions",
+                self.pending_txns.bytes(),
+                PENDING_BYTES_MAX,
+            ),
             ("receiving sessions", receiving.clone().count(), SESSIONS_MAX),
             (
                 "bytes of a stage",
@@ -29,7 +33,7 @@ impl Replica {
                 self.config.tips_max,
             ),
         ];
-        let over = bounds.into_iter().find(|(_, held, max)| held > max);
-        over.map(|(what, ..)| what)
+        let exceeded = bounds.into_iter().find(|(_, size, max)| size > max);
+        exceeded.map(|(name, ..)| name)
     }
 }

@@ -19,10 +19,10 @@ pub(super) struct CausalView {
     pub(super) vector: Option<Arc<VersionVector>>,
     /// If a merge was in progress: the entries that plain reads showed, for each key to be put
     /// without a context.
-    pub(super) shown: OrderedMap<Key, Dots>,
+    pub(super) winners: OrderedMap<Key, Dots>,
     /// How many events the author had written at that moment. The caller has also seen the later
     /// ones, because they come from earlier commands.
-    pub(super) made: u64,
+    pub(super) own_events: u64,
 }
 
 impl CausalView {
@@ -36,11 +36,11 @@ impl CausalView {
         context: Option<&'a Context>,
         author: Option<AuthorId>,
     ) -> impl FnMut(&Candidate<'_>) -> bool + use<'a> {
-        let shown = self.shown.get(key);
+        let winners = self.winners.get(key);
         bounded(move |candidate| match (context, &self.vector) {
             (Some(context), _) => self.covers(candidate, context, author),
-            (None, None) => candidate.is_shown() || candidate.is_own(),
-            (None, Some(_)) => shown.is_some_and(|dots| dots.contains(&candidate.dot())) || candidate.is_own(),
+            (None, None) => candidate.is_winning() || candidate.is_own(),
+            (None, Some(_)) => winners.is_some_and(|dots| dots.contains(&candidate.dot())) || candidate.is_own(),
         })
     }
 
@@ -66,17 +66,17 @@ impl CausalView {
 
     fn is_later(&self, candidate: &Candidate<'_>, author: Option<AuthorId>) -> bool {
         let dot = candidate.dot();
-        author == Some(dot.author) && dot.n > self.made
+        author == Some(dot.author) && dot.n > self.own_events
     }
 }
 
 /// Limits the selected siblings to the number that an event can name. The next write supersedes the
 /// rest.
 fn bounded(mut supersedes: impl FnMut(&Candidate<'_>) -> bool) -> impl FnMut(&Candidate<'_>) -> bool {
-    let mut room = REMOVES_MAX;
+    let mut remaining = REMOVES_MAX;
     move |candidate| {
-        let is_taken = room > 0 && supersedes(candidate);
-        room -= usize::from(is_taken);
-        is_taken
+        let is_selected = remaining > 0 && supersedes(candidate);
+        remaining -= usize::from(is_selected);
+        is_selected
     }
 }

@@ -3,10 +3,10 @@
 use alloc::vec::Vec;
 
 use super::{
-    BatchId, Command, CommandError, CommandId, Expected, MERGED_FOR_COMMAND_MAX, Output, Replica, RequestId, Write,
+    BatchId, COMMAND_MERGE_BUDGET, Command, CommandError, CommandId, Expected, Output, Replica, RequestId, Write,
     causal_view::CausalView,
     pending::{CommandKind, PendingCommand},
-    writing::Writing,
+    writing::WriteJob,
 };
 use crate::{
     budget::Budget,
@@ -18,131 +18,139 @@ use crate::{
 
 /// The most writes of a command that is executed before the call returns. They take about a
 /// millisecond. A longer command is executed in slices.
-const WRITTEN_AT_ONCE_MAX: usize = 1_000;
+const IMMEDIATE_WRITES_MAX: usize = 1_000;
 
 impl Replica {
     /// Executes a command, or queues it behind the merge in progress. Callers expect to read their
     /// own writes after the call, so a merge that is almost done is completed first.
-    pub(super) fn command(&mut self, id: CommandId, call: Option<RequestId>, command: Command, now: Timestamp) {
-        let wish = match self.wish(id, call, command) {
-            Ok(wish) => wish,
+    pub(super) fn on_command(&mut self, id: CommandId, request: Option<RequestId>, command: Command, now: Timestamp) {
+        let pending = match self.prepare_command(id, request, command) {
+            Ok(pending) => pending,
             Err(error) => {
                 self.outputs.push_back(Output::Reply { id, result: Err(error) });
                 return;
             }
         };
-        let mut held_up = Budget::of(MERGED_FOR_COMMAND_MAX);
-        let first = self.writing.is_none() && self.pending_commands.is_empty();
-        if first && self.merge_some(&mut held_up, now) {
-            self.carry_out(wish, &mut self.slice(), now);
+        let mut merge_budget = Budget::of(COMMAND_MERGE_BUDGET);
+        let is_first = self.write_job.is_none() && self.pending_commands.is_empty();
+        if is_first && self.advance_merge(&mut merge_budget, now) {
+            self.execute(pending, &mut self.turn_budget(), now);
         } else {
-            self.pending_commands.push_back(wish);
+            self.pending_commands.push_back(pending);
         }
     }
 
-    fn wish(&self, id: CommandId, call: Option<RequestId>, command: Command) -> Result<PendingCommand, CommandError> {
+    fn prepare_command(
+        &self,
+        id: CommandId,
+        request: Option<RequestId>,
+        command: Command,
+    ) -> Result<PendingCommand, CommandError> {
         // While storage fails, only comparisons are accepted; if it is full, also commands that
         // only delete.
-        if let Some(failure) = &self.refused
+        if let Some(failure) = &self.storage_failure
             && !(failure.is_full && command.only_deletes())
             && !command.only_compares()
         {
             return Err(CommandError::StorageFails(failure.clone()));
         }
-        let (expected, what) = match command {
-            Command::Transact(writes) => (Vec::new(), CommandKind::Transact(checked(writes)?)),
+        let (expected, kind) = match command {
+            Command::Transact(writes) => (Vec::new(), CommandKind::Transact(validate_all(writes)?)),
             Command::TransactIf { expected, .. } if expected.len() > TXN_EVENTS_MAX => {
                 return Err(CommandError::TransactionTooLarge { events: expected.len() });
             }
-            Command::TransactIf { expected, writes } => (expected, CommandKind::Transact(checked(writes)?)),
+            Command::TransactIf { expected, writes } => (expected, CommandKind::Transact(validate_all(writes)?)),
             Command::Clear => (Vec::new(), CommandKind::Clear),
         };
-        let waits = self.merge.is_some();
-        let puts = match &what {
-            CommandKind::Transact(writes) if waits => &writes[..],
+        let is_merging = self.merge.is_some();
+        let puts = match &kind {
+            CommandKind::Transact(writes) if is_merging => &writes[..],
             _ => &[],
         };
         // A put without a context supersedes the value that its caller could read. If a merge is in
         // progress, that value may change before the put is executed, so it is recorded here.
-        let plain = |write: &Write| matches!(write, Write::Put { context: None, .. });
-        let shown = puts.iter().filter(|write| plain(write)).map(Write::key);
-        let seen = CausalView {
-            vector: waits.then(|| self.snapshot()),
-            shown: shown.map(|key| (key.clone(), self.store.shown_dots(key))).collect(),
-            made: self.author.map_or(0, |author| self.store.vector().get(&author)),
+        let is_plain = |write: &Write| matches!(write, Write::Put { context: None, .. });
+        let keys = puts.iter().filter(|write| is_plain(write)).map(Write::key);
+        let view = CausalView {
+            vector: is_merging.then(|| self.snapshot()),
+            winners: keys.map(|key| (key.clone(), self.store.winning_dots(key))).collect(),
+            own_events: self.author.map_or(0, |author| self.store.vector().get(&author)),
         };
         let id = Some(id);
         Ok(PendingCommand {
             id,
-            call,
+            request,
             expected,
-            what,
-            seen,
+            kind,
+            view,
         })
     }
 
     /// Executes the oldest queued command. Returns whether there was one.
-    pub(super) fn carry_out_next(&mut self, budget: &mut Budget, now: Timestamp) -> bool {
-        let Some(wish) = self.pending_commands.pop_front() else {
+    pub(super) fn execute_next(&mut self, budget: &mut Budget, now: Timestamp) -> bool {
+        let Some(pending) = self.pending_commands.pop_front() else {
             return false;
         };
-        self.carry_out(wish, budget, now);
+        self.execute(pending, budget, now);
         true
     }
 
     /// Executes a command, or its first slice, and deducts the cost from `budget`.
-    fn carry_out(&mut self, wish: PendingCommand, budget: &mut Budget, now: Timestamp) {
-        if wish.call.is_some_and(|call| self.store.calls().contains(&call)) {
+    fn execute(&mut self, pending: PendingCommand, budget: &mut Budget, now: Timestamp) {
+        if pending
+            .request
+            .is_some_and(|request| self.store.idempotency_log().contains(&request))
+        {
             // A retried request is not executed again. Its first execution may not be durable yet,
             // so the reply waits for the last batch.
-            self.carried_out(wish.id, self.last_batch());
+            self.reply_when_durable(pending.id, self.last_batch());
             return;
         }
         // Compare and set: all earlier commands have been executed, and nothing can change the
         // store between this comparison and the first write.
-        if let Some(Expected { key, .. }) = wish.expected.iter().find(|expected| !self.is_as(expected)) {
+        if let Some(Expected { key, .. }) = pending.expected.iter().find(|expected| !self.is_unchanged(expected)) {
             let result = Err(CommandError::Changed { key: key.clone() });
-            self.outputs.extend(wish.id.map(|id| Output::Reply { id, result }));
+            self.outputs.extend(pending.id.map(|id| Output::Reply { id, result }));
             return;
         }
-        let writes = match &wish.what {
+        let writes = match &pending.kind {
             CommandKind::Transact(writes) => writes.len(),
             CommandKind::Clear => self.store.len(),
             CommandKind::Join => 1,
         };
         if self.author.is_none() && self.is_out_of_authors() && writes > 0 {
             let result = Err(CommandError::TooManyAuthors);
-            self.outputs.extend(wish.id.map(|id| Output::Reply { id, result }));
+            self.outputs.extend(pending.id.map(|id| Output::Reply { id, result }));
             return;
         }
-        if writes > WRITTEN_AT_ONCE_MAX {
-            self.write(Writing::new(wish), budget, now);
+        if writes > IMMEDIATE_WRITES_MAX {
+            self.write(WriteJob::new(pending), budget, now);
         } else {
-            let mut all = Budget::unlimited();
-            self.write(Writing::new(wish), &mut all, now);
-            budget.take(usize::MAX - all.left());
+            let mut unlimited = Budget::unlimited();
+            self.write(WriteJob::new(pending), &mut unlimited, now);
+            budget.spend(usize::MAX - unlimited.remaining());
         }
     }
 
     /// Whether a key holds exactly the siblings that a caller has read.
-    fn is_as(&self, Expected { key, context }: &Expected) -> bool {
+    fn is_unchanged(&self, Expected { key, context }: &Expected) -> bool {
         // The store orders siblings by rank, a context that was encoded and decoded may have
         // another order.
-        let [mut held, mut read] = [self.store.dots(key).collect::<Vec<_>>(), context.dots().to_vec()];
-        ordered::sort(&mut held);
+        let [mut current, mut read] = [self.store.dots(key).collect::<Vec<_>>(), context.dots().to_vec()];
+        ordered::sort(&mut current);
         ordered::sort(&mut read);
-        held == read
+        current == read
     }
 
     /// Answers an executed command, once `last`, its last batch, is durable.
-    pub(super) fn carried_out(&mut self, id: Option<CommandId>, last: Option<BatchId>) {
+    pub(super) fn reply_when_durable(&mut self, id: Option<CommandId>, last: Option<BatchId>) {
         let Some(id) = id else { return };
-        let result = match (last, &self.refused) {
+        let result = match (last, &self.storage_failure) {
             // Storage may finish before the cleanup after a long transaction does.
             (Some(batch), _) if Some(batch) <= self.durable => Ok(()),
             (Some(_), Some(failure)) => Err(CommandError::NotDurable(failure.clone())),
             (Some(batch), None) => {
-                self.waiting.push_back((batch, id));
+                self.pending_replies.push_back((batch, id));
                 return;
             }
             // The command changed nothing.
@@ -175,15 +183,15 @@ impl Write {
     }
 }
 
-fn checked(writes: Vec<Write>) -> Result<Vec<Write>, CommandError> {
+fn validate_all(writes: Vec<Write>) -> Result<Vec<Write>, CommandError> {
     if writes.len() > TXN_EVENTS_MAX {
         return Err(CommandError::TransactionTooLarge { events: writes.len() });
     }
-    writes.iter().try_for_each(check)?;
+    writes.iter().try_for_each(validate)?;
     Ok(writes)
 }
 
-fn check(write: &Write) -> Result<(), CommandError> {
+fn validate(write: &Write) -> Result<(), CommandError> {
     let key = write.key();
     if key.is_empty() {
         return Err(CommandError::KeyEmpty);

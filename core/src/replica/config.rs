@@ -38,13 +38,13 @@ pub struct Config {
     pub gap_timeout: Duration,
     /// How long this replica and a peer may differ without any change on either side before a
     /// session repairs the difference.
-    pub repair_after: Duration,
+    pub repair_delay: Duration,
     /// How long after a change the peers are sent a digest, by which they see whether they are in
     /// sync.
-    pub beacon_after: Duration,
+    pub digest_delay: Duration,
     /// The average time between two sessions with a random peer that are opened although no
     /// difference is known.
-    pub anti_entropy_every: Duration,
+    pub anti_entropy_interval: Duration,
     /// The most bytes of events in one frame of a session.
     pub event_bytes_max: usize,
     /// If the ring no longer holds the record of a removal, the sender lists its live dots instead,
@@ -100,9 +100,9 @@ impl Config {
             gossip_bytes_max: 48 * 1024,
             buffered_transactions_max: 4_096,
             gap_timeout: Duration::from_millis(300),
-            repair_after: Duration::from_millis(1_500),
-            beacon_after: Duration::from_millis(150),
-            anti_entropy_every: Duration::from_secs(180),
+            repair_delay: Duration::from_millis(1_500),
+            digest_delay: Duration::from_millis(150),
+            anti_entropy_interval: Duration::from_secs(180),
             event_bytes_max: Frame::PAYLOAD_BYTES_MAX,
             leaves_bytes_max: 16 * 1024,
             vector_authors_max: 1_024,

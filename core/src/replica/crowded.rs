@@ -26,35 +26,35 @@ use crate::{
 /// How long a key has too many siblings before a merge event is written. A random delay of up to
 /// the same length is added, so that mostly only one replica writes the event and the others
 /// receive it in time. Two merge events do no harm.
-const MERGE_AFTER: Duration = Duration::from_secs(5);
+const MERGE_DELAY: Duration = Duration::from_secs(5);
 
 /// How many keys are merged in one turn.
-const MERGED_PER_TURN: usize = 16;
+const KEYS_PER_TURN: usize = 16;
 
 /// How many keys are scheduled at most. Others are noticed again at their next write.
-const CROWDED_MAX: usize = 65_536;
+const KEYS_MAX: usize = 65_536;
 
 /// The keys with too many siblings, by the time at which they are merged.
 #[derive(Debug, Default)]
-pub(super) struct Crowded {
+pub(super) struct CrowdedKeys {
     due: OrderedSet<(Timestamp, Key)>,
     keys: OrderedSet<Key>,
 }
 
-impl Crowded {
+impl CrowdedKeys {
     fn insert(&mut self, key: Key, at: Timestamp) {
-        if self.keys.len() < CROWDED_MAX && self.keys.insert(key.clone()) {
+        if self.keys.len() < KEYS_MAX && self.keys.insert(key.clone()) {
             self.due.insert((at, key));
         }
     }
 
     /// Returns when the next key is due.
-    pub(super) fn next(&self) -> Option<Timestamp> {
+    pub(super) fn next_due(&self) -> Option<Timestamp> {
         self.due.first().map(|(at, _)| *at)
     }
 
     fn pop_due(&mut self, now: Timestamp) -> Option<Key> {
-        self.next().filter(|at| *at <= now)?;
+        self.next_due().filter(|at| *at <= now)?;
         let (_, key) = self.due.pop_first()?;
         self.keys.remove(&key);
         Some(key)
@@ -63,17 +63,17 @@ impl Crowded {
 
 impl Replica {
     /// Schedules the keys that have too many siblings after the latest step.
-    pub(super) fn note_crowded(&mut self, now: Timestamp) {
+    pub(super) fn schedule_crowded(&mut self, now: Timestamp) {
         for key in self.store.take_crowded() {
-            let wait = MERGE_AFTER.as_millis() as u64;
-            let at = now + MERGE_AFTER + Duration::from_millis(self.random.below(wait));
+            let jitter_max = MERGE_DELAY.as_millis() as u64;
+            let at = now + MERGE_DELAY + Duration::from_millis(self.random.below(jitter_max));
             self.crowded.insert(key, at);
         }
     }
 
     /// Writes merge events for the keys that are due and still have too many siblings.
     pub(super) fn merge_crowded(&mut self, now: Timestamp) {
-        for _ in 0..MERGED_PER_TURN {
+        for _ in 0..KEYS_PER_TURN {
             let Some(key) = self.crowded.pop_due(now) else { return };
             let (surplus, values) = self.surplus(&key);
             if surplus.is_empty() {
@@ -87,18 +87,18 @@ impl Replica {
             // An event can name at most `REMOVES_MAX` dots.
             for surplus in surplus.chunks(REMOVES_MAX) {
                 let (key, context) = (key.clone(), Some(Context::new(surplus.iter().copied())));
-                let wish = PendingCommand {
-                    call: None,
+                let command = PendingCommand {
+                    request: None,
                     id: None,
                     expected: Vec::new(),
-                    what: CommandKind::Transact([Write::Delete { key, context }].into()),
-                    seen: CausalView {
+                    kind: CommandKind::Transact([Write::Delete { key, context }].into()),
+                    view: CausalView {
                         vector: None,
-                        shown: OrderedMap::new(),
-                        made: self.author.map_or(0, |author| self.store.vector().get(&author)),
+                        winners: OrderedMap::new(),
+                        own_events: self.author.map_or(0, |author| self.store.vector().get(&author)),
                     },
                 };
-                self.pending_commands.push_back(wish);
+                self.pending_commands.push_back(command);
             }
         }
     }
@@ -110,11 +110,11 @@ impl Replica {
         let (mut surplus, mut values) = (Vec::new(), 0);
         // Counters do not count as siblings: together they form one value.
         for entry in self.store.siblings(key).filter(|entry| entry.kind != Kind::Counter) {
-            let equal = kept.contains(&entry.value);
-            if !equal && kept.len() < self.config.siblings_max.max(1) {
+            let is_duplicate = kept.contains(&entry.value);
+            if !is_duplicate && kept.len() < self.config.siblings_max.max(1) {
                 kept.push(entry.value);
             } else {
-                values += usize::from(!equal);
+                values += usize::from(!is_duplicate);
                 surplus.push(entry.dot);
             }
         }

@@ -12,7 +12,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::{Event, Output, Replica, agreement::retry_after, missing_values::ASKED_MAX};
+use super::{Event, Output, Replica, agreement::backoff, missing_values::REQUESTED_VALUES_MAX};
 use crate::{
     causality::{Key, Value},
     id::{Dot, Peer},
@@ -28,10 +28,10 @@ use crate::{
 const WINDOWS: usize = 4;
 
 /// How many keys are searched for deferred values in one turn. That takes about a millisecond.
-const SOUGHT_MAX: usize = 10_000;
+const SCAN_KEYS_MAX: usize = 10_000;
 
 /// The first pause after no peer had any of the values.
-const AGAIN_AFTER: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// How many bytes of values may wait for the disk in addition to a window: as many as the journal
 /// may hold.
@@ -42,110 +42,110 @@ const DISK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The values that are being fetched, and the peers to fetch them from.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Deferred {
+pub(super) struct ValueFetcher {
     /// Values that readers wait for.
     urgent: OrderedSet<Dot>,
     /// The window that is being fetched, and the key after which to search for the next window. The
     /// key is `None` at the start, and after the last key.
     window: OrderedSet<Dot>,
-    after: Option<Key>,
+    cursor: Option<Key>,
     /// The peer that brought values last, and the peers that lack the rest of the window.
-    giver: Option<Peer>,
+    last_source: Option<Peer>,
     tried: OrderedSet<Peer>,
     /// Whether a peer has connected or brought values since the search last restarted. If so, the
     /// other windows are worth trying.
-    is_hopeful: bool,
+    has_new_source: bool,
     /// When to continue, and how many times in a row no peer had any values.
-    pub(super) again_at: Option<Timestamp>,
-    vain: u32,
+    pub(super) retry_at: Option<Timestamp>,
+    failed_rounds: u32,
     /// When the disk last confirmed values.
-    kept_at: Option<Timestamp>,
+    persisted_at: Option<Timestamp>,
     /// The total number of events of the sessions so far, to report the progress.
-    brought: u64,
+    total_events: u64,
 }
 
 impl Replica {
     /// Whether a reader waits for the value of this entry and a peer may have it.
     pub fn is_awaited(&self, dot: &Dot) -> bool {
-        self.deferred.urgent.contains(dot) && self.lacks_value(dot)
+        self.fetcher.urgent.contains(dot) && self.lacks_value(dot)
     }
 
     /// Whether deferred values are being fetched, or requested from peers.
     pub fn is_fetching(&self) -> bool {
-        self.store.deferred() > 0 && !self.links.is_empty() && self.deferred.vain == 0
+        self.store.deferred_count() > 0 && !self.links.is_empty() && self.fetcher.failed_rounds == 0
     }
 
     /// Whether an entry is live, but its value is neither in memory nor on the disk, as far as is
     /// known.
     pub fn lacks_value(&self, dot: &Dot) -> bool {
-        self.store.is_deferred(dot) || self.lost.dots.contains(dot) && self.store.is_evicted(dot)
+        self.store.is_deferred(dot) || self.missing_values.dots.contains(dot) && self.store.is_evicted(dot)
     }
 
     /// Requests the values that a reader waits for, before all others.
     pub(super) fn await_values(&mut self, dots: &[Dot], now: Timestamp) {
-        let lacking = dots.iter().filter(|dot| self.lacks_value(dot)).copied();
-        let lacking: Vec<Dot> = lacking.collect();
-        if lacking.is_empty() || self.links.is_empty() {
+        let missing = dots.iter().filter(|dot| self.lacks_value(dot)).copied();
+        let missing: Vec<Dot> = missing.collect();
+        if missing.is_empty() || self.links.is_empty() {
             return;
         }
         // Continue with the window after these keys: a reader most likely reads the following ones
         // next.
-        let last = lacking.iter().filter_map(|dot| self.store.key_of(dot)).max();
-        self.deferred.after = last.cloned();
-        self.deferred.window.clear();
-        self.deferred.urgent.extend(lacking);
-        self.deferred.tried.clear();
+        let last = missing.iter().filter_map(|dot| self.store.key_of(dot)).max();
+        self.fetcher.cursor = last.cloned();
+        self.fetcher.window.clear();
+        self.fetcher.urgent.extend(missing);
+        self.fetcher.tried.clear();
         self.fetch(now);
     }
 
     /// Returns the deferred values that a new session requests, in addition to the lost ones.
-    pub(super) fn deferred_values(&mut self, now: Timestamp) -> OrderedSet<Dot> {
-        let under_way = self.under_way();
-        if !self.deferred.urgent.is_empty() {
-            let urgent = self.deferred.urgent.difference(&under_way);
+    pub(super) fn next_deferred_values(&mut self, now: Timestamp) -> OrderedSet<Dot> {
+        let in_flight = self.values_in_flight();
+        if !self.fetcher.urgent.is_empty() {
+            let urgent = self.fetcher.urgent.difference(&in_flight);
             let urgent = urgent.filter(|dot| self.lacks_value(dot));
-            return urgent.take(ASKED_MAX).copied().collect();
+            return urgent.take(REQUESTED_VALUES_MAX).copied().collect();
         }
-        if !under_way.is_empty() || self.is_disk_behind(now) {
+        if !in_flight.is_empty() || self.is_disk_behind(now) {
             return OrderedSet::new();
         }
-        self.seek();
-        self.deferred.window.clone()
+        self.advance_window();
+        self.fetcher.window.clone()
     }
 
     /// Returns the values that open sessions have requested.
-    fn under_way(&self) -> OrderedSet<Dot> {
+    fn values_in_flight(&self) -> OrderedSet<Dot> {
         let incoming = self.links.values().filter_map(|link| link.incoming.as_ref());
-        incoming.flat_map(Incoming::lacking).copied().collect()
+        incoming.flat_map(Incoming::missing).copied().collect()
     }
 
     /// Searches for the next window, once the current one is complete.
-    fn seek(&mut self) {
+    fn advance_window(&mut self) {
         let (store, bytes_max) = (&self.store, self.config.value_bytes_max / WINDOWS);
-        let Deferred {
+        let ValueFetcher {
             window,
-            after,
+            cursor,
             tried,
-            is_hopeful,
+            has_new_source,
             ..
-        } = &mut self.deferred;
+        } = &mut self.fetcher;
         window.retain(|dot| store.is_deferred(dot));
-        if !window.is_empty() || store.deferred() == 0 {
+        if !window.is_empty() || store.deferred_count() == 0 {
             return;
         }
         tried.clear();
         let mut bytes = 0;
         // After the last key, continue with the first.
         for _ in 0..2 {
-            *after = store.seek_deferred(after.as_deref(), SOUGHT_MAX, |dot| {
-                bytes += store.away_bytes(&dot).unwrap_or(0);
+            *cursor = store.scan_deferred(cursor.as_deref(), SCAN_KEYS_MAX, |dot| {
+                bytes += store.evicted_len(&dot).unwrap_or(0);
                 if window.is_empty() || bytes <= bytes_max {
                     window.insert(dot);
                 }
-                window.len() < ASKED_MAX && bytes < bytes_max
+                window.len() < REQUESTED_VALUES_MAX && bytes < bytes_max
             });
-            *is_hopeful &= after.is_some();
-            if !window.is_empty() || after.is_some() {
+            *has_new_source &= cursor.is_some();
+            if !window.is_empty() || cursor.is_some() {
                 return;
             }
         }
@@ -153,21 +153,21 @@ impl Replica {
 
     /// Continues to fetch values, if there are any to fetch and no session does it already.
     pub(super) fn fetch(&mut self, now: Timestamp) {
-        self.deferred.again_at = None;
-        let is_urgent = self.deferred.urgent.iter().any(|dot| self.lacks_value(dot));
+        self.fetcher.retry_at = None;
+        let is_urgent = self.fetcher.urgent.iter().any(|dot| self.lacks_value(dot));
         if !is_urgent {
-            self.deferred.urgent.clear();
+            self.fetcher.urgent.clear();
         }
-        if self.links.is_empty() || self.store.deferred() == 0 && !is_urgent {
-            let kept_at = self.deferred.kept_at;
-            self.deferred = Deferred {
-                kept_at,
-                ..Deferred::default()
+        if self.links.is_empty() || self.store.deferred_count() == 0 && !is_urgent {
+            let persisted_at = self.fetcher.persisted_at;
+            self.fetcher = ValueFetcher {
+                persisted_at,
+                ..ValueFetcher::default()
             };
             return;
         }
-        if self.deferred_values(now).is_empty() {
-            self.deferred.again_at = if !self.under_way().is_empty() {
+        if self.next_deferred_values(now).is_empty() {
+            self.fetcher.retry_at = if !self.values_in_flight().is_empty() {
                 None
             } else if self.is_disk_behind(now) {
                 Some(now + DISK_TIMEOUT)
@@ -177,93 +177,93 @@ impl Replica {
             };
             return;
         }
-        let Some(peer) = self.next_giver() else {
-            self.give_up(is_urgent, now);
+        let Some(peer) = self.next_source() else {
+            self.on_sources_exhausted(is_urgent, now);
             return;
         };
         if is_urgent && let Some(link) = self.links.get_mut(&peer) {
             // Interrupt a session that only fetches values. Those it has brought are stored
             // already.
-            let cut = link.incoming.take_if(|incoming| incoming.fetches_only());
-            link.audit |= cut.is_some() && link.audits;
-            self.keep_stage(cut, now);
+            let interrupted = link.incoming.take_if(|incoming| incoming.fetches_only());
+            link.wants_audit |= interrupted.is_some() && link.is_auditing;
+            self.keep_stage(interrupted, now);
         }
-        self.want_session(Some(peer), now);
+        self.request_session(Some(peer), now);
     }
 
     /// Handles the case that no connected peer has the values. Readers stop waiting. The search
     /// continues with other windows, or later with exponential backoff.
-    fn give_up(&mut self, is_urgent: bool, now: Timestamp) {
-        self.deferred.urgent.clear();
-        self.deferred.tried.clear();
+    fn on_sources_exhausted(&mut self, is_urgent: bool, now: Timestamp) {
+        self.fetcher.urgent.clear();
+        self.fetcher.tried.clear();
         if !is_urgent {
-            self.deferred.window.clear();
+            self.fetcher.window.clear();
         }
-        let again = match is_urgent || self.deferred.is_hopeful {
+        let delay = match is_urgent || self.fetcher.has_new_source {
             true => Duration::ZERO,
             false => {
-                self.deferred.vain += 1;
-                retry_after(AGAIN_AFTER, self.deferred.vain - 1)
+                self.fetcher.failed_rounds += 1;
+                backoff(RETRY_DELAY, self.fetcher.failed_rounds - 1)
             }
         };
-        self.deferred.again_at = Some(now + again);
+        self.fetcher.retry_at = Some(now + delay);
     }
 
     /// Returns the peer to ask next: the one that brought values last, else preferably one that
     /// misses none itself and has no open session.
-    fn next_giver(&self) -> Option<Peer> {
-        let Deferred { giver, tried, .. } = &self.deferred;
+    fn next_source(&self) -> Option<Peer> {
+        let ValueFetcher { last_source, tried, .. } = &self.fetcher;
         let untried = self.links.iter().filter(|(peer, _)| !tried.contains(peer));
-        let best =
-            untried.min_by_key(|(peer, link)| (*giver != Some(**peer), link.lacks_values, link.incoming.is_some()));
+        let best = untried
+            .min_by_key(|(peer, link)| (*last_source != Some(**peer), link.lacks_values, link.incoming.is_some()));
         best.map(|(peer, _)| *peer)
     }
 
     /// Whether the disk is still writing and too many values wait for it.
     fn is_disk_behind(&self, now: Timestamp) -> bool {
-        let is_writing = self.deferred.kept_at.is_some_and(|at| at + DISK_TIMEOUT > now);
+        let is_writing = self.fetcher.persisted_at.is_some_and(|at| at + DISK_TIMEOUT > now);
         let window = (self.config.value_bytes_max / WINDOWS) as u64;
         is_writing && self.store.pinned_bytes() > JOURNAL_BYTES + window
     }
 
     /// Continues after the disk has stored values.
-    pub(super) fn note_kept(&mut self, now: Timestamp) {
-        self.deferred.kept_at = Some(now);
-        let waits = self.deferred.again_at.is_some() && self.deferred.vain == 0;
-        if waits {
+    pub(super) fn resume_fetch(&mut self, now: Timestamp) {
+        self.fetcher.persisted_at = Some(now);
+        let is_paused = self.fetcher.retry_at.is_some() && self.fetcher.failed_rounds == 0;
+        if is_paused {
             self.fetch(now);
         }
     }
 
     /// Restarts the search because a peer may have values that the others lack.
-    pub(super) fn hope(&mut self) {
-        self.deferred.is_hopeful = true;
-        self.deferred.vain = 0;
+    pub(super) fn reset_fetch_backoff(&mut self) {
+        self.fetcher.has_new_source = true;
+        self.fetcher.failed_rounds = 0;
     }
 
     /// Evaluates a session after its end: how many deferred values it requested, and how many it
     /// brought.
-    pub(super) fn note_fetched(&mut self, peer: Peer, (asked, fetched): (usize, usize)) {
-        if fetched < asked {
-            self.deferred.tried.insert(peer);
+    pub(super) fn on_fetch_done(&mut self, peer: Peer, (requested, fetched): (usize, usize)) {
+        if fetched < requested {
+            self.fetcher.tried.insert(peer);
         }
         if fetched > 0 {
-            self.deferred.giver = Some(peer);
-            self.hope();
+            self.fetcher.last_source = Some(peer);
+            self.reset_fetch_backoff();
         }
     }
 
     /// After a failed session, prefers other peers.
-    pub(super) fn note_failed(&mut self, peer: Peer) {
-        self.deferred.tried.insert(peer);
-        self.deferred.is_hopeful = false;
+    pub(super) fn on_fetch_failed(&mut self, peer: Peer) {
+        self.fetcher.tried.insert(peer);
+        self.fetcher.has_new_source = false;
     }
 
     /// Stores the values that a session has fetched.
-    pub(super) fn take_values(&mut self, peer: Peer, values: Vec<(Dot, Value)>, now: Timestamp) {
+    pub(super) fn store_fetched(&mut self, peer: Peer, values: Vec<(Dot, Value)>, now: Timestamp) {
         let mut edit = self.store.edit();
         for (dot, value) in values {
-            edit.heal(&dot, value);
+            edit.restore_value(&dot, value);
         }
         let (batch, changes) = edit.finish(Origin::Remote);
         if batch.is_empty() {
@@ -272,61 +272,61 @@ impl Replica {
         if let Some(link) = self.links.get_mut(&peer) {
             // Lost values come in the same session, but do not count as progress: a failing disk
             // may lose them again at once.
-            let Deferred { urgent, window, .. } = &self.deferred;
-            let is_sought = |dot: &Dot| urgent.contains(dot) || window.contains(dot);
-            link.fetched += batch.healed.iter().filter(|entry| is_sought(&entry.dot)).count();
+            let ValueFetcher { urgent, window, .. } = &self.fetcher;
+            let is_requested = |dot: &Dot| urgent.contains(dot) || window.contains(dot);
+            link.values_fetched += batch.restored.iter().filter(|entry| is_requested(&entry.dot)).count();
         }
-        self.note_healed(&batch, now);
+        self.on_values_restored(&batch, now);
         if !changes.is_empty() {
             self.outputs.push_back(Output::Emit(Event::Changed(changes)));
         }
         self.persist(batch);
-        let left = self.store.deferred() as u64;
+        let remaining = self.store.deferred_count() as u64;
         // A reopened replica has not counted the events. Use the number of keys.
-        let expected = match self.deferred.brought {
+        let expected = match self.fetcher.total_events {
             0 => self.store.len() as u64,
-            brought => brought,
+            total => total,
         };
-        let expected = expected.max(left);
-        let done = expected - left;
+        let expected = expected.max(remaining);
+        let done = expected - remaining;
         self.outputs
             .push_back(Output::Emit(Event::Progress { peer, done, expected }));
     }
 
     /// Adds the events of a session to the total that the progress refers to.
-    pub(super) fn note_brought(&mut self, events: u64) {
-        self.deferred.brought += events;
+    pub(super) fn add_expected_events(&mut self, events: u64) {
+        self.fetcher.total_events += events;
     }
 
     /// Updates the sets of missing values after some have arrived.
-    pub(super) fn note_healed(&mut self, batch: &Batch, now: Timestamp) {
-        for entry in &batch.healed {
-            self.lost.dots.remove(&entry.dot);
-            self.deferred.urgent.remove(&entry.dot);
+    pub(super) fn on_values_restored(&mut self, batch: &Batch, now: Timestamp) {
+        for entry in &batch.restored {
+            self.missing_values.dots.remove(&entry.dot);
+            self.fetcher.urgent.remove(&entry.dot);
         }
-        if !batch.healed.is_empty() && self.store.deferred() == 0 {
-            self.lacking_changed(now);
+        if !batch.restored.is_empty() && self.store.deferred_count() == 0 {
+            self.on_values_complete(now);
         }
     }
 
     /// Returns the content digest as it is sent to peers: with a flag if values are missing here.
-    pub(super) fn contents_told(&self) -> u64 {
-        match self.store.deferred() {
+    pub(super) fn announced_content_digest(&self) -> u64 {
+        match self.store.deferred_count() {
             0 => self.content_digest(),
             _ => self.content_digest() | LACKS_VALUES,
         }
     }
 
     /// Records whether a peer misses values itself.
-    pub(super) fn note_lacking(&mut self, peer: Peer, lacks_values: bool, now: Timestamp) {
+    pub(super) fn set_lacks_values(&mut self, peer: Peer, lacks_values: bool, now: Timestamp) {
         if let Some(link) = self.links.get_mut(&peer)
             && link.lacks_values != lacks_values
         {
             link.lacks_values = lacks_values;
             self.outputs.push_back(Output::Emit(Event::SyncChanged { peer }));
-            if !lacks_values && self.store.deferred() > 0 {
-                self.deferred.tried.remove(&peer);
-                self.hope();
+            if !lacks_values && self.store.deferred_count() > 0 {
+                self.fetcher.tried.remove(&peer);
+                self.reset_fetch_backoff();
                 self.fetch(now);
             }
         }
@@ -334,14 +334,14 @@ impl Replica {
 
     /// Notifies callers and peers that no values are missing here, so that this replica counts as
     /// in sync.
-    fn lacking_changed(&mut self, now: Timestamp) {
+    fn on_values_complete(&mut self, now: Timestamp) {
         for (peer, link) in &self.links {
             if link.in_sync == Some(true) {
                 self.outputs.push_back(Output::Emit(Event::SyncChanged { peer: *peer }));
             }
         }
         if !self.links.is_empty() {
-            self.digest_due_at.get_or_insert(now + self.config.beacon_after);
+            self.digest_due_at.get_or_insert(now + self.config.digest_delay);
         }
     }
 }

@@ -13,17 +13,17 @@ impl Replica {
         let mut after = before.unwrap_or(Delivery::COMPLETE);
         // Gossip reaches every connected peer at once. Events that were only announced, or made
         // without a peer, have not left this device yet.
-        let is_heard = !self.reached.is_empty() || self.config.mutated.is_heard();
+        let is_gossip_sent = !self.gossip_peers.is_empty() || self.config.mutated.is_gossip_sent();
         if self.has_mailbox {
             after.acknowledged = after.acknowledged.min(first - 1);
-        } else if !is_heard || !self.message.is_whole() {
+        } else if !is_gossip_sent || !self.txn_writer.fits() {
             after.sent = after.sent.min(first - 1);
         }
         (before != Some(after)).then_some(after)
     }
 
     /// Records that all events of these authors have left this device.
-    pub(super) fn note_sent(&mut self, authors: impl IntoIterator<Item = AuthorId>) {
+    pub(super) fn mark_sent(&mut self, authors: impl IntoIterator<Item = AuthorId>) {
         let sent = |author| {
             let delivery = Delivery {
                 sent: Delivery::ALL,
@@ -35,7 +35,7 @@ impl Replica {
     }
 
     /// Handles [`Input::Mailbox`](super::Input::Mailbox).
-    pub(super) fn mailbox_changed(&mut self, is_reachable: bool) {
+    pub(super) fn on_mailbox_changed(&mut self, is_reachable: bool) {
         self.has_mailbox = is_reachable;
         // Events that are being written again need their protection until that is done.
         if is_reachable && self.reissue.is_none() {
@@ -47,11 +47,11 @@ impl Replica {
     }
 
     /// Handles [`Input::Uploaded`](super::Input::Uploaded).
-    pub(super) fn uploaded(&mut self, held: &VersionVector) {
+    pub(super) fn on_uploaded(&mut self, uploaded: &VersionVector) {
         let acknowledge = |(author, before): (AuthorId, Delivery)| {
-            let acknowledged = match held.get(&author) {
-                held if held >= self.store.vector().get(&author) => Delivery::ALL,
-                held => held,
+            let acknowledged = match uploaded.get(&author) {
+                uploaded if uploaded >= self.store.vector().get(&author) => Delivery::ALL,
+                uploaded => uploaded,
             };
             (acknowledged > before.acknowledged).then_some((author, Delivery { acknowledged, ..before }))
         };
@@ -71,7 +71,7 @@ impl Replica {
     fn persist_deliveries(&mut self, deliveries: Vec<(AuthorId, Delivery)>) {
         let mut edit = self.store.edit();
         for (author, delivery) in deliveries {
-            edit.own_author(author, delivery);
+            edit.set_delivery(author, delivery);
         }
         let (batch, _) = edit.finish(Origin::Local);
         if !batch.is_empty() {

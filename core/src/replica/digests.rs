@@ -10,7 +10,7 @@ impl Replica {
     /// version vector. If the vectors are equal and the content digests differ, an audit compares
     /// the entries.
     pub(super) fn content_digest(&self) -> u64 {
-        *self.contents.get_or_init(|| self.store.contents())
+        *self.content_digest.get_or_init(|| self.store.content_digest())
     }
 
     /// The digest of any version vector. It is cached for the replica's own, which is the usual
@@ -29,9 +29,9 @@ impl Replica {
         Arc::clone(self.snapshot.get_or_init(snapshot))
     }
 
-    pub(super) fn vector_changed(&mut self) {
+    pub(super) fn invalidate_digests(&mut self) {
         self.digest.take();
-        self.contents.take();
+        self.content_digest.take();
         self.snapshot.take();
     }
 }

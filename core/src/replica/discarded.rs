@@ -8,12 +8,12 @@ use crate::{
 };
 
 /// Freeing this many events takes as long as merging one event.
-const FREED_AS_EVENT: usize = 16;
+const FREED_PER_UNIT: usize = 16;
 
 impl Replica {
     /// Discards the stage of an interrupted session.
-    pub(super) fn discard_session(&mut self, cut: Option<Incoming>) {
-        self.discarded.extend(cut.map(Incoming::keep));
+    pub(super) fn discard_session(&mut self, interrupted: Option<Incoming>) {
+        self.discarded.extend(interrupted.map(Incoming::into_staged));
     }
 
     /// Discards the stage that was kept for the next session to resume from.
@@ -24,12 +24,12 @@ impl Replica {
 
     /// Frees discarded stages, for about as long as merging `budget` events takes. Returns whether
     /// all are freed.
-    pub(super) fn free_some(&mut self, budget: &mut Budget) -> bool {
+    pub(super) fn free_discarded(&mut self, budget: &mut Budget) -> bool {
         while !budget.is_spent() {
             let freed = self.discarded.last_mut().map(Staged::free_frame);
             match freed {
                 Some(Some(events)) => {
-                    budget.take(1 + events / FREED_AS_EVENT);
+                    budget.spend(1 + events / FREED_PER_UNIT);
                 }
                 Some(None) => drop(self.discarded.pop()),
                 None => return true,

@@ -15,27 +15,27 @@ use super::{BatchId, Output};
 pub(super) struct DurabilityGate {
     /// The last batch of a request that may be retried.
     batch: Option<BatchId>,
-    waiting: VecDeque<(BatchId, Output)>,
+    queue: VecDeque<(BatchId, Output)>,
     /// The last durable batch.
     durable: Option<BatchId>,
 }
 
 impl DurabilityGate {
     /// Holds everything sent from now on until this batch is durable.
-    pub(super) fn until(&mut self, batch: BatchId) {
+    pub(super) fn hold_until(&mut self, batch: BatchId) {
         self.batch = Some(batch);
     }
 
     /// Returns the batch that must be durable before anything else may leave, if there is one.
-    pub(super) fn awaited(&self) -> Option<BatchId> {
+    pub(super) fn blocking_batch(&self) -> Option<BatchId> {
         self.batch.filter(|_| self.batch > self.durable)
     }
 
     /// Returns an output that may leave at once. Queues it and returns `None` otherwise.
     pub(super) fn filter(&mut self, output: Output) -> Option<Output> {
-        match (&output, self.awaited()) {
+        match (&output, self.blocking_batch()) {
             (Output::Send { .. } | Output::Broadcast { .. }, Some(batch)) => {
-                self.waiting.push_back((batch, output));
+                self.queue.push_back((batch, output));
                 None
             }
             _ => Some(output),
@@ -49,11 +49,11 @@ impl DurabilityGate {
 
     /// Returns the next output that no longer has to wait. Call this before [`Self::filter`], so
     /// that outputs stay in order.
-    pub(super) fn next(&mut self) -> Option<Output> {
-        let (batch, _) = self.waiting.front()?;
+    pub(super) fn pop_released(&mut self) -> Option<Output> {
+        let (batch, _) = self.queue.front()?;
         if Some(*batch) > self.durable {
             return None;
         }
-        self.waiting.pop_front().map(|(_, output)| output)
+        self.queue.pop_front().map(|(_, output)| output)
     }
 }

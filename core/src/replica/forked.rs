@@ -11,7 +11,7 @@ use core::time::Duration;
 
 use super::{
     Event, Origin, Output, Replica,
-    link::{Compared, Link},
+    link::{AuditState, Link},
 };
 use crate::{
     causality::{Equivocation, Tip, Txn, TxnHasher},
@@ -23,17 +23,17 @@ use crate::{
 /// An audit compares the fingerprints of at most about this many live entries, and of this many
 /// bytes of values, which takes about 10 ms at both ends. In a larger store, each audit compares
 /// another random sample.
-const PRINTED_MAX: usize = 8 * 1024;
-const PRINTED_BYTES_MAX: u64 = 4 * 1024 * 1024;
+const AUDIT_ENTRIES_MAX: usize = 8 * 1024;
+const AUDIT_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
 /// The shortest time between two audits that compare fingerprints with one peer.
-pub(super) const PRINTED_EVERY: Duration = Duration::from_secs(1);
+pub(super) const FINGERPRINT_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Replica {
     /// Returns the hash of an applied transaction, if it is still known.
     fn hash_of(&self, dot: &Dot) -> Option<TxnHash> {
         let frontier = self.store.frontier();
-        frontier.hash_of(dot).or_else(|| self.recent.get(dot))
+        frontier.hash_of(dot).or_else(|| self.recent_hashes.get(dot))
     }
 
     /// Returns the evidence if another transaction is known under the dot of this tip.
@@ -42,31 +42,31 @@ impl Replica {
     }
 
     /// Tells a duplicate of an applied transaction from an equivocation, which has the same dots.
-    pub(super) fn seen_before(&mut self, txn: &Txn, now: Timestamp) {
+    pub(super) fn check_duplicate(&mut self, txn: &Txn, now: Timestamp) {
         let dot = txn.last();
         if let Some(known) = self.hash_of(&dot) {
             let fork = Equivocation::of_transactions(dot, known, TxnHasher::of(txn));
-            self.note_forks(fork.as_slice(), now);
+            self.record_forks(fork.as_slice(), now);
         }
     }
 
     /// Records equivocations that were found outside a merge.
-    pub(super) fn note_forks(&mut self, forks: &[Equivocation], now: Timestamp) {
+    pub(super) fn record_forks(&mut self, forks: &[Equivocation], now: Timestamp) {
         if forks.is_empty() {
             return;
         }
         let mut edit = self.store.edit();
-        forks.iter().for_each(|fork| edit.fork(*fork));
+        forks.iter().for_each(|fork| edit.record_fork(*fork));
         let (batch, changes) = edit.finish(Origin::Remote);
         if !batch.is_empty() {
-            self.tell_forks(&batch.forks);
+            self.notify_forks(&batch.forks);
             self.commit(batch, changes, now);
         }
     }
 
     /// Notifies callers of new equivocations. If one is said to be by this replica's author,
     /// another replica writes under the same id, so this one switches to a new id.
-    pub(super) fn tell_forks(&mut self, forks: &[Equivocation]) {
+    pub(super) fn notify_forks(&mut self, forks: &[Equivocation]) {
         for fork in forks {
             if self.author == Some(fork.dot.author) {
                 self.author = None;
@@ -76,30 +76,34 @@ impl Replica {
     }
 
     /// Returns the share of blocks whose fingerprints the next audit compares.
-    pub(super) fn share(&self) -> SampleRate {
+    pub(super) fn sample_rate(&self) -> SampleRate {
         let totals = self.store.totals();
-        let entries = totals.keys.div_ceil(PRINTED_MAX);
-        let bytes = usize::try_from(totals.bytes.div_ceil(PRINTED_BYTES_MAX)).unwrap_or(usize::MAX >> 1);
+        let entries = totals.keys.div_ceil(AUDIT_ENTRIES_MAX);
+        let bytes = usize::try_from(totals.bytes.div_ceil(AUDIT_BYTES_MAX)).unwrap_or(usize::MAX >> 1);
         // Each step halves the sample.
         SampleRate(1 + entries.max(bytes).next_power_of_two().trailing_zeros() as u8)
     }
 
     /// Returns the state of both sides that an audit would compare now, or `None` if the peer's is
     /// unknown.
-    pub(super) fn compared(&self, link: &Link) -> Option<Compared> {
-        Some((self.content_digest(), link.contents?, self.store.equivocations_count()))
+    pub(super) fn audit_state(&self, link: &Link) -> Option<AuditState> {
+        Some((
+            self.content_digest(),
+            link.content_digest?,
+            self.store.equivocations_count(),
+        ))
     }
 
     /// Whether the live entries may differ from a peer's although both have applied the same
     /// events.
     pub(super) fn needs_audit(&self, link: &Link) -> bool {
-        let Some(compared) = self.compared(link).filter(|_| link.same_vector == Some(true)) else {
+        let Some(state) = self.audit_state(link).filter(|_| link.same_vector == Some(true)) else {
             return false;
         };
         // An audit is due after a new equivocation, and when the contents differ in a state that
         // was not compared yet.
-        let (ours, theirs, forks) = compared;
+        let (ours, theirs, forks) = state;
         let is_new = link.last_audit.is_none_or(|(_, _, known)| known < forks);
-        forks > 0 && is_new || ours != theirs && link.last_audit != Some(compared)
+        forks > 0 && is_new || ours != theirs && link.last_audit != Some(state)
     }
 }

@@ -4,7 +4,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::{EARLY_AS_EVENT, Event, Origin, Output, Replica, merge::Merge, pending_txns::is_ready};
+use super::{Event, Origin, Output, PENDING_TXNS_PER_UNIT, Replica, merge::Merge, pending_txns::is_ready};
 use crate::{
     budget::Budget,
     causality::{Equivocation, Op, Tip, Txn, TxnHasher},
@@ -18,47 +18,47 @@ use crate::{
 /// The most events of a transaction that are applied at once, in about two milliseconds. Longer
 /// transactions are merged in slices, like the events of a session. A message has room for
 /// thousands of short deletes.
-const APPLIED_AT_ONCE_MAX: usize = 1_000;
+const IMMEDIATE_EVENTS_MAX: usize = 1_000;
 
 /// The longest pause between two sessions for the missing dependencies of early transactions.
-const GAP_WAIT_MAX: Duration = Duration::from_secs(10);
+const GAP_BACKOFF_MAX: Duration = Duration::from_secs(10);
 
 impl Replica {
-    pub(super) fn gossiped(&mut self, peer: Option<Peer>, message: Gossip, now: Timestamp) {
+    pub(super) fn on_gossip(&mut self, peer: Option<Peer>, message: Gossip, now: Timestamp) {
         let peer = peer.filter(|peer| self.links.contains_key(peer));
         match message {
-            Gossip::Txn(txn) => self.heard_of(txn, peer, now),
+            Gossip::Txn(txn) => self.on_txn(txn, peer, now),
             Gossip::Announce(last) => {
-                self.heard_author(&last);
+                self.check_author_collision(&last);
                 if !self.store.vector().covers(&last) {
-                    self.want_session(peer, now);
+                    self.request_session(peer, now);
                 }
             }
-            Gossip::Present(presences) => self.hear_presences(presences, now),
+            Gossip::Present(presences) => self.on_presences(presences, now),
         }
     }
 
-    fn heard_of(&mut self, txn: Txn, peer: Option<Peer>, now: Timestamp) {
-        self.heard_author(&txn.last());
-        let seen = self.store.vector();
+    fn on_txn(&mut self, txn: Txn, peer: Option<Peer>, now: Timestamp) {
+        self.check_author_collision(&txn.last());
+        let applied = self.store.vector();
         // The branches follow PROTOCOL.md, section 2: ignore, buffer or apply.
-        if seen.covers(&txn.last()) {
-            self.seen_before(&txn, now);
+        if applied.covers(&txn.last()) {
+            self.check_duplicate(&txn, now);
             return;
         }
-        if !is_ready(&txn, seen) && !self.config.mutated.is(Mutation::VectorOverGaps) {
-            self.early.push(txn, peer, self.store.vector(), now);
+        if !is_ready(&txn, applied) && !self.config.mutated.is(Mutation::VectorOverGaps) {
+            self.pending_txns.push(txn, peer, self.store.vector(), now);
             self.schedule_gap(now);
             return;
         }
         if self.removes_unsent(&txn) {
-            self.want_session(peer, now);
+            self.request_session(peer, now);
             return;
         }
         let last = txn.last();
         match self.apply(txn, now) {
-            Ok(()) => self.early.recheck(Some(last)),
-            Err(error) => self.refuse_gossip(peer, error),
+            Ok(()) => self.pending_txns.schedule_recheck(Some(last)),
+            Err(error) => self.reject_gossip(peer, error),
         }
     }
 
@@ -67,28 +67,29 @@ impl Replica {
     /// the events are first written again, and only then removed.
     fn removes_unsent(&self, txn: &Txn) -> bool {
         let mut removed = txn.events.iter().flat_map(|event| &event.removes);
-        removed.any(|dot| self.store.own_authors().is_unsent(dot)) && !self.config.mutated.is(Mutation::UnsentJudged)
+        removed.any(|dot| self.store.own_authors().is_unsent(dot))
+            && !self.config.mutated.is(Mutation::UnsentClaimTrusted)
     }
 
     /// Applies the early transactions that have become ready, up to about `budget` events. Returns
     /// whether none is left.
-    pub(super) fn apply_early(&mut self, budget: &mut Budget, now: Timestamp) -> bool {
-        while self.early.is_roused() {
+    pub(super) fn apply_pending_txns(&mut self, budget: &mut Budget, now: Timestamp) -> bool {
+        while self.pending_txns.has_work() {
             // A long transaction is being merged.
             if budget.is_spent() || self.merge.is_some() {
                 return false;
             }
-            let (txn, looked_at) = self.early.pop_ready(self.store.vector());
-            budget.take(looked_at / EARLY_AS_EVENT);
+            let (txn, checked) = self.pending_txns.pop_ready(self.store.vector());
+            budget.spend(checked / PENDING_TXNS_PER_UNIT);
             if let Some(txn) = txn.filter(|txn| !self.removes_unsent(txn)) {
-                budget.take(1 + txn.events.len());
+                budget.spend(1 + txn.events.len());
                 let last = txn.last();
                 match self.apply(txn, now) {
-                    Ok(()) => self.early.recheck(Some(last)),
-                    Err(error) => self.refuse_gossip(None, error),
+                    Ok(()) => self.pending_txns.schedule_recheck(Some(last)),
+                    Err(error) => self.reject_gossip(None, error),
                 }
             } else {
-                self.early.prune(now);
+                self.pending_txns.prune(now);
                 self.schedule_gap(now);
             }
         }
@@ -117,10 +118,10 @@ impl Replica {
             self.clock.observe(txn.hlc, now);
         }
         let forks: Vec<Equivocation> = txn.deps.iter().filter_map(|dep| self.fork_of(dep)).collect();
-        self.note_forks(&forks, now);
+        self.record_forks(&forks, now);
         let (dot, hash) = (txn.last(), TxnHasher::of(&txn));
-        self.recent.note(Tip { dot, hash });
-        if txn.events.len() > APPLIED_AT_ONCE_MAX.min(self.config.slice_events) {
+        self.recent_hashes.insert(Tip { dot, hash });
+        if txn.events.len() > IMMEDIATE_EVENTS_MAX.min(self.config.slice_events) {
             self.merge = Some(Merge::of_txn(txn, hash, &self.store, now));
             return Ok(());
         }
@@ -133,15 +134,18 @@ impl Replica {
 
     /// Schedules a session for the missing dependencies of early transactions.
     fn schedule_gap(&mut self, now: Timestamp) {
-        let oldest = self.early.oldest().map(|(since, _)| since + self.config.gap_timeout);
+        let oldest = self
+            .pending_txns
+            .oldest()
+            .map(|(since, _)| since + self.config.gap_timeout);
         self.gap_at = oldest.map(|at| self.gap_at.unwrap_or(at).max(now));
     }
 
     /// Opens a session for the missing dependencies of early transactions, and doubles the pause
     /// before the next one.
     pub(super) fn fill_gap(&mut self, now: Timestamp) {
-        self.early.prune(now);
-        let Some((since, from)) = self.early.oldest() else {
+        self.pending_txns.prune(now);
+        let Some((since, from)) = self.pending_txns.oldest() else {
             self.gap_at = None;
             return;
         };
@@ -149,12 +153,12 @@ impl Replica {
         // either. Later sessions ask other peers, because the peer that forwarded the transaction
         // may lack them too.
         let waited = Duration::from_millis(now.0.saturating_sub(since.0));
-        self.gap_at = Some(now + waited.clamp(self.config.gap_timeout, GAP_WAIT_MAX));
+        self.gap_at = Some(now + waited.clamp(self.config.gap_timeout, GAP_BACKOFF_MAX));
         let from = from.filter(|_| waited < self.config.gap_timeout * 3);
-        self.want_session(from, now);
+        self.request_session(from, now);
     }
 
-    pub(super) fn refuse_gossip(&mut self, peer: Option<Peer>, error: SessionError) {
+    pub(super) fn reject_gossip(&mut self, peer: Option<Peer>, error: SessionError) {
         if let Some(peer) = peer {
             self.outputs
                 .push_back(Output::Emit(Event::GossipRefused { peer, error }));

@@ -99,13 +99,13 @@ pub enum Input {
     /// answer, the caller sends the request again to the process that opens the stored data next.
     /// The request is executed only once. For that, nothing is sent to peers until the request is
     /// durable, whereas a plain [`Self::Command`] is gossiped at once.
-    Call {
+    Request {
         /// Returned in the reply.
         id: CommandId,
         /// Identifies the request across retries. A caller may be at most
-        /// [`CALLS_WAITING_MAX`](crate::store::CALLS_WAITING_MAX) numbers ahead of its oldest
+        /// [`REQUEST_WINDOW`](crate::store::REQUEST_WINDOW) numbers ahead of its oldest
         /// unanswered request, and must retry requests in their original order.
-        call: RequestId,
+        request: RequestId,
         /// The command to execute.
         command: Command,
     },
@@ -161,7 +161,7 @@ pub enum Input {
     /// them, so that a later opening knows it without a network.
     Uploaded {
         /// The version vector of the mailbox.
-        held: Arc<VersionVector>,
+        vector: Arc<VersionVector>,
     },
     /// All frames that [`Output::Send`] produced for this peer have left, so the replica may
     /// produce more (backpressure). Send this input whenever the peer's queue runs empty after a
@@ -186,9 +186,9 @@ pub enum Input {
     /// Storage fails at present. Pending batches are visible and perhaps gossiped, but not durable.
     ///
     /// The commands that wait for them fail. Later commands are refused before they change
-    /// anything, until [`Input::Persisted`] or [`Input::StorageWorks`] reports that storage works
-    /// again. If the disk is full, commands that only delete are still accepted. Events of peers
-    /// are still merged and handed out as batches.
+    /// anything, until [`Input::Persisted`] or [`Input::StorageRecovered`] reports that storage
+    /// works again. If the disk is full, commands that only delete are still accepted. Events of
+    /// peers are still merged and handed out as batches.
     ///
     /// The driver must never store a later batch before an earlier one: the version vector on the
     /// disk would cover events that the disk does not hold.
@@ -198,9 +198,9 @@ pub enum Input {
     },
     /// Storage works again, although no batch has become durable by that. Commands are accepted
     /// again.
-    StorageWorks,
+    StorageRecovered,
     /// The values of these entries can be read from the disk. They may be evicted from memory.
-    Kept {
+    ValuesPersisted {
         /// The events that wrote the entries.
         dots: Vec<Dot>,
     },
@@ -216,14 +216,14 @@ pub enum Input {
     /// A reader waits for the values of these entries, which the disk does not hold. They are
     /// requested from peers before all others, while [`super::Replica::is_awaited`] returns `true`.
     /// Has no effect without peers.
-    Await {
+    AwaitValues {
         /// The events that wrote the entries.
         dots: Vec<Dot>,
     },
     /// A tab publishes its presence to all connected members, or withdraws it. There is no reply.
     /// The driver must refuse values longer than
     /// [`PRESENCE_BYTES_MAX`](crate::wire::PRESENCE_BYTES_MAX); the replica ignores them.
-    Present {
+    SetPresence {
         /// The tab.
         id: PresenceId,
         /// The published value. `None` if the tab leaves.
@@ -231,7 +231,7 @@ pub enum Input {
     },
     /// Presences that another replica of this store on this device knew a moment ago. They count
     /// for some seconds, until their own hosts renew them.
-    Recalled {
+    RestorePresences {
         /// The tabs and the values that they published.
         presences: Vec<(PresenceId, Value)>,
         /// The presence host that this replica replaces, if known. Presences that peers still
@@ -271,7 +271,7 @@ pub enum Output {
         /// Returned in [`Input::Loaded`].
         peer: Peer,
         /// The values to read.
-        absent: Vec<ValueRef>,
+        evicted: Vec<ValueRef>,
     },
     /// A notification for callers.
     Emit(Event),
@@ -346,7 +346,7 @@ pub enum Event {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Sibling {
     /// The value.
-    pub body: StoredValue,
+    pub value: StoredValue,
     /// The event that wrote it. Its author is one opening of a replica.
     pub dot: Dot,
     /// When it was written, by the writer's hybrid logical clock.

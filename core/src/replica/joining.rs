@@ -25,22 +25,22 @@ use crate::{
 const TIPS_MAX: usize = 64;
 
 /// Above this many tips, a replica joins them at once instead of waiting for others to do it.
-const TIPS_AT_ONCE_MAX: usize = 1_024;
+const TIPS_URGENT: usize = 1_024;
 
 /// How long to wait for another replica to join a long frontier. A random delay of up to the same
 /// length is added, so that mostly only one replica writes the event. Two join events do no harm.
-const JOIN_AFTER: Duration = Duration::from_secs(5);
+const JOIN_DELAY: Duration = Duration::from_secs(5);
 
 impl Replica {
     /// Schedules a join event if the frontier has too many tips, and cancels it otherwise.
-    pub(super) fn note_frontier(&mut self, now: Timestamp) {
+    pub(super) fn schedule_join(&mut self, now: Timestamp) {
         let tips = self.store.frontier().tips().len();
         self.join_at = match self.join_at {
             _ if tips <= TIPS_MAX => None,
-            _ if tips > TIPS_AT_ONCE_MAX => Some(now),
+            _ if tips > TIPS_URGENT => Some(now),
             None => {
-                let chance = self.random.below(JOIN_AFTER.as_millis() as u64);
-                Some(now + JOIN_AFTER + Duration::from_millis(chance))
+                let jitter = self.random.below(JOIN_DELAY.as_millis() as u64);
+                Some(now + JOIN_DELAY + Duration::from_millis(jitter))
             }
             due => due,
         };
@@ -52,9 +52,9 @@ impl Replica {
             self.pending_commands.push_back(PendingCommand {
                 expected: Vec::new(),
                 id: None,
-                call: None,
-                what: CommandKind::Join,
-                seen: CausalView::default(),
+                request: None,
+                kind: CommandKind::Join,
+                view: CausalView::default(),
             });
         }
     }
@@ -65,8 +65,8 @@ impl Replica {
         if own.tips().len() + delta.frontier.tips().len() <= max || self.config.mutated.is(Mutation::TipsUnlimited) {
             return Ok(());
         }
-        let joined = |mut frontier: Frontier, seen: &VersionVector| {
-            frontier.merge(vector, &delta.frontier, seen);
+        let joined = |mut frontier: Frontier, theirs: &VersionVector| {
+            frontier.merge(vector, &delta.frontier, theirs);
             frontier.tips().len()
         };
         // A frontier that exceeds the maximum already may stay as long as it is, until it is

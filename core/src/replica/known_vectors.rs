@@ -33,12 +33,12 @@ pub(super) struct KnownVectors {
 
 impl KnownVectors {
     /// Records that a peer holds the same vector as this replica.
-    pub(super) fn agree(&mut self, peer: Peer, digest: Digest, vector: &Arc<VersionVector>) {
+    pub(super) fn insert(&mut self, peer: Peer, digest: Digest, vector: &Arc<VersionVector>) {
         if self.agreed.insert(peer, digest) == Some(digest) {
             return;
         }
-        if let Some(place) = self.vectors.iter().position(|(other, _)| *other == digest) {
-            if let Some(known) = self.vectors.remove(place) {
+        if let Some(index) = self.vectors.iter().position(|(other, _)| *other == digest) {
+            if let Some(known) = self.vectors.remove(index) {
                 self.vectors.push_back(known);
             }
         } else {

@@ -13,7 +13,7 @@ use crate::{
 
 /// The state that an audit compared: the content digests of this replica and the peer, and the
 /// number of equivocations known here.
-pub(super) type Compared = (u64, u64, usize);
+pub(super) type AuditState = (u64, u64, usize);
 
 /// How many blocks of events a peer may name as staged or lost. A stage of ten million consecutive
 /// events has fewer.
@@ -23,10 +23,10 @@ pub(super) const HAVE_BLOCKS_MAX: usize = 65_536;
 #[derive(Debug)]
 pub(super) struct Link {
     /// The peer's HELLO, while more frames of it are expected.
-    request: Option<Request>,
+    request: Option<SessionRequest>,
     /// A descent that finds out the peer's version vector, if its HELLO left it open, and the
     /// request that waits for it.
-    pub(super) vector_query: Option<(VectorDescent, Request)>,
+    pub(super) vector_query: Option<(VectorDescent, SessionRequest)>,
     /// The vector that the peer's last HELLO announced, while a reply to it can still refer to it.
     pub(super) their_hello: Option<(Tag, Arc<VersionVector>)>,
     /// The vector that our last HELLO announced.
@@ -36,47 +36,46 @@ pub(super) struct Link {
     /// Our answer to the peer's HELLO, while it is being sent.
     pub(super) outgoing: Option<Outgoing>,
     /// Whether the driver's queue for the peer is empty.
-    pub(super) drained: bool,
+    pub(super) is_drained: bool,
     /// The session in which we receive events from the peer.
     pub(super) incoming: Option<Incoming>,
     /// How many bytes of values a session with the peer may bring.
     pub(super) value_bytes_max: usize,
     /// How many deferred values the current session requested, and how many it has brought.
-    pub(super) asked: usize,
-    pub(super) fetched: usize,
+    pub(super) values_requested: usize,
+    pub(super) values_fetched: usize,
     /// Whether the peer itself still misses deferred values.
     pub(super) lacks_values: bool,
     /// When a session was opened or last brought something.
-    pub(super) heard_at: Timestamp,
+    pub(super) active_at: Timestamp,
     /// Whether the peer is a guest that replays a recorded session.
     pub(super) is_replay: bool,
     /// Whether to open a session as soon as fewer than `SESSIONS_MAX` are receiving.
-    pub(super) wanted: bool,
+    pub(super) wants_session: bool,
     /// Whether the next session requests full keys, and whether the current one does.
-    pub(super) spell: bool,
-    pub(super) spelled: bool,
+    pub(super) wants_full_keys: bool,
+    pub(super) has_full_keys: bool,
     /// Whether the next session is an audit in any case, and whether the current one is.
-    pub(super) audit: bool,
-    pub(super) audits: bool,
+    pub(super) wants_audit: bool,
+    pub(super) is_auditing: bool,
     /// The number of sessions that have failed in a row.
     pub(super) failures: u32,
     /// Whether the peer knows our presence host, and the peer's own host.
-    pub(super) introduced: bool,
-    pub(super) home: Option<PresenceHost>,
+    pub(super) knows_our_host: bool,
+    pub(super) host: Option<PresenceHost>,
     /// The digest of the peer's version vector, and when it was received.
     pub(super) digest: Option<(Digest, Timestamp)>,
-    /// The peer's content digest, if known.
-    pub(super) contents: Option<u64>,
+    pub(super) content_digest: Option<u64>,
     /// The state that the last audit compared, and the one that the current audit compares.
-    pub(super) last_audit: Option<Compared>,
-    pub(super) comparing: Option<Compared>,
+    pub(super) last_audit: Option<AuditState>,
+    pub(super) current_audit: Option<AuditState>,
     /// The number of audits in a row that did not make the content digests equal.
     pub(super) inconclusive_audits: u32,
     /// When we last sent the peer fingerprints for an audit.
-    pub(super) printed_at: Option<Timestamp>,
+    pub(super) fingerprinted_at: Option<Timestamp>,
     /// The digests of both vectors when the last session ended. Until one of them changes, another
     /// session would bring nothing.
-    pub(super) compared: Option<(Digest, Digest)>,
+    pub(super) last_session: Option<(Digest, Digest)>,
     /// Since when the peer's vector digest differs from ours.
     pub(super) differs_since: Option<Timestamp>,
     /// The vector digest and content digest that we sent last.
@@ -89,11 +88,10 @@ pub(super) struct Link {
 
 /// A peer's request for events: its HELLO with the HAVE frames that follow.
 #[derive(Clone, Debug)]
-pub(super) struct Request {
+pub(super) struct SessionRequest {
     pub(super) tag: Tag,
-    pub(super) wishes: HelloFlags,
-    /// The peer's content digest.
-    pub(super) contents: u64,
+    pub(super) flags: HelloFlags,
+    pub(super) content_digest: u64,
     /// Whether the peer still misses deferred values.
     pub(super) lacks_values: bool,
     /// The tag of our HELLO, if this one replies to it.
@@ -106,7 +104,7 @@ pub(super) struct Request {
     pub(super) lost: LiveDots,
     authors: AuthorTable,
     /// Whether HELLO is complete, so that only HAVE frames may follow.
-    told: bool,
+    is_hello_complete: bool,
 }
 
 impl Link {
@@ -119,28 +117,28 @@ impl Link {
             our_hello: None,
             last_end: None,
             outgoing: None,
-            drained: true,
+            is_drained: true,
             incoming: None,
-            asked: 0,
-            fetched: 0,
+            values_requested: 0,
+            values_fetched: 0,
             lacks_values: false,
-            heard_at: now,
+            active_at: now,
             is_replay: false,
-            wanted: true,
-            spell: false,
-            spelled: false,
-            audit: false,
-            audits: false,
+            wants_session: true,
+            wants_full_keys: false,
+            has_full_keys: false,
+            wants_audit: false,
+            is_auditing: false,
             failures: 0,
-            introduced: false,
-            home: None,
+            knows_our_host: false,
+            host: None,
             digest: None,
-            contents: None,
+            content_digest: None,
             last_audit: None,
-            comparing: None,
+            current_audit: None,
             inconclusive_audits: 0,
-            printed_at: None,
-            compared: None,
+            fingerprinted_at: None,
+            last_session: None,
             differs_since: None,
             last_digest_sent: None,
             same_vector: None,
@@ -150,19 +148,19 @@ impl Link {
 
     /// Processes a HELLO frame. `base` is the vector that its counts refer to, if known here.
     /// Returns the request once it is complete.
-    pub(super) fn hello(
+    pub(super) fn on_hello(
         &mut self,
         hello: &Hello<'_>,
         base: Option<&Arc<VersionVector>>,
-    ) -> Result<Option<Request>, SessionError> {
+    ) -> Result<Option<SessionRequest>, SessionError> {
         let mut request = match self.request.take() {
-            Some(request) if request.tag == hello.tag && !request.told => request,
+            Some(request) if request.tag == hello.tag && !request.is_hello_complete => request,
             // A new HELLO replaces an incomplete one.
-            _ => Request {
+            _ => SessionRequest {
                 tag: hello.tag,
-                wishes: hello.wishes,
-                contents: hello.contents & !LACKS_VALUES,
-                lacks_values: hello.contents & LACKS_VALUES != 0,
+                flags: hello.flags,
+                content_digest: hello.content_digest & !LACKS_VALUES,
+                lacks_values: hello.content_digest & LACKS_VALUES != 0,
                 reply_to: match hello.base {
                     Base::Hello(tag) => Some(tag),
                     Base::Empty | Base::Digest(_) => None,
@@ -171,7 +169,7 @@ impl Link {
                 vector: base.cloned(),
                 have: LiveDots::default(),
                 lost: LiveDots::default(),
-                told: false,
+                is_hello_complete: false,
             },
         };
         if let Some(vector) = &mut request.vector {
@@ -190,10 +188,10 @@ impl Link {
                 .into());
             }
         }
-        request.told = !hello.more;
-        if hello.more || hello.wishes.have {
+        request.is_hello_complete = !hello.more;
+        if hello.more || hello.flags.have {
             // HAVE frames have an author table of their own.
-            if request.told {
+            if request.is_hello_complete {
                 request.authors = AuthorTable::default();
             }
             self.request = Some(request);
@@ -203,21 +201,24 @@ impl Link {
     }
 
     /// Processes a HAVE frame. Returns the request once it is complete.
-    pub(super) fn have(
+    pub(super) fn on_have(
         &mut self,
         tag: Tag,
         (more, lost): (bool, bool),
         leaves: &[u8],
-    ) -> Result<Option<Request>, SessionError> {
-        let Some(mut request) = self.request.take_if(|request| request.tag == tag && request.told) else {
+    ) -> Result<Option<SessionRequest>, SessionError> {
+        let Some(mut request) = self
+            .request
+            .take_if(|request| request.tag == tag && request.is_hello_complete)
+        else {
             // It belongs to a HELLO that was replaced.
             return Ok(None);
         };
-        let mut left = HAVE_BLOCKS_MAX.saturating_sub(request.have.len() + request.lost.len());
+        let mut remaining = HAVE_BLOCKS_MAX.saturating_sub(request.have.len() + request.lost.len());
         let charge = || {
-            left = left
+            remaining = remaining
                 .checked_sub(1)
-                .ok_or(SessionError::OutOfPlace("HAVE names too many blocks"))?;
+                .ok_or(SessionError::Protocol("HAVE names too many blocks"))?;
             Ok::<_, SessionError>(())
         };
         let into = if lost { &mut request.lost } else { &mut request.have };

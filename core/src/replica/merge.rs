@@ -15,7 +15,7 @@ use crate::{
     mutation::Mutation,
     ordered::OrderedSet,
     store::{Edit, Store},
-    sync::{Deletions, Delta, Sizes, masked},
+    sync::{Deletions, Delta, EventCounts, masked},
     time::{Hlc, Timestamp},
     wire::{EventRecord, Frame, Tag},
 };
@@ -25,7 +25,7 @@ use crate::{
 pub(super) struct Merge {
     /// The session that brought the events. `None` for a gossiped transaction.
     session: Option<(Peer, Tag)>,
-    begun_at: Timestamp,
+    started_at: Timestamp,
     delta: Delta,
     /// Dots that the sender described as live, and that were also applied here since the session
     /// began.
@@ -42,7 +42,7 @@ enum Phase {
     Remove,
     /// Removes the entries that the sender has removed by events it could not describe. Holds the
     /// last block that was compared.
-    Judge(Option<(AuthorId, u64)>),
+    InferRemovals(Option<(AuthorId, u64)>),
     /// Determines which keys have changed for readers.
     Compare,
     /// The changes are visible. Cleans up the indexes.
@@ -63,7 +63,7 @@ impl Merge {
         let (mut vector, mut frontier) = (store.vector().clone(), store.frontier().clone());
         vector.advance(dot.author, dot.n);
         frontier.advance(Tip { dot, hash }, &txn.deps);
-        let (author, hlc, mut sizes) = (txn.author, txn.hlc, Sizes::default());
+        let (author, hlc, mut counts) = (txn.author, txn.hlc, EventCounts::default());
         let events = (txn.first..).zip(txn.events).map(|(n, event)| {
             let (dot, removes) = (Dot::new(author, n), event.removes);
             let event = match event.op {
@@ -78,7 +78,7 @@ impl Merge {
                 }),
                 Op::Delete => EventRecord::Dead { dot, removes },
             };
-            sizes.add(&event);
+            counts.add(&event);
             event
         });
         let events = [events.collect()].into();
@@ -86,7 +86,7 @@ impl Merge {
             vector,
             frontier,
             events,
-            sizes,
+            counts,
             ..Delta::default()
         };
         Self::new(None, delta, now)
@@ -95,7 +95,7 @@ impl Merge {
     fn new(session: Option<(Peer, Tag)>, delta: Delta, now: Timestamp) -> Self {
         Self {
             session,
-            begun_at: now,
+            started_at: now,
             delta,
             known: OrderedSet::new(),
             phase: Phase::Put(0, 0),
@@ -106,7 +106,7 @@ impl Merge {
 impl Replica {
     /// Continues the merge in progress, up to about `budget` events. Returns whether there is no
     /// merge left.
-    pub(super) fn merge_some(&mut self, budget: &mut Budget, now: Timestamp) -> bool {
+    pub(super) fn advance_merge(&mut self, budget: &mut Budget, now: Timestamp) -> bool {
         while !budget.is_spent() {
             let Some(merge) = &mut self.merge else { return true };
             let mut edit = self.store.edit();
@@ -114,7 +114,7 @@ impl Replica {
                 Phase::Put(frame, event) => {
                     if frame == 0 && event == 0 {
                         let resumed = merge.delta.resumed.iter().map(|frame| frame.len());
-                        let Sizes { live, dead, removes } = merge.delta.sizes;
+                        let EventCounts { live, dead, removes } = merge.delta.counts;
                         edit.reserve(live + resumed.sum::<usize>(), removes, dead);
                     }
                     let clock = &mut self.clock;
@@ -122,61 +122,63 @@ impl Replica {
                 }
                 Phase::Remove => {
                     if merge.remove(&mut edit, budget) {
-                        // Two different live entries under one dot are both removed (see `forked`).
-                        if !self.config.mutated.is(Mutation::ForkUnsettled) {
+                        // Two different live entries under one dot are both removed (see
+                        // `equivocation`).
+                        if !self.config.mutated.is(Mutation::ForkUnresolved) {
                             merge.delta.conflicts.iter().for_each(|dot| edit.remove(dot));
                         }
-                        merge.phase = Phase::Judge(None);
+                        merge.phase = Phase::InferRemovals(None);
                     }
                 }
-                Phase::Judge(done) => {
-                    let judged = merge.delta.judged.as_ref();
-                    let undone = judged.and_then(|judged| merge.judge(judged, &mut edit, done, budget));
-                    merge.phase = undone.map_or(Phase::Compare, |done| Phase::Judge(Some(done)));
+                Phase::InferRemovals(done) => {
+                    let deletions = merge.delta.deletions.as_ref();
+                    let last_block =
+                        deletions.and_then(|deletions| merge.infer_removals(deletions, &mut edit, done, budget));
+                    merge.phase = last_block.map_or(Phase::Compare, |done| Phase::InferRemovals(Some(done)));
                 }
                 Phase::Compare => {
                     if edit.compare(Origin::Remote, budget) {
                         // If the peer has nothing new, our frontier is right.
-                        let is_news = !edit.store().vector().dominates(&merge.delta.vector);
+                        let has_new_events = !edit.store().vector().dominates(&merge.delta.vector);
                         // Replicas with equal vectors have equal frontiers, unless an author has
                         // equivocated or a member lies. Only then can the peer's frontier add
                         // anything: the greater hash for one of our tips or, if the vectors are
                         // equal, a tip that is missing here.
                         let known = edit.store().frontier();
                         let is_same = *edit.store().vector() == merge.delta.vector;
-                        let raises = |tip: &Tip| known.hash_of(&tip.dot).map_or(is_same, |own| own < tip.hash);
-                        let is_raised = merge.delta.frontier.tips().iter().any(raises);
-                        if is_news || is_raised {
+                        let is_new_tip = |tip: &Tip| known.hash_of(&tip.dot).map_or(is_same, |own| own < tip.hash);
+                        let has_new_tip = merge.delta.frontier.tips().iter().any(is_new_tip);
+                        if has_new_events || has_new_tip {
                             edit.join(&merge.delta.vector, &merge.delta.frontier);
                         }
-                        merge.delta.forks.iter().for_each(|fork| edit.fork(*fork));
+                        merge.delta.forks.iter().for_each(|fork| edit.record_fork(*fork));
                         let (batch, changes) = edit.publish();
                         merge.phase = Phase::Clean;
                         // The peer may have had nothing new.
-                        if !batch.is_empty() || is_raised {
-                            self.tell_forks(&batch.forks);
-                            self.note_healed(&batch, now);
+                        if !batch.is_empty() || has_new_tip {
+                            self.notify_forks(&batch.forks);
+                            self.on_values_restored(&batch, now);
                             self.commit(batch, changes, now);
                         }
-                        budget.take(self.vector_weight());
+                        budget.spend(self.vector_cost());
                     }
                 }
                 Phase::Clean => {
                     if edit.clean(budget) {
-                        let (session, begun_at) = (merge.session, merge.begun_at);
-                        let compared = merge.delta.compared;
+                        let (session, started_at) = (merge.session, merge.started_at);
+                        let is_audited = merge.delta.is_audited;
                         self.merge = None;
                         // The content digest may have been computed during the cleanup, when it is
                         // not yet valid.
-                        self.contents.take();
+                        self.content_digest.take();
                         match session {
                             Some((peer, tag)) => {
-                                if let Some(link) = self.links.get_mut(&peer).filter(|_| compared) {
-                                    link.last_audit = link.comparing.or(link.last_audit);
+                                if let Some(link) = self.links.get_mut(&peer).filter(|_| is_audited) {
+                                    link.last_audit = link.current_audit.or(link.last_audit);
                                 }
-                                self.merged(peer, Some(tag), begun_at, now);
+                                self.finish_session(peer, Some(tag), started_at, now);
                             }
-                            None => self.early.recheck(None),
+                            None => self.pending_txns.schedule_recheck(None),
                         }
                     }
                 }
@@ -186,12 +188,12 @@ impl Replica {
     }
 
     /// Completes a session after all events of the peer are visible. `tag` is the tag of its END,
-    /// if there was one. `begun_at` is when the merge began.
-    pub(super) fn merged(&mut self, peer: Peer, tag: Option<Tag>, begun_at: Timestamp, now: Timestamp) {
-        self.early.recheck(None);
-        self.apply_early(&mut self.slice(), now);
-        let (digest, contents) = (self.digest(), self.content_digest());
-        let lacks_values = self.store.deferred() > 0;
+    /// if there was one. `started_at` is when the merge began.
+    pub(super) fn finish_session(&mut self, peer: Peer, tag: Option<Tag>, started_at: Timestamp, now: Timestamp) {
+        self.pending_txns.schedule_recheck(None);
+        self.apply_pending_txns(&mut self.turn_budget(), now);
+        let (digest, content_digest) = (self.digest(), self.content_digest());
+        let lacks_values = self.store.deferred_count() > 0;
         if self
             .staged
             .as_ref()
@@ -201,16 +203,16 @@ impl Replica {
         }
         for (other, link) in &mut self.links {
             if *other == peer {
-                link.compared = link.digest.map(|(theirs, _)| (digest, theirs));
-                link.comparing = None;
+                link.last_session = link.digest.map(|(theirs, _)| (digest, theirs));
+                link.current_audit = None;
             }
             // No frames were processed during the merge, so extend the timeouts by its duration. Do
             // not restart them: otherwise a silent peer would never time out while other peers
             // bring events now and then.
-            let deaf = Duration::from_millis(now.0.saturating_sub(begun_at.0));
-            link.heard_at = now.min(link.heard_at + deaf);
+            let paused = Duration::from_millis(now.0.saturating_sub(started_at.0));
+            link.active_at = now.min(link.active_at + paused);
         }
-        self.report_sync(now);
+        self.update_sync_state(now);
         self.outputs.push_back(Output::Emit(Event::Received { peer }));
         if let Some(link) = self.links.get_mut(&peer)
             && let Some(tag) = tag
@@ -219,7 +221,7 @@ impl Replica {
         {
             // This replica now holds the state that END described. An ACK says so in fewer bytes
             // than a DIGEST.
-            link.last_digest_sent = Some((digest, contents));
+            link.last_digest_sent = Some((digest, content_digest));
             let frame = Frame::Ack(tag).encode();
             self.outputs.push_back(Output::Send { peer, frame });
         }
@@ -233,7 +235,7 @@ impl Merge {
     fn put(&mut self, edit: &mut Edit<'_>, from: (usize, usize), budget: &mut Budget, mut observe: impl FnMut(Hlc)) {
         let (mut frame, mut at) = from;
         let resumed = self.delta.resumed.len();
-        while budget.take(1) {
+        while budget.spend(1) {
             let event = loop {
                 let events = match self.delta.resumed.get(frame) {
                     Some(events) => &**events,
@@ -255,15 +257,15 @@ impl Merge {
                 continue;
             };
             // The interrupted session may have lacked some large values.
-            let is_whole = entry.deferred || entry.value.here().is_some();
-            if frame < resumed && (!self.delta.vector.covers(&entry.dot) || !is_whole) {
+            let is_complete = entry.deferred || entry.value.loaded().is_some();
+            if frame < resumed && (!self.delta.vector.covers(&entry.dot) || !is_complete) {
                 continue;
             }
             if edit.store().vector().covers(&entry.dot) {
                 self.known.insert(entry.dot);
-                if let Some(value) = entry.value.here().filter(|_| edit.store().is_deferred(&entry.dot)) {
+                if let Some(value) = entry.value.loaded().filter(|_| edit.store().is_deferred(&entry.dot)) {
                     // Another session has brought the event in the meantime, but not its value.
-                    edit.heal(&entry.dot, Value::clone(value));
+                    edit.restore_value(&entry.dot, Value::clone(value));
                 }
                 continue;
             }
@@ -276,7 +278,7 @@ impl Merge {
     /// Removes the superseded entries. This must follow after all entries are added, because an
     /// event may supersede another one of the same merge. Returns whether all events are processed.
     fn remove(&mut self, edit: &mut Edit<'_>, budget: &mut Budget) -> bool {
-        while budget.take(1) {
+        while budget.spend(1) {
             let event = loop {
                 match self.delta.events.last_mut().map(Vec::pop) {
                     Some(Some(event)) => break event,
@@ -322,39 +324,45 @@ impl Merge {
     /// Removes the entries that are removed at the sender, from the block after `done` on. Entries
     /// that are removed here and live at the sender stay removed. Returns the last compared block
     /// if there may be more (PROTOCOL.md, section 3, on removed events).
-    fn judge(
+    fn infer_removals(
         &self,
-        judged: &Deletions,
+        deletions: &Deletions,
         edit: &mut Edit<'_>,
         done: Option<(AuthorId, u64)>,
         budget: &mut Budget,
     ) -> Option<(AuthorId, u64)> {
         // Compare at least one block, so that the merge advances.
         let dots = edit.store().block_dots();
-        let count = budget.left().div_ceil(dots as usize).max(1);
-        budget.take(count * dots as usize);
+        let count = budget.remaining().div_ceil(dots as usize).max(1);
+        budget.spend(count * dots as usize);
         let blocks: Vec<_> = edit.store().blocks(done).take(count).collect();
         for (author, block, live) in &blocks {
-            // HELLO announced the author's dots up to `asked`. Up to `limit`, `leaves` names the
-            // dots that are live at the sender. With `all`, blocks without a leaf have no live dot.
-            let (asked, limit, leaves, all) = match judged {
+            // HELLO announced the author's dots up to `hello_count`. Up to `limit`, `leaves` names
+            // the dots that are live at the sender. With `is_complete`, blocks without a leaf have
+            // no live dot.
+            let (hello_count, limit, leaves, is_complete) = match deletions {
                 Deletions::Named(leaves) => (u64::MAX, u64::MAX, leaves, true),
                 Deletions::Announced {
-                    asked,
+                    announced: hello_count,
                     limits,
                     leaves,
-                    all,
+                    is_complete,
                 } => {
-                    let asked = asked.get(author);
-                    (asked, limits.get(author).copied().unwrap_or(asked), leaves, *all)
+                    let hello_count = hello_count.get(author);
+                    (
+                        hello_count,
+                        limits.get(author).copied().unwrap_or(hello_count),
+                        leaves,
+                        *is_complete,
+                    )
                 }
             };
             let named = match leaves.get(author, *block) {
                 Some(named) => named,
-                None if all => Default::default(),
+                None if is_complete => Default::default(),
                 None => *live,
             };
-            let announced = masked(live, *block, dots, asked);
+            let announced = masked(live, *block, dots, hello_count);
             for (word, first) in (0..live.len()).zip((1..).step_by(64)) {
                 let mut suspects = live[word] & !(named[word] & announced[word]);
                 while suspects != 0 {
@@ -365,7 +373,7 @@ impl Merge {
                     // Up to `limit`, the sender has named its live dots. Beyond the vector that
                     // HELLO announced, every dot that the sender did not describe as live is
                     // removed.
-                    let dead = n <= limit || n > asked && !known;
+                    let dead = n <= limit || n > hello_count && !known;
                     if dead && self.delta.vector.covers(&dot) {
                         edit.remove(&dot);
                     }
@@ -378,7 +386,7 @@ impl Merge {
 }
 
 fn remove_all(edit: &mut Edit<'_>, dots: &Dots, budget: &mut Budget) {
-    budget.take(dots.len());
+    budget.spend(dots.len());
     for dot in dots {
         edit.remove(dot);
     }

@@ -7,7 +7,7 @@
 
 use core::{mem, time::Duration};
 
-use super::{Replica, agreement::retry_after};
+use super::{Replica, agreement::backoff};
 use crate::{
     id::{Dot, Peer},
     ordered::OrderedSet,
@@ -15,58 +15,58 @@ use crate::{
 };
 
 /// How many lost values a session requests at most, and how many deferred ones.
-pub(super) const ASKED_MAX: usize = 2_048;
+pub(super) const REQUESTED_VALUES_MAX: usize = 2_048;
 
 /// The first pause between two requests.
-const LOST_ASKED_AFTER: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Live entries whose values are lost, and the schedule of requests.
 #[derive(Clone, Debug, Default)]
 pub(super) struct MissingValues {
     pub(super) dots: OrderedSet<Dot>,
     /// When to ask the next peer, and the number of requests since all peers were asked.
-    pub(super) again_at: Option<Timestamp>,
-    asked: u32,
+    pub(super) retry_at: Option<Timestamp>,
+    attempts: u32,
     /// Whether more values were lost since all peers were asked.
-    is_news: bool,
+    has_new_losses: bool,
 }
 
 impl Replica {
-    /// Requests lost values from all peers. `but` is a peer that needs no session.
-    pub(super) fn note_lost(&mut self, but: Option<Peer>, now: Timestamp) {
-        if self.lost.again_at.is_some() {
-            self.lost.is_news = true;
+    /// Requests lost values from all peers. `except` is a peer that needs no session.
+    pub(super) fn on_values_lost(&mut self, except: Option<Peer>, now: Timestamp) {
+        if self.missing_values.retry_at.is_some() {
+            self.missing_values.has_new_losses = true;
             return;
         }
-        self.ask_for_lost(but, now);
+        self.request_lost(except, now);
     }
 
     /// Requests lost values again: from all peers if more were lost, else from a random one.
-    pub(super) fn ask_again(&mut self, now: Timestamp) {
-        self.lost.again_at = None;
+    pub(super) fn retry_lost(&mut self, now: Timestamp) {
+        self.missing_values.retry_at = None;
         if self.lost_values().is_empty() {
             return;
         }
-        if mem::take(&mut self.lost.is_news) {
-            self.ask_for_lost(None, now);
+        if mem::take(&mut self.missing_values.has_new_losses) {
+            self.request_lost(None, now);
             return;
         }
-        self.lost.asked += 1;
-        self.lost.again_at = Some(now + retry_after(LOST_ASKED_AFTER, self.lost.asked));
-        self.want_session(None, now);
+        self.missing_values.attempts += 1;
+        self.missing_values.retry_at = Some(now + backoff(RETRY_DELAY, self.missing_values.attempts));
+        self.request_session(None, now);
     }
 
-    /// Returns the lost values that one session requests, up to [`ASKED_MAX`].
+    /// Returns the lost values that one session requests, up to [`REQUESTED_VALUES_MAX`].
     pub(super) fn lost_values(&mut self) -> OrderedSet<Dot> {
-        let (store, dots) = (&self.store, &mut self.lost.dots);
+        let (store, dots) = (&self.store, &mut self.missing_values.dots);
         dots.retain(|dot| store.is_evicted(dot));
-        dots.iter().take(ASKED_MAX).copied().collect()
+        dots.iter().take(REQUESTED_VALUES_MAX).copied().collect()
     }
 
-    fn ask_for_lost(&mut self, but: Option<Peer>, now: Timestamp) {
-        (self.lost.again_at, self.lost.asked) = (Some(now + LOST_ASKED_AFTER), 0);
+    fn request_lost(&mut self, except: Option<Peer>, now: Timestamp) {
+        (self.missing_values.retry_at, self.missing_values.attempts) = (Some(now + RETRY_DELAY), 0);
         for (peer, link) in &mut self.links {
-            link.wanted |= Some(*peer) != but;
+            link.wants_session |= Some(*peer) != except;
         }
         self.open_sessions(now);
     }

@@ -7,7 +7,7 @@
 //!                     session fetches the missing events
 //! Input::PeerUp, Received, Drained
 //!                     sessions, each of which ends in one commit
-//! Input::Present      sent to peers and reported to callers, never stored
+//! Input::SetPresence  sent to peers and reported to callers, never stored
 //! Input::Tick         timeouts, repair of differences, digests
 //! ```
 //!
@@ -56,18 +56,18 @@ use alloc::{collections::VecDeque, sync::Arc, vec::Vec};
 use core::cell::OnceCell;
 
 use self::{
-    admission::Admission, crowded::Crowded, deferred::Deferred, durability_gate::DurabilityGate,
+    admission::Admission, crowded::CrowdedKeys, deferred::ValueFetcher, durability_gate::DurabilityGate,
     known_vectors::KnownVectors, link::Link, merge::Merge, missing_values::MissingValues, pending::PendingCommand,
-    pending_txns::PendingTxns, random::Random, recent::Recent, reissue::Reissue, sessions::anti_entropy_after,
-    writing::Writing,
+    pending_txns::PendingTxns, random::Random, recent::RecentHashes, reissue::Reissue, sessions::next_anti_entropy,
+    writing::WriteJob,
 };
 pub use self::{
     config::Config,
     error::{CommandError, StorageFailure},
     io::*,
-    opening::{Opened, Opening, OpeningError},
+    opening::{Opened, Opener, OpeningError},
     reads::Item,
-    rescue::{LeftOut, Rescue, Rescued},
+    rescue::{Rescue, Rescued, SkippedPart},
 };
 use crate::{
     budget::Budget,
@@ -87,16 +87,17 @@ pub use crate::{
     store::{BatchId, Change, Moment, Origin, RequestId, Scan, Winner},
 };
 
-/// The work of a turn is measured in merged events. Each input costs `INPUT_AS_EVENTS`. In
-/// addition, one event is charged for every `BYTES_AS_EVENT` bytes read, every `EARLY_AS_EVENT`
-/// early transactions examined and every `AUTHORS_AS_EVENT` authors scanned.
-const INPUT_AS_EVENTS: usize = 64;
-const BYTES_AS_EVENT: usize = 64;
-const EARLY_AS_EVENT: usize = 8;
-const AUTHORS_AS_EVENT: usize = 64;
+/// The work of a turn is measured in units: merging one event costs one. Each input costs
+/// `UNITS_PER_INPUT`. In addition, one unit is charged for every `BYTES_PER_UNIT` bytes read, every
+/// `PENDING_TXNS_PER_UNIT` early transactions examined and every `AUTHORS_PER_UNIT` authors
+/// scanned.
+const UNITS_PER_INPUT: usize = 64;
+const BYTES_PER_UNIT: usize = 64;
+const PENDING_TXNS_PER_UNIT: usize = 8;
+const AUTHORS_PER_UNIT: usize = 64;
 
 /// Describing this many events to a peer takes as long as merging one event.
-const DESCRIBED_AS_EVENT: usize = 8;
+const ENCODED_PER_UNIT: usize = 8;
 
 /// The most bytes of frames and gossip messages that may queue behind a merge. Above this limit the
 /// merge is completed in one turn: one long turn is better than unbounded memory.
@@ -105,7 +106,7 @@ const INPUT_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// A command first advances the merge in progress by up to this many events. If that completes the
 /// merge, the command is executed before the call returns, else it is queued. Merging so many
 /// events takes about as long as a command may take.
-const MERGED_FOR_COMMAND_MAX: usize = 2_000;
+const COMMAND_MERGE_BUDGET: usize = 2_000;
 
 /// One replica of one store. See the [module documentation](self) for how to drive it.
 #[derive(Debug)]
@@ -115,17 +116,17 @@ pub struct Replica {
     clock: Clock,
     random: Random,
     /// Live entries whose values the disk has lost. They are fetched from peers.
-    lost: MissingValues,
+    missing_values: MissingValues,
     /// The deferred values: their sessions left them out, and they are fetched afterwards.
-    deferred: Deferred,
+    fetcher: ValueFetcher,
     /// The author id of this opening, drawn at its first write.
     author: Option<AuthorId>,
-    early: PendingTxns,
+    pending_txns: PendingTxns,
     /// The hashes of the latest transactions, to detect equivocation.
-    recent: Recent,
+    recent_hashes: RecentHashes,
     links: OrderedMap<Peer, Link>,
-    bases: KnownVectors,
-    crowded: Crowded,
+    known_vectors: KnownVectors,
+    crowded: CrowdedKeys,
     /// When to write a join event, if the frontier has too many tips.
     join_at: Option<Timestamp>,
     admission: Admission,
@@ -138,13 +139,13 @@ pub struct Replica {
     /// Stages that are no longer needed. They are freed in slices.
     discarded: Vec<Staged>,
     outputs: VecDeque<Output>,
-    held: DurabilityGate,
+    durability_gate: DurabilityGate,
     /// The merge in progress: events of a session or of a long transaction. Other inputs wait for
     /// its end.
     merge: Option<Merge>,
     inputs: VecDeque<Input>,
     /// The peers that gossip reaches, updated when an input arrives and not when it is processed.
-    reached: OrderedSet<Peer>,
+    gossip_peers: OrderedSet<Peer>,
     /// See [`Input::Mailbox`].
     has_mailbox: bool,
     /// The total size of the frames and gossip messages in `inputs`, in bytes.
@@ -152,8 +153,8 @@ pub struct Replica {
     /// Peers whose answer can continue in the next free turn.
     ready_to_send: VecDeque<Peer>,
     presences: Presences,
-    /// The value of [`Presences::changes`] when callers were last notified.
-    presence_told: u64,
+    /// The value of [`Presences::version`] when callers were last notified.
+    notified_presence: u64,
     /// Commands that wait for the merge or for the command in progress.
     pending_commands: VecDeque<PendingCommand>,
     /// Unsent events that are being written again under a new author id.
@@ -162,18 +163,18 @@ pub struct Replica {
     confirmed: Option<(AuthorId, u64)>,
     /// The command that is executed in slices. There is never a merge at the same time, because
     /// inputs wait for commands.
-    writing: Option<Writing>,
+    write_job: Option<WriteJob>,
     /// Encodes the gossip message of the transaction in progress.
-    message: TxnWriter,
+    txn_writer: TxnWriter,
     /// Computes the hash of the transaction in progress.
-    hasher: TxnHasher,
+    txn_hasher: TxnHasher,
     /// Why storage fails at present. `None` while it works.
-    refused: Option<StorageFailure>,
+    storage_failure: Option<StorageFailure>,
     next_batch: u64,
     /// The last durable batch.
     durable: Option<BatchId>,
     /// Commands whose replies wait until their batch is durable.
-    waiting: VecDeque<(BatchId, CommandId)>,
+    pending_replies: VecDeque<(BatchId, CommandId)>,
     /// When the store last changed.
     changed_at: Timestamp,
     /// When to send the digest to all peers.
@@ -183,7 +184,7 @@ pub struct Replica {
     anti_entropy_at: Timestamp,
     digest: OnceCell<Digest>,
     /// The content digest, cached until the store changes.
-    contents: OnceCell<u64>,
+    content_digest: OnceCell<u64>,
     snapshot: OnceCell<Arc<VersionVector>>,
 }
 
@@ -191,56 +192,56 @@ impl Replica {
     /// Creates an empty replica.
     pub fn new(config: Config, now: Timestamp) -> Self {
         let mut random = Random::new(config.seed);
-        let anti_entropy_at = anti_entropy_after(&config, &mut random, now);
+        let anti_entropy_at = next_anti_entropy(&config, &mut random, now);
         Self {
             store: Store::new(
                 config.ring_records,
                 config.block_dots,
                 config.siblings_max,
-                random.number(),
+                random.next_u64(),
                 config.values,
                 config.mutated,
             ),
             clock: Clock::default(),
-            lost: MissingValues::default(),
-            deferred: Deferred::default(),
+            missing_values: MissingValues::default(),
+            fetcher: ValueFetcher::default(),
             author: None,
-            early: PendingTxns::new(config.buffered_transactions_max),
-            recent: Recent::default(),
+            pending_txns: PendingTxns::new(config.buffered_transactions_max),
+            recent_hashes: RecentHashes::default(),
             links: OrderedMap::new(),
-            bases: KnownVectors::default(),
-            crowded: Crowded::default(),
+            known_vectors: KnownVectors::default(),
+            crowded: CrowdedKeys::default(),
             join_at: None,
             admission: Admission::default(),
-            next_tag: Tag(random.number() as u16),
+            next_tag: Tag(random.next_u64() as u16),
             staged: None,
             discarded: Vec::new(),
             outputs: VecDeque::new(),
-            held: DurabilityGate::default(),
+            durability_gate: DurabilityGate::default(),
             merge: None,
             inputs: VecDeque::new(),
-            reached: OrderedSet::new(),
+            gossip_peers: OrderedSet::new(),
             has_mailbox: false,
             input_bytes: 0,
             ready_to_send: VecDeque::new(),
             presences: Presences::new(PresenceHost::of(&config.seed)),
-            presence_told: 0,
+            notified_presence: 0,
             pending_commands: VecDeque::new(),
             reissue: None,
             confirmed: None,
-            writing: None,
-            message: TxnWriter::default(),
-            hasher: TxnHasher::default(),
-            refused: None,
+            write_job: None,
+            txn_writer: TxnWriter::default(),
+            txn_hasher: TxnHasher::default(),
+            storage_failure: None,
             next_batch: 0,
             durable: None,
-            waiting: VecDeque::new(),
+            pending_replies: VecDeque::new(),
             changed_at: now,
             digest_due_at: None,
             gap_at: None,
             anti_entropy_at,
             digest: OnceCell::new(),
-            contents: OnceCell::new(),
+            content_digest: OnceCell::new(),
             snapshot: OnceCell::new(),
             random,
             config,
@@ -249,11 +250,11 @@ impl Replica {
 
     /// Drops a live entry without an event although that violates the protocol: a deliberate bug.
     #[cfg(feature = "mutations")]
-    pub fn forget(&mut self, dot: &crate::id::Dot) {
+    pub fn drop_entry(&mut self, dot: &crate::id::Dot) {
         let mut edit = self.store.edit();
         edit.remove(dot);
         edit.finish(Origin::Remote);
-        self.vector_changed();
+        self.invalidate_digests();
     }
 
     /// Processes one input. Drain [`Self::poll_output`] until it is empty before the next call.
@@ -262,119 +263,119 @@ impl Replica {
     /// delayed by the same amount.
     pub fn handle(&mut self, input: Input, now: Timestamp) {
         match input {
-            Input::Persisted { id } => self.persisted(id),
-            Input::PersistFailed { failure } => self.persist_failed(failure),
-            Input::StorageWorks => self.refused = None,
-            Input::Kept { dots } => self.kept(&dots, now),
-            Input::Await { dots } => self.await_values(&dots, now),
-            Input::Loaded { peer, values } => self.loaded(peer, values, now),
-            Input::Present { id, value } => self.present(id, value, now),
-            Input::Recalled { presences, former } => self.recall(presences, former, now),
-            Input::Command { id, command } => self.command(id, None, command, now),
-            Input::Call { id, call, command } => self.command(id, Some(call), command, now),
+            Input::Persisted { id } => self.on_persisted(id),
+            Input::PersistFailed { failure } => self.on_persist_failed(failure),
+            Input::StorageRecovered => self.storage_failure = None,
+            Input::ValuesPersisted { dots } => self.on_values_persisted(&dots, now),
+            Input::AwaitValues { dots } => self.await_values(&dots, now),
+            Input::Loaded { peer, values } => self.on_loaded(peer, values, now),
+            Input::SetPresence { id, value } => self.set_presence(id, value, now),
+            Input::RestorePresences { presences, former } => self.restore_presences(presences, former, now),
+            Input::Command { id, command } => self.on_command(id, None, command, now),
+            Input::Request { id, request, command } => self.on_command(id, Some(request), command, now),
             // Timers are checked once no work is left. Until then `poll_timeout` asks for the next
             // tick at once.
-            Input::Tick if self.has_work() => self.work(now),
+            Input::Tick if self.has_work() => self.run_turn(now),
             input => {
                 self.input_bytes += bytes_of(&input);
                 match &input {
                     // Commands overtake queued inputs, and must know at once which peers their
                     // gossip reaches.
                     Input::PeerUp { peer } | Input::GuestUp { peer } => {
-                        self.reached.insert(*peer);
+                        self.gossip_peers.insert(*peer);
                     }
                     Input::PeerDown { peer } | Input::PeerLeft { peer } => {
-                        self.reached.remove(peer);
+                        self.gossip_peers.remove(peer);
                     }
                     _ => {}
                 }
                 self.inputs.push_back(input);
                 // Too much input is queued: complete the merge and the command in progress now.
                 if self.input_bytes > INPUT_BYTES_MAX {
-                    self.merge_some(&mut Budget::unlimited(), now);
-                    self.write_some(&mut Budget::unlimited(), now);
+                    self.advance_merge(&mut Budget::unlimited(), now);
+                    self.advance_write(&mut Budget::unlimited(), now);
                 }
-                self.work(now);
+                self.run_turn(now);
             }
         }
     }
 
     /// Does one turn of work: a slice of the merge or command in progress, then queued work until
     /// the budget of the turn is spent.
-    fn work(&mut self, now: Timestamp) {
-        let mut budget = self.slice();
+    fn run_turn(&mut self, now: Timestamp) {
+        let mut budget = self.turn_budget();
         while !budget.is_spent() {
-            if !self.free_some(&mut budget) {
+            if !self.free_discarded(&mut budget) {
                 continue;
             }
-            if !self.merge_some(&mut budget, now)
-                || !self.write_some(&mut budget, now)
-                || !self.apply_early(&mut budget, now)
+            if !self.advance_merge(&mut budget, now)
+                || !self.advance_write(&mut budget, now)
+                || !self.apply_pending_txns(&mut budget, now)
             {
                 continue;
             }
-            if budget.is_spent() || self.carry_out_next(&mut budget, now) {
+            if budget.is_spent() || self.execute_next(&mut budget, now) {
                 continue;
             }
             if self.can_reissue() {
                 self.reissue_next(now);
-                budget.take(INPUT_AS_EVENTS);
+                budget.spend(UNITS_PER_INPUT);
                 continue;
             }
             if let Some(peer) = self.ready_to_send.pop_front() {
                 // Encoding an answer uses up the rest of the turn.
-                self.fill(peer);
+                self.send_answer(peer);
                 return;
             }
             let Some(input) = self.inputs.pop_front() else { return };
             let bytes = bytes_of(&input);
             self.input_bytes -= bytes;
-            budget.take(INPUT_AS_EVENTS + bytes / BYTES_AS_EVENT + self.vector_weight());
+            budget.spend(UNITS_PER_INPUT + bytes / BYTES_PER_UNIT + self.vector_cost());
             match input {
-                Input::PeerUp { peer } => self.peer_up(peer, self.config.value_bytes_max, now),
-                Input::GuestUp { peer } => self.peer_up(peer, usize::MAX, now),
-                Input::PeerDown { peer } => self.peer_down(peer, false, now),
-                Input::PeerLeft { peer } => self.peer_down(peer, true, now),
-                Input::Received { peer, frame } => self.received(peer, &frame, now),
-                Input::Replay { peer, since } => self.replay(peer, since, now),
-                Input::Mailbox { is_reachable } => self.mailbox_changed(is_reachable),
-                Input::Uploaded { held } => self.uploaded(&held),
-                Input::Drained { peer } => self.drained(peer),
-                Input::Gossiped { peer, message } => self.gossiped(peer, message, now),
-                Input::Tick => self.tick(now),
+                Input::PeerUp { peer } => self.on_peer_up(peer, self.config.value_bytes_max, now),
+                Input::GuestUp { peer } => self.on_peer_up(peer, usize::MAX, now),
+                Input::PeerDown { peer } => self.on_peer_down(peer, false, now),
+                Input::PeerLeft { peer } => self.on_peer_down(peer, true, now),
+                Input::Received { peer, frame } => self.on_frame(peer, &frame, now),
+                Input::Replay { peer, since } => self.on_replay(peer, since, now),
+                Input::Mailbox { is_reachable } => self.on_mailbox_changed(is_reachable),
+                Input::Uploaded { vector } => self.on_uploaded(&vector),
+                Input::Drained { peer } => self.on_drained(peer),
+                Input::Gossiped { peer, message } => self.on_gossip(peer, message, now),
+                Input::Tick => self.on_tick(now),
                 // `handle` processes these at once and never queues them.
                 Input::Command { .. }
-                | Input::Call { .. }
+                | Input::Request { .. }
                 | Input::Persisted { .. }
                 | Input::PersistFailed { .. }
-                | Input::StorageWorks
-                | Input::Kept { .. }
-                | Input::Await { .. }
+                | Input::StorageRecovered
+                | Input::ValuesPersisted { .. }
+                | Input::AwaitValues { .. }
                 | Input::Loaded { .. }
-                | Input::Present { .. }
-                | Input::Recalled { .. } => {}
+                | Input::SetPresence { .. }
+                | Input::RestorePresences { .. } => {}
             }
         }
     }
 
     /// The budget of one turn, in events.
-    fn slice(&self) -> Budget {
+    fn turn_budget(&self) -> Budget {
         Budget::of(self.config.slice_events.max(1))
     }
 
     /// The cost of scanning the version vector, in events.
-    fn vector_weight(&self) -> usize {
-        self.store.vector().len() / AUTHORS_AS_EVENT
+    fn vector_cost(&self) -> usize {
+        self.store.vector().len() / AUTHORS_PER_UNIT
     }
 
     /// Returns the next output for the driver, or `None` when all are drained.
     pub fn poll_output(&mut self) -> Option<Output> {
         loop {
-            if let Some(output) = self.held.next() {
+            if let Some(output) = self.durability_gate.pop_released() {
                 return Some(output);
             }
             let output = self.outputs.pop_front()?;
-            if let Some(output) = self.held.filter(output) {
+            if let Some(output) = self.durability_gate.filter(output) {
                 return Some(output);
             }
         }
@@ -385,8 +386,8 @@ impl Replica {
     /// between.
     pub fn has_work(&self) -> bool {
         self.merge.is_some()
-            || self.writing.is_some()
-            || self.early.is_roused()
+            || self.write_job.is_some()
+            || self.pending_txns.has_work()
             || !self.ready_to_send.is_empty()
             || !self.inputs.is_empty()
             || !self.pending_commands.is_empty()
@@ -404,9 +405,9 @@ impl Replica {
             // Without peers there are no sessions and digests to schedule.
             return [
                 self.stage_expires_at(),
-                self.crowded.next(),
+                self.crowded.next_due(),
                 self.join_at,
-                self.presences.timeout(false),
+                self.presences.poll_timeout(false),
             ]
             .into_iter()
             .flatten()
@@ -415,17 +416,17 @@ impl Replica {
         let links = self
             .links
             .values()
-            .flat_map(|link| [self.silent_at(link), self.repair_at(link)]);
+            .flat_map(|link| [self.session_deadline(link), self.repair_at(link)]);
         links
             .chain([
                 self.digest_due_at,
                 self.gap_at,
                 self.stage_expires_at(),
-                self.crowded.next(),
+                self.crowded.next_due(),
                 self.join_at,
-                self.lost.again_at,
-                self.deferred.again_at,
-                self.presences.timeout(true),
+                self.missing_values.retry_at,
+                self.fetcher.retry_at,
+                self.presences.poll_timeout(true),
                 Some(self.anti_entropy_at),
             ])
             .flatten()

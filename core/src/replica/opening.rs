@@ -6,9 +6,9 @@ use core::fmt;
 use super::{Config, Replica};
 use crate::{
     budget::Budget,
-    disk::{DiskEntry, DiskError, Kept, PointReader, Reading, StoragePlanner},
+    disk::{DiskContents, DiskEntry, DiskError, DiskReader, PointReader, StoragePlanner},
     mutation::Mutation,
-    store::{LoadError, Loading, Totals},
+    store::{LoadError, Loader, Totals},
     time::{Clock, Timestamp},
 };
 
@@ -25,11 +25,11 @@ pub enum OpeningError {
 
 /// A replica that is being loaded from the records of its disk.
 #[derive(Debug)]
-pub struct Opening {
+pub struct Opener {
     config: Config,
     now: Timestamp,
-    reading: Reading,
-    loading: Loading,
+    reader: DiskReader,
+    loader: Loader,
     clock: Clock,
 }
 
@@ -39,18 +39,18 @@ pub struct Opened {
     /// The replica.
     pub replica: Replica,
     /// Tracks the records on its disk and plans what to write.
-    pub disk: StoragePlanner,
+    pub planner: StoragePlanner,
 }
 
-impl Opening {
-    /// Continues from the records that `reading` has taken. No entries may have been taken out of
+impl Opener {
+    /// Continues from the records that `reader` has taken. No entries may have been taken out of
     /// it.
-    pub fn new(config: Config, now: Timestamp, reading: Reading) -> Self {
+    pub fn new(config: Config, now: Timestamp, reader: DiskReader) -> Self {
         Self {
-            loading: Loading::new(Replica::new(config.clone(), now).store),
+            loader: Loader::new(Replica::new(config.clone(), now).store),
             config,
             now,
-            reading,
+            reader,
             clock: Clock::default(),
         }
     }
@@ -60,35 +60,35 @@ impl Opening {
     ///
     /// # Errors
     /// If the records do not form a valid replica.
-    pub fn take(&mut self, key: &[u8], record: &[u8]) -> Result<usize, OpeningError> {
-        self.reading.take(key, record)?;
-        let mut taken = 0;
-        while let Some(entry) = self.reading.next_entry() {
+    pub fn push(&mut self, key: &[u8], record: &[u8]) -> Result<usize, OpeningError> {
+        self.reader.push(key, record)?;
+        let mut loaded = 0;
+        while let Some(entry) = self.reader.next_entry() {
             self.load(&entry)?;
-            taken += 1;
+            loaded += 1;
         }
-        for (dot, value) in self.reading.take_bodies() {
-            self.loading.supply(&dot, value);
+        for (dot, value) in self.reader.take_bodies() {
+            self.loader.supply(&dot, value);
         }
-        Ok(taken)
+        Ok(loaded)
     }
 
     /// Whether all commits are read.
     pub fn is_past_commits(&self) -> bool {
-        self.reading.is_past_commits()
+        self.reader.is_past_commits()
     }
 
     /// Whether all required records are read. Large values may follow, or can be read on demand.
     pub fn is_complete(&self) -> bool {
-        self.reading.is_past_pages()
+        self.reader.is_past_pages()
     }
 
     /// Returns a reader for single keys, to answer reads while the rest is being loaded, and the
     /// totals of the store. Call it when [`Self::is_past_commits`] becomes `true`, before the next
     /// record is taken. `None` before that, or if an older version wrote the disk without totals.
-    pub fn glimpse(&self) -> Option<(PointReader, Totals)> {
-        let totals = self.reading.totals().filter(|_| self.reading.is_past_commits())?;
-        Some((self.reading.glimpse(), totals))
+    pub fn point_reader(&self) -> Option<(PointReader, Totals)> {
+        let totals = self.reader.totals().filter(|_| self.reader.is_past_commits())?;
+        Some((self.reader.point_reader(), totals))
     }
 
     /// Loads up to about `budget` of the entries that are not in pages. Call it after the last
@@ -96,66 +96,66 @@ impl Opening {
     ///
     /// # Errors
     /// If records are missing, or do not form a valid replica.
-    pub fn work(&mut self, budget: &mut Budget) -> Result<bool, OpeningError> {
-        self.reading.end_pages()?;
+    pub fn step(&mut self, budget: &mut Budget) -> Result<bool, OpeningError> {
+        self.reader.end_pages()?;
         while !budget.is_spent() {
-            if let Some(entry) = self.reading.next_entry() {
+            if let Some(entry) = self.reader.next_entry() {
                 self.load(&entry)?;
-            } else if let Some((dot, removes)) = self.reading.next_record() {
-                self.loading.record(&dot, &removes, self.reading.vector())?;
+            } else if let Some((dot, removes)) = self.reader.next_record() {
+                self.loader.add_record(&dot, &removes, self.reader.vector())?;
             } else {
-                return Ok(self.loading.check(budget)?);
+                return Ok(self.loader.check(budget)?);
             }
-            budget.take(1);
+            budget.spend(1);
         }
         Ok(false)
     }
 
-    /// Returns the opened replica, or `None` if there were no records. Call it after [`Self::work`]
+    /// Returns the opened replica, or `None` if there were no records. Call it after [`Self::step`]
     /// has returned `true`.
     ///
     /// # Errors
     /// If the records do not form a valid replica.
     pub fn finish(self) -> Result<Option<Opened>, OpeningError> {
-        let Some(Kept {
+        let Some(DiskContents {
             vector,
             frontier,
             forks,
             own_authors,
-            calls,
-            disk,
+            idempotency_log,
+            planner,
             ..
-        }) = self.reading.finish()?
+        }) = self.reader.finish()?
         else {
             return Ok(None);
         };
         let mut replica = Replica::new(self.config, self.now);
-        replica.store = self.loading.finish(vector, frontier, forks, own_authors)?;
+        replica.store = self.loader.finish(vector, frontier, forks, own_authors)?;
         replica.clock = self.clock;
-        if !replica.config.mutated.is(Mutation::CallForgotten) {
-            replica.store.calls = calls;
+        if !replica.config.mutated.is(Mutation::RequestForgotten) {
+            replica.store.idempotency_log = idempotency_log;
         }
-        Ok(Some(Opened { replica, disk }))
+        Ok(Some(Opened { replica, planner }))
     }
 
     /// Opens a replica from all its records at once. Returns `None` if there are none.
     ///
     /// # Errors
-    /// As [`Self::take`] and [`Self::finish`].
-    pub fn of<K: AsRef<[u8]>, R: AsRef<[u8]>>(
+    /// As [`Self::push`] and [`Self::finish`].
+    pub fn open_all<K: AsRef<[u8]>, R: AsRef<[u8]>>(
         mut self,
         records: impl IntoIterator<Item = (K, R)>,
     ) -> Result<Option<Opened>, OpeningError> {
         for (key, record) in records {
-            self.take(key.as_ref(), record.as_ref())?;
+            self.push(key.as_ref(), record.as_ref())?;
         }
-        self.work(&mut Budget::unlimited())?;
+        self.step(&mut Budget::unlimited())?;
         self.finish()
     }
 
-    fn load(&mut self, DiskEntry { entry, kept }: &DiskEntry) -> Result<(), LoadError> {
+    fn load(&mut self, DiskEntry { entry, persisted }: &DiskEntry) -> Result<(), LoadError> {
         self.clock.observe(entry.hlc, self.now);
-        self.loading.entry(entry, *kept, self.reading.vector())
+        self.loader.add_entry(entry, *persisted, self.reader.vector())
     }
 }
 

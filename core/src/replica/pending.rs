@@ -10,11 +10,11 @@ pub(super) struct PendingCommand {
     /// The id to answer to. `None` for events that the replica writes on its own.
     pub(super) id: Option<CommandId>,
     /// The id under which the command may be retried, if it may.
-    pub(super) call: Option<RequestId>,
+    pub(super) request: Option<RequestId>,
     /// The siblings that must still be there when the command is executed.
     pub(super) expected: Vec<Expected>,
-    pub(super) what: CommandKind,
-    pub(super) seen: CausalView,
+    pub(super) kind: CommandKind,
+    pub(super) view: CausalView,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]

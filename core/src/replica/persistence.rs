@@ -18,12 +18,12 @@ impl Replica {
             self.outputs.push_back(Output::Emit(Event::Changed(changes)));
         }
         let id = self.persist(batch);
-        self.note_crowded(now);
-        self.note_frontier(now);
-        self.vector_changed();
+        self.schedule_crowded(now);
+        self.schedule_join(now);
+        self.invalidate_digests();
         self.changed_at = now;
         if !self.links.is_empty() && self.digest_due_at.is_none() {
-            self.digest_due_at = Some(now + self.config.beacon_after);
+            self.digest_due_at = Some(now + self.config.digest_delay);
         }
         self.mark_peers_stale();
         id
@@ -37,73 +37,73 @@ impl Replica {
         id
     }
 
-    pub(super) fn persisted(&mut self, id: BatchId) {
+    pub(super) fn on_persisted(&mut self, id: BatchId) {
         self.durable = self.durable.max(Some(id));
-        self.refused = None;
-        self.held.release(id);
+        self.storage_failure = None;
+        self.durability_gate.release(id);
         // Storage works in order, so the commands that wait for these batches are mostly at the
         // front.
-        while let Some(at) = self.waiting.iter().position(|(batch, _)| *batch <= id) {
-            if let Some((_, id)) = self.waiting.remove(at) {
+        while let Some(at) = self.pending_replies.iter().position(|(batch, _)| *batch <= id) {
+            if let Some((_, id)) = self.pending_replies.remove(at) {
                 self.outputs.push_back(Output::Reply { id, result: Ok(()) });
             }
         }
     }
 
-    pub(super) fn kept(&mut self, dots: &[Dot], now: Timestamp) {
+    pub(super) fn on_values_persisted(&mut self, dots: &[Dot], now: Timestamp) {
         for dot in dots {
             self.store.mark_persisted(dot);
         }
         self.store.evict(&mut Budget::unlimited());
-        self.note_kept(now);
+        self.resume_fetch(now);
     }
 
     /// Takes values that were read from the disk. `None` marks a value that the disk has lost.
-    pub(super) fn loaded(&mut self, peer: Option<Peer>, values: Vec<(Dot, Option<Value>)>, now: Timestamp) {
+    pub(super) fn on_loaded(&mut self, peer: Option<Peer>, values: Vec<(Dot, Option<Value>)>, now: Timestamp) {
         if let Some(peer) = peer {
             self.supply_reissue(peer, &values);
         }
-        let mut is_news = false;
+        let mut has_new_losses = false;
         for (dot, value) in &values {
             match value {
                 Some(value) => {
                     self.store.supply(dot, Value::clone(value));
-                    self.lost.dots.remove(dot);
+                    self.missing_values.dots.remove(dot);
                 }
                 // If the entry is not evicted, it was removed in the meantime or never existed.
                 None => {
                     let is_lost = self.store.is_evicted(dot) && !self.store.is_deferred(dot);
-                    is_news |= is_lost && self.lost.dots.insert(*dot);
+                    has_new_losses |= is_lost && self.missing_values.dots.insert(*dot);
                 }
             }
         }
         self.store.evict(&mut Budget::unlimited());
         if let Some(peer) = peer {
-            self.supply(peer, values);
+            self.supply_answer(peer, values);
         }
-        if is_news {
-            self.note_lost(None, now);
+        if has_new_losses {
+            self.on_values_lost(None, now);
         }
     }
 
     /// Fails all commands that wait for storage, and refuses new ones until storage works again.
-    pub(super) fn persist_failed(&mut self, failure: StorageFailure) {
-        for (_, id) in self.waiting.drain(..) {
+    pub(super) fn on_persist_failed(&mut self, failure: StorageFailure) {
+        for (_, id) in self.pending_replies.drain(..) {
             let result = Err(CommandError::NotDurable(failure.clone()));
             self.outputs.push_back(Output::Reply { id, result });
         }
-        self.refused = Some(failure);
+        self.storage_failure = Some(failure);
         // The callers of held requests have just received an error and do not retry. Their frames
         // may leave.
         if let Some(last) = self.last_batch() {
-            self.held.release(last);
+            self.durability_gate.release(last);
         }
     }
 
     /// Returns whether the present state must not leave this device yet: it contains a request that
     /// is not durable, and would be executed again after a crash.
-    pub fn is_withholding(&self) -> bool {
-        self.held.awaited().is_some()
+    pub fn is_output_gated(&self) -> bool {
+        self.durability_gate.blocking_batch().is_some()
     }
 
     /// Returns whether a batch is durable.

@@ -3,7 +3,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Event, Output, Replica, sessions::sends};
+use super::{Event, Output, Replica, sessions::send_outputs};
 use crate::{
     causality::Value,
     id::{Peer, PresenceHost, PresenceId},
@@ -14,97 +14,102 @@ use crate::{
 
 impl Replica {
     /// Publishes the presence of a tab of this replica, or withdraws it with `None`.
-    pub(super) fn present(&mut self, id: PresenceId, value: Option<Value>, now: Timestamp) {
+    pub(super) fn set_presence(&mut self, id: PresenceId, value: Option<Value>, now: Timestamp) {
         if value.as_ref().is_none_or(|value| value.len() <= PRESENCE_BYTES_MAX) {
-            self.presences.present(id, value, now);
-            self.attend_presence(now);
+            self.presences.set_local(id, value, now);
+            self.flush_presences(now);
         }
     }
 
     /// Takes the presences that another replica on this device knew a moment ago.
-    pub(super) fn recall(&mut self, presences: Vec<(PresenceId, Value)>, former: Option<PresenceHost>, now: Timestamp) {
+    pub(super) fn restore_presences(
+        &mut self,
+        presences: Vec<(PresenceId, Value)>,
+        former: Option<PresenceHost>,
+        now: Timestamp,
+    ) {
         if let Some(former) = former {
-            self.presences.succeed(former);
+            self.presences.set_former_host(former);
         }
         for (id, value) in presences {
-            self.presences.recall(id, value, now);
+            self.presences.restore(id, value, now);
         }
-        self.attend_presence(now);
+        self.flush_presences(now);
     }
 
     /// Processes presences that a peer has sent.
-    pub(super) fn hear_presences(&mut self, presences: Vec<Presence>, now: Timestamp) {
+    pub(super) fn on_presences(&mut self, presences: Vec<Presence>, now: Timestamp) {
         for presence in presences {
-            self.presences.hear(presence, now);
+            self.presences.apply_remote(presence, now);
         }
-        self.attend_presence(now);
+        self.flush_presences(now);
     }
 
     /// Sends all presences to a new peer. Also renews our own by gossip: through the new peer,
     /// members may become reachable that do not know them.
-    pub(super) fn introduce(&mut self, peer: Peer, now: Timestamp) {
+    pub(super) fn sync_presences(&mut self, peer: Peer, now: Timestamp) {
         if !self.presences.is_empty() {
-            self.tell_all(peer, now);
-            self.presences.renew(now);
-            self.attend_presence(now);
+            self.send_presences(peer, now);
+            self.presences.schedule_renewal(now);
+            self.flush_presences(now);
         }
     }
 
     /// Sends all known presences and our presence host to a peer. The peer needs the host to know
     /// which tabs may be gone when the link is lost.
-    fn tell_all(&mut self, peer: Peer, now: Timestamp) {
+    fn send_presences(&mut self, peer: Peer, now: Timestamp) {
         if let Some(link) = self.links.get_mut(&peer) {
-            link.introduced = true;
+            link.knows_our_host = true;
         }
-        let frames = Frame::present(self.presences.home(), self.presences.all(now));
-        self.outputs.extend(sends(peer, frames));
+        let frames = Frame::present(self.presences.host(), self.presences.all(now));
+        self.outputs.extend(send_outputs(peer, frames));
     }
 
     /// Processes the presences that a new peer sends, with its presence host.
-    pub(super) fn introduced(
+    pub(super) fn on_present_frame(
         &mut self,
         peer: Peer,
-        home: PresenceHost,
+        host: PresenceHost,
         presences: &[u8],
         now: Timestamp,
     ) -> Result<(), SessionError> {
         let presences = Frame::presences(presences)?;
         if let Some(link) = self.links.get_mut(&peer) {
-            link.home.get_or_insert(home);
+            link.host.get_or_insert(host);
         }
-        self.hear_presences(presences, now);
+        self.on_presences(presences, now);
         Ok(())
     }
 
-    /// Handles a lost link. `home` is the peer's presence host, if known. `has_left` says whether
+    /// Handles a lost link. `host` is the peer's presence host, if known. `has_left` says whether
     /// the peer closed the link on purpose. Our own presences are renewed, because the peer does
     /// not know either whether this replica is gone or only the link.
-    pub(super) fn depart(&mut self, home: Option<PresenceHost>, has_left: bool, now: Timestamp) {
-        let is_linked = |home| self.links.values().any(|link| link.home == Some(home));
-        if let Some(home) = home.filter(|home| !is_linked(*home)) {
-            self.presences.depart(home, has_left, now);
+    pub(super) fn on_host_lost(&mut self, host: Option<PresenceHost>, has_left: bool, now: Timestamp) {
+        let is_linked = |host| self.links.values().any(|link| link.host == Some(host));
+        if let Some(host) = host.filter(|host| !is_linked(*host)) {
+            self.presences.on_link_lost(host, has_left, now);
         }
-        self.presences.renew(now);
-        self.attend_presence(now);
+        self.presences.schedule_renewal(now);
+        self.flush_presences(now);
     }
 
     /// Removes expired presences, and sends the changes to peers and callers.
-    pub(super) fn attend_presence(&mut self, now: Timestamp) {
+    pub(super) fn flush_presences(&mut self, now: Timestamp) {
         self.presences.expire(now);
         if !self.links.is_empty() {
-            let told = self.presences.tell(now);
-            if !told.is_empty() {
-                let strange = self.links.iter().filter(|(_, link)| !link.introduced);
-                for peer in strange.map(|(peer, _)| *peer).collect::<Vec<_>>() {
-                    self.tell_all(peer, now);
+            let due = self.presences.take_due(now);
+            if !due.is_empty() {
+                let new_links = self.links.iter().filter(|(_, link)| !link.knows_our_host);
+                for peer in new_links.map(|(peer, _)| *peer).collect::<Vec<_>>() {
+                    self.send_presences(peer, now);
                 }
-                let messages = Gossip::present(told, self.config.gossip_bytes_max);
+                let messages = Gossip::encode_presences(due, self.config.gossip_bytes_max);
                 let messages = messages.into_iter().map(|message| Output::Broadcast { message });
                 self.outputs.extend(messages);
             }
         }
-        if self.presence_told != self.presences.changes() {
-            self.presence_told = self.presences.changes();
+        if self.notified_presence != self.presences.version() {
+            self.notified_presence = self.presences.version();
             self.outputs.push_back(Output::Emit(Event::PresenceChanged));
         }
     }

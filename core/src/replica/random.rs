@@ -6,12 +6,12 @@ use crate::id::{AuthorId, ReplicaId};
 #[derive(Clone, Debug)]
 pub(super) struct Random {
     seed: [u8; 32],
-    drawn: u64,
+    counter: u64,
 }
 
 impl Random {
     pub(super) fn new(seed: [u8; 32]) -> Self {
-        Self { seed, drawn: 0 }
+        Self { seed, counter: 0 }
     }
 
     /// Returns a new author id of a replica.
@@ -23,7 +23,7 @@ impl Random {
         AuthorId(author)
     }
 
-    pub(super) fn number(&mut self) -> u64 {
+    pub(super) fn next_u64(&mut self) -> u64 {
         let block = self.block();
         let mut number = [0; 8];
         number.copy_from_slice(&block[..8]);
@@ -33,11 +33,11 @@ impl Random {
     /// Returns a number below `end`, which must not be 0. The modulo bias is negligible for every
     /// use here.
     pub(super) fn below(&mut self, end: u64) -> u64 {
-        self.number() % end
+        self.next_u64() % end
     }
 
     fn block(&mut self) -> [u8; 32] {
-        self.drawn += 1;
-        *blake3::keyed_hash(&self.seed, &self.drawn.to_le_bytes()).as_bytes()
+        self.counter += 1;
+        *blake3::keyed_hash(&self.seed, &self.counter.to_le_bytes()).as_bytes()
     }
 }

@@ -18,7 +18,7 @@ pub struct Item<'a> {
     /// The event that wrote the winner.
     pub dot: Dot,
     /// The winner's value.
-    pub body: &'a StoredValue,
+    pub value: &'a StoredValue,
     /// The number of siblings with different values. More than one is a conflict.
     pub siblings: usize,
     /// The moment since which the key has had a value. It is only recorded after the first call of
@@ -49,7 +49,7 @@ impl Replica {
 
     /// Returns the winner of a key. For a counter, returns the sum.
     pub fn get(&self, key: &str) -> Option<&StoredValue> {
-        self.store.winner(key).map(|(_, body)| body)
+        self.store.winner(key).map(|(_, value)| value)
     }
 
     /// Like [`Self::get`], with the event that wrote the winner.
@@ -66,19 +66,19 @@ impl Replica {
     /// The counters among them appear as one sibling, their sum, at the rank of the highest.
     pub fn siblings(&self, key: &str) -> Siblings {
         let mut sum = None;
-        let shown = self.store.siblings(key).filter_map(|entry| {
-            let body = match entry.kind {
+        let siblings = self.store.siblings(key).filter_map(|entry| {
+            let value = match entry.kind {
                 Kind::Value => entry.value.clone(),
                 Kind::Counter if sum.is_some() => return None,
                 Kind::Counter => sum.insert(self.store.sum(key)?).clone(),
             };
             let (dot, time) = (entry.dot, entry.hlc);
-            Some(Sibling { body, dot, time })
+            Some(Sibling { value, dot, time })
         });
-        let mut values: Vec<Sibling> = shown.collect();
+        let mut values: Vec<Sibling> = siblings.collect();
         // The first of several equal values counts. `distinct` does not compare every pair, as
         // there may be thousands.
-        let mut firsts = distinct(values.iter().map(|sibling| &sibling.body))
+        let mut firsts = distinct(values.iter().map(|sibling| &sibling.value))
             .into_iter()
             .peekable();
         let mut at = 0..;
@@ -91,10 +91,10 @@ impl Replica {
 
     /// Iterates over the keys of a range with their winners, in key order.
     pub fn scan(&self, scan: &Scan<'_>) -> impl Iterator<Item = Item<'_>> {
-        self.store.scan(scan).map(|(key, (dot, body), siblings, since)| Item {
+        self.store.scan(scan).map(|(key, (dot, value), siblings, since)| Item {
             key,
             dot,
-            body,
+            value,
             siblings,
             since,
         })
@@ -111,8 +111,8 @@ impl Replica {
     pub fn in_sync(&self, peer: Peer) -> Option<bool> {
         let link = self.links.get(&peer)?;
         let (digest, _) = link.digest?;
-        let is_whole = !link.lacks_values && self.store.deferred() == 0;
-        Some(is_whole && digest == self.digest() && link.contents == Some(self.content_digest()))
+        let has_all_values = !link.lacks_values && self.store.deferred_count() == 0;
+        Some(has_all_values && digest == self.digest() && link.content_digest == Some(self.content_digest()))
     }
 
     /// The presences of all open tabs that are known.
@@ -129,13 +129,13 @@ impl Replica {
 
     /// The number of early transactions (those that arrived before their dependencies) that were
     /// dropped because the buffer was full. Sessions bring them again.
-    pub fn early_dropped(&self) -> u64 {
-        self.early.dropped()
+    pub fn dropped_txns(&self) -> u64 {
+        self.pending_txns.dropped()
     }
 
     /// The number of commands that wait to be executed or to become durable.
     pub fn pending(&self) -> usize {
-        self.pending_commands.len() + usize::from(self.writing.is_some()) + self.waiting.len()
+        self.pending_commands.len() + usize::from(self.write_job.is_some()) + self.pending_replies.len()
     }
 
     /// Whether everything visible is durable.

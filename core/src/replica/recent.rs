@@ -17,14 +17,14 @@ const RECENT_MAX: usize = 1_024;
 
 /// Transaction hashes by the dot of the last event, and the order in which they arrived.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Recent {
+pub(super) struct RecentHashes {
     hashes: HashMap<Dot, TxnHash, FixedState>,
     order: VecDeque<Dot>,
 }
 
-impl Recent {
+impl RecentHashes {
     /// Remembers the hash of a transaction. The first hash of a dot is kept.
-    pub(super) fn note(&mut self, tip: Tip) {
+    pub(super) fn insert(&mut self, tip: Tip) {
         if self.hashes.try_insert(tip.dot, tip.hash).is_err() {
             return;
         }

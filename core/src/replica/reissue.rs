@@ -12,7 +12,7 @@
 
 use alloc::{collections::VecDeque, vec::Vec};
 
-use super::{Output, Replica, writing::Writing};
+use super::{Output, Replica, writing::WriteJob};
 use crate::{
     budget::Budget,
     causality::{Dots, EntryRef, StoredValue, Value, ValueRef, VersionVector},
@@ -26,10 +26,10 @@ use crate::{
 };
 
 /// How many events are examined in one step.
-const LOOKED_AT_MAX: u64 = 4_096;
+const STEP_EVENTS_MAX: u64 = 4_096;
 
 /// About how many bytes of values are read in one step.
-const READ_BYTES_MAX: usize = 1024 * 1024;
+const LOAD_BYTES_MAX: usize = 1024 * 1024;
 
 /// The progress of writing unsent events again.
 #[derive(Debug)]
@@ -39,14 +39,14 @@ pub(super) struct Reissue {
     peer: Peer,
     /// The remaining authors, each with the number of its last event that is done.
     authors: VecDeque<(AuthorId, u64)>,
-    is_reading: bool,
-    read: OrderedMap<Dot, Option<Value>>,
+    is_loading: bool,
+    loaded: OrderedMap<Dot, Option<Value>>,
 }
 
 impl Replica {
     /// Whether a version vector covers events that never left this device.
     pub(super) fn claims_unsent(&self, vector: &VersionVector) -> bool {
-        if self.config.mutated.is(Mutation::UnsentJudged) {
+        if self.config.mutated.is(Mutation::UnsentClaimTrusted) {
             return false;
         }
         let own = self.store.own_authors();
@@ -55,7 +55,7 @@ impl Replica {
     }
 
     /// Records that a peer holds the same state, and so all events of this author.
-    pub(super) fn note_confirmed(&mut self) {
+    pub(super) fn mark_confirmed(&mut self) {
         let confirmed = |author: AuthorId| (author, self.store.vector().get(&author));
         self.confirmed = self.author.map(confirmed).or(self.confirmed);
     }
@@ -65,15 +65,15 @@ impl Replica {
     /// Events count as sent when they are handed to the driver, but a lost connection is only
     /// noticed seconds later. So if a peer claims more events than the author has made, only the
     /// events that a peer has confirmed count as sent.
-    pub(super) fn doubt_sent(&mut self, claimed: &VersionVector) {
+    pub(super) fn unmark_unconfirmed(&mut self, claimed: &VersionVector) {
         let Some((author, confirmed)) = self.confirmed else {
             return;
         };
-        let made = self.store.vector().get(&author);
-        let is_doubtful = |delivery: Delivery| confirmed < made.min(delivery.sent);
-        if claimed.get(&author) > made
-            && self.store.own_authors().get(&author).is_some_and(is_doubtful)
-            && !self.config.mutated.is(Mutation::UnsentJudged)
+        let written = self.store.vector().get(&author);
+        let is_unconfirmed = |delivery: Delivery| confirmed < written.min(delivery.sent);
+        if claimed.get(&author) > written
+            && self.store.own_authors().get(&author).is_some_and(is_unconfirmed)
+            && !self.config.mutated.is(Mutation::UnsentClaimTrusted)
         {
             // Once is enough: after the events are written again, the originals are removed, and no
             // claim can do harm.
@@ -96,13 +96,13 @@ impl Replica {
         self.reissue = Some(Reissue {
             peer,
             authors: self.store.own_authors().unsent().collect(),
-            is_reading: false,
-            read: OrderedMap::new(),
+            is_loading: false,
+            loaded: OrderedMap::new(),
         });
     }
 
     /// Abandons the work when the link to the peer is lost, because values are read in its name.
-    pub(super) fn give_up_reissue(&mut self, peer: Peer) {
+    pub(super) fn cancel_reissue(&mut self, peer: Peer) {
         self.reissue.take_if(|reissue| reissue.peer == peer);
     }
 
@@ -113,14 +113,14 @@ impl Replica {
 
     /// Whether the next step can be done now.
     pub(super) fn can_reissue(&self) -> bool {
-        self.reissue.as_ref().is_some_and(|reissue| !reissue.is_reading)
+        self.reissue.as_ref().is_some_and(|reissue| !reissue.is_loading)
     }
 
     /// Takes values that were read from the disk.
     pub(super) fn supply_reissue(&mut self, peer: Peer, values: &[(Dot, Option<Value>)]) {
         if let Some(reissue) = self.reissue.as_mut().filter(|reissue| reissue.peer == peer) {
-            reissue.is_reading = false;
-            reissue.read.extend(values.iter().cloned());
+            reissue.is_loading = false;
+            reissue.loaded.extend(values.iter().cloned());
         }
     }
 
@@ -133,30 +133,30 @@ impl Replica {
             self.open_sessions(now);
             return;
         };
-        let made = self.store.vector().get(&author);
-        let (mut events, absent, last) = self.unsent_after(author, done, &reissue.read);
-        if !absent.is_empty() {
+        let written = self.store.vector().get(&author);
+        let (mut events, evicted, last) = self.unsent_after(author, done, &reissue.loaded);
+        if !evicted.is_empty() {
             let peer = reissue.peer;
-            reissue.is_reading = true;
+            reissue.is_loading = true;
             reissue.authors.push_front((author, done));
             self.reissue = Some(reissue);
-            self.outputs.push_back(Output::Load { peer, absent });
+            self.outputs.push_back(Output::Load { peer, evicted });
             return;
         }
         for dot in events.iter().map(EventRecord::dot) {
-            reissue.read.remove(&dot);
+            reissue.loaded.remove(&dot);
         }
-        if last < made.min(DOT_NUMBER_MAX) {
+        if last < written.min(DOT_NUMBER_MAX) {
             reissue.authors.push_front((author, last));
         }
         self.reissue = Some(reissue);
         if !events.is_empty() {
             events.reverse();
-            self.write(Writing::again(events), &mut Budget::unlimited(), now);
+            self.write(WriteJob::reissue(events), &mut Budget::unlimited(), now);
         }
-        if last >= made {
+        if last >= written {
             // The originals are all removed now, so no claim can do harm.
-            self.note_sent([author]);
+            self.mark_sent([author]);
         }
     }
 
@@ -167,11 +167,11 @@ impl Replica {
         &self,
         author: AuthorId,
         done: u64,
-        read: &OrderedMap<Dot, Option<Value>>,
+        loaded: &OrderedMap<Dot, Option<Value>>,
     ) -> (Vec<EventRecord>, Vec<ValueRef>, u64) {
-        let upto = self.store.vector().get(&author).min(done + LOOKED_AT_MAX);
+        let upto = self.store.vector().get(&author).min(done + STEP_EVENTS_MAX);
         let mut live = self.store.live(author, done, upto).peekable();
-        let (mut events, mut absent, mut keys) = (Vec::new(), Vec::new(), OrderedSet::new());
+        let (mut events, mut evicted, mut keys) = (Vec::new(), Vec::new(), OrderedSet::new());
         let (mut hlc, mut bytes) = (None, 0);
         for n in done + 1..=upto {
             let dot = Dot::new(author, n);
@@ -186,24 +186,24 @@ impl Replica {
                 }
                 continue;
             };
-            let is_other = hlc.is_some_and(|hlc| hlc != entry.hlc) || !keys.insert(entry.key.clone());
-            if is_other || events.len() >= TXN_EVENTS_MAX || bytes > READ_BYTES_MAX {
-                return (events, absent, n - 1);
+            let is_next_txn = hlc.is_some_and(|hlc| hlc != entry.hlc) || !keys.insert(entry.key.clone());
+            if is_next_txn || events.len() >= TXN_EVENTS_MAX || bytes > LOAD_BYTES_MAX {
+                return (events, evicted, n - 1);
             }
             hlc = Some(entry.hlc);
-            let value = match (entry.value, read.get(&dot)) {
+            let value = match (entry.value, loaded.get(&dot)) {
                 (StoredValue::Evicted(_), Some(Some(value))) => &StoredValue::from(Value::clone(value)),
                 // The disk has lost the value, so there is nothing to write.
                 (StoredValue::Evicted(_), Some(None)) => continue,
                 (StoredValue::Evicted(_), None) => {
                     bytes += entry.value.len();
-                    absent.extend(ValueRef::of(dot, entry.key, entry.value));
+                    evicted.extend(ValueRef::of(dot, entry.key, entry.value));
                     continue;
                 }
                 (StoredValue::Loaded(_), _) => entry.value,
             };
             events.push(EventRecord::Live(EntryRef { value, ..entry }.into()));
         }
-        (events, absent, upto)
+        (events, evicted, upto)
     }
 }

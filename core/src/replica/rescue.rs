@@ -12,19 +12,19 @@ use crate::{
     budget::Budget,
     cache::Limits,
     causality::{Dots, Entry, Frontier, Key, Kind, StoredValue, Value, VersionVector, counter},
-    disk::{DiskEntry, DiskError, Export, Reading},
+    disk::{DiskEntry, DiskError, DiskReader, Export},
     id::{AuthorId, Dot, StoreId},
     ordered::{OrderedMap, OrderedSet},
-    store::{LoadError, Loading, OwnAuthors, Scan, Store},
+    store::{LoadError, Loader, OwnAuthors, Scan, Store},
     time::Timestamp,
 };
 
 /// Reads the records of a disk and skips those that are damaged.
 #[derive(Debug)]
 pub struct Rescue {
-    disk: StoreId,
-    reading: Reading,
-    left_out: Vec<LeftOut>,
+    store: StoreId,
+    reader: DiskReader,
+    skipped: Vec<SkippedPart>,
 }
 
 /// The readable part of a disk.
@@ -35,12 +35,12 @@ pub struct Rescued {
     /// How many values the file contains.
     pub values: usize,
     /// The parts that are missing from the file. If empty, the file is as good as a backup.
-    pub left_out: Vec<LeftOut>,
+    pub skipped: Vec<SkippedPart>,
 }
 
 /// A part of the disk that could not be read.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum LeftOut {
+pub enum SkippedPart {
     /// A record is damaged or missing.
     Record(DiskError),
     /// A large value of this key, stored as a separate record, is damaged or missing.
@@ -51,41 +51,41 @@ pub enum LeftOut {
 
 impl Rescue {
     /// Starts with no records, for the disk of this store.
-    pub fn new(disk: StoreId) -> Self {
+    pub fn new(store: StoreId) -> Self {
         Self {
-            disk,
-            reading: Reading::of_damaged(disk),
-            left_out: Vec::new(),
+            store,
+            reader: DiskReader::lenient(store),
+            skipped: Vec::new(),
         }
     }
 
     /// Takes the next record. Records must come in the order of their keys.
-    pub fn take(&mut self, key: &[u8], record: &[u8]) {
-        let error = self.reading.take(key, record).err();
-        let passed_over = self.reading.take_left_out().into_iter().chain(error);
-        self.left_out.extend(passed_over.map(LeftOut::Record));
+    pub fn push(&mut self, key: &[u8], record: &[u8]) {
+        let error = self.reader.push(key, record).err();
+        let errors = self.reader.take_skipped().into_iter().chain(error);
+        self.skipped.extend(errors.map(SkippedPart::Record));
     }
 
     /// Reports that the remaining records cannot be read.
-    pub fn cut_short(&mut self) {
-        self.left_out.push(LeftOut::Rest);
+    pub fn mark_truncated(&mut self) {
+        self.skipped.push(SkippedPart::Rest);
     }
 
     /// Returns the file after the last readable record, or `None` if there is nothing to rescue.
     /// `seed` must be random bytes that are used for nothing else.
     pub fn finish(mut self, seed: [u8; 32]) -> Option<Rescued> {
-        let mut bodies: OrderedMap<Dot, Value> = self.reading.take_bodies().into_iter().collect();
-        let kept = self.reading.finish().ok()??;
-        let mut left_out = self.left_out;
-        left_out.extend(kept.left_out.into_iter().map(LeftOut::Record));
+        let mut bodies: OrderedMap<Dot, Value> = self.reader.take_bodies().into_iter().collect();
+        let contents = self.reader.finish().ok()??;
+        let mut skipped = self.skipped;
+        skipped.extend(contents.skipped.into_iter().map(SkippedPart::Record));
         let mut entries = Vec::new();
-        for DiskEntry { mut entry, .. } in kept.entries {
-            if let Some(print) = entry.value.here().is_none().then(|| entry.value.print()) {
+        for DiskEntry { mut entry, .. } in contents.entries {
+            if let Some(content_id) = entry.value.loaded().is_none().then(|| entry.value.content_id()) {
                 let value = bodies.remove(&entry.dot).map(StoredValue::from);
-                match value.filter(|value| value.print() == print) {
+                match value.filter(|value| value.content_id() == content_id) {
                     Some(value) => entry.value = value,
                     None => {
-                        left_out.push(LeftOut::Value(entry.key));
+                        skipped.push(SkippedPart::Value(entry.key));
                         continue;
                     }
                 }
@@ -94,29 +94,29 @@ impl Rescue {
         }
         let config = Config {
             values: Limits::NONE,
-            ..Config::new(self.disk, seed)
+            ..Config::new(self.store, seed)
         };
         // With nothing missing, keep dots and version vector, so that the file merges like a
         // backup.
         let empty = || Replica::new(config.clone(), Timestamp::default()).store;
-        let whole = left_out
+        let intact = skipped
             .is_empty()
-            .then(|| fill(empty(), kept.vector, &entries, &kept.records, kept.frontier));
-        let store = match whole {
+            .then(|| fill(empty(), contents.vector, &entries, &contents.records, contents.frontier));
+        let store = match intact {
             Some(Ok(store)) => store,
             _ => {
                 let mut author = [0; 16];
                 author.copy_from_slice(&seed[..16]);
-                let entries = anew(AuthorId(author), &entries);
+                let entries = reauthor(AuthorId(author), &entries);
                 let mut vector = VersionVector::new();
                 vector.advance(AuthorId(author), entries.len() as u64);
                 fill(empty(), vector, &entries, &[], Frontier::default()).ok()?
             }
         };
         Some(Rescued {
-            file: Export::new(self.disk, &store, |_| None).complete(),
+            file: Export::new(self.store, &store, |_| None).finish(),
             values: store.entries(&Scan::default()).count(),
-            left_out,
+            skipped,
         })
     }
 }
@@ -129,46 +129,46 @@ fn fill(
     records: &[(Dot, Dots)],
     frontier: Frontier,
 ) -> Result<Store, LoadError> {
-    let mut loading = Loading::new(store);
+    let mut loader = Loader::new(store);
     for entry in entries {
-        loading.entry(entry, false, &vector)?;
+        loader.add_entry(entry, false, &vector)?;
     }
     for (dot, removes) in records {
-        loading.record(dot, removes, &vector)?;
+        loader.add_record(dot, removes, &vector)?;
     }
-    loading.check(&mut Budget::unlimited())?;
-    loading.finish(vector, frontier, Vec::new(), OwnAuthors::default())
+    loader.check(&mut Budget::unlimited())?;
+    loader.finish(vector, frontier, Vec::new(), OwnAuthors::default())
 }
 
 /// Rewrites the entries as events of one author. Skips entries that another one has superseded, and
 /// sums up the subtotals of each counter.
-fn anew(author: AuthorId, entries: &[Entry]) -> Vec<Entry> {
+fn reauthor(author: AuthorId, entries: &[Entry]) -> Vec<Entry> {
     let superseded: OrderedSet<&Dot> = entries.iter().flat_map(|entry| entry.removes.iter()).collect();
     let mut sums: OrderedMap<&Key, counter::Sum> = OrderedMap::new();
-    let mut anew: Vec<Entry> = Vec::new();
+    let mut rewritten: Vec<Entry> = Vec::new();
     for entry in entries.iter().filter(|entry| !superseded.contains(&entry.dot)) {
         if entry.kind == Kind::Counter {
             let is_first = !sums.contains_key(&entry.key);
-            sums.entry(&entry.key).or_default().add_body(&entry.value);
+            sums.entry(&entry.key).or_default().add_stored(&entry.value);
             if !is_first {
                 continue;
             }
         }
-        anew.push(Entry {
-            dot: Dot::new(author, anew.len() as u64 + 1),
+        rewritten.push(Entry {
+            dot: Dot::new(author, rewritten.len() as u64 + 1),
             removes: Dots::default(),
             ..entry.clone()
         });
     }
-    for entry in anew.iter_mut().filter(|entry| entry.kind == Kind::Counter) {
+    for entry in rewritten.iter_mut().filter(|entry| entry.kind == Kind::Counter) {
         if let Some(sum) = sums.get(&entry.key) {
             entry.value = counter::encode(sum.get()).into();
         }
     }
-    anew
+    rewritten
 }
 
-impl fmt::Display for LeftOut {
+impl fmt::Display for SkippedPart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Record(error) => write!(f, "{error}"),

@@ -17,8 +17,8 @@ impl Source for Store {
         Self::frontier(self)
     }
 
-    fn contents(&self) -> u64 {
-        Self::contents(self)
+    fn content_digest(&self) -> u64 {
+        Self::content_digest(self)
     }
 
     fn forks(&self) -> impl Iterator<Item = &Equivocation> {

@@ -27,12 +27,12 @@ use crate::{
 
 /// A command in progress.
 #[derive(Debug)]
-pub(super) struct Writing {
+pub(super) struct WriteJob {
     id: Option<CommandId>,
-    call: Option<RequestId>,
-    seen: CausalView,
+    request: Option<RequestId>,
+    view: CausalView,
     source: Source,
-    txn: Option<Begun>,
+    txn: Option<OpenTxn>,
     /// The timestamp of the transactions, if it is not the current time.
     hlc: Option<Hlc>,
     phase: Phase,
@@ -46,16 +46,16 @@ enum Source {
     /// The remaining writes of a transaction, in reverse order.
     Writes(Vec<Write>),
     /// Delete all keys after this one.
-    Keys(Option<Key>),
+    Clear(Option<Key>),
     /// No writes: the event only joins the frontier.
-    Nowhere,
+    Join,
     /// Unsent events of this replica that are written again, in reverse order.
-    Events(Vec<EventRecord>),
+    Reissue(Vec<EventRecord>),
 }
 
 /// A transaction that has at least one event.
 #[derive(Clone, Copy, Debug)]
-struct Begun {
+struct OpenTxn {
     hlc: Hlc,
     first: u64,
     /// The dot of its next event.
@@ -66,9 +66,9 @@ struct Begun {
 enum Phase {
     /// Deduplicates writes to the same key, and sums up increments. Holds the remaining writes, and
     /// the positions of the kept ones by the hashes of their keys.
-    Sift(Vec<Write>, HashTable<u32>),
+    Deduplicate(Vec<Write>, HashTable<u32>),
     /// Validates all increments before anything is changed. Holds the position to continue from.
-    Check(usize),
+    Validate(usize),
     /// Creates the events.
     Write,
     /// Determines which keys have changed for readers.
@@ -80,41 +80,41 @@ enum Phase {
 impl Replica {
     /// Continues the command in progress, up to about `budget` writes. Returns whether there is no
     /// command left.
-    pub(super) fn write_some(&mut self, budget: &mut Budget, now: Timestamp) -> bool {
-        let writing = self.writing.take();
-        writing.is_none_or(|writing| self.write(writing, budget, now))
+    pub(super) fn advance_write(&mut self, budget: &mut Budget, now: Timestamp) -> bool {
+        let job = self.write_job.take();
+        job.is_none_or(|job| self.write(job, budget, now))
     }
 
     /// Executes a command, up to about `budget` writes. Returns whether it is done.
-    pub(super) fn write(&mut self, mut writing: Writing, budget: &mut Budget, now: Timestamp) -> bool {
+    pub(super) fn write(&mut self, mut job: WriteJob, budget: &mut Budget, now: Timestamp) -> bool {
         while !budget.is_spent() {
-            match &mut writing.phase {
-                Phase::Sift(..) | Phase::Check(_) => {
-                    let prepared = match writing.phase {
-                        Phase::Check(_) => writing.check(&self.store, self.author, budget),
-                        _ => writing.sift(&self.store, budget),
+            match &mut job.phase {
+                Phase::Deduplicate(..) | Phase::Validate(_) => {
+                    let prepared = match job.phase {
+                        Phase::Validate(_) => job.validate(&self.store, self.author, budget),
+                        _ => job.deduplicate(&self.store, budget),
                     };
                     if let Err(error) = prepared {
                         let reply = |id| Output::Reply { id, result: Err(error) };
-                        self.outputs.extend(writing.id.map(reply));
+                        self.outputs.extend(job.id.map(reply));
                         return true;
                     }
                 }
                 Phase::Write => {
-                    let is_last = match &writing.source {
-                        Source::Writes(_) => self.write_listed(&mut writing, budget, now),
-                        Source::Keys(_) => self.delete_keys(&mut writing, budget, now),
-                        Source::Nowhere => {
-                            self.delete_dots(&mut writing, Dots::default(), now);
+                    let is_last = match &job.source {
+                        Source::Writes(_) => self.write_listed(&mut job, budget, now),
+                        Source::Clear(_) => self.delete_keys(&mut job, budget, now),
+                        Source::Join => {
+                            self.delete_dots(&mut job, Dots::default(), now);
                             Some(true)
                         }
-                        Source::Events(_) => self.write_again(&mut writing, now),
+                        Source::Reissue(_) => self.write_reissued(&mut job, now),
                     };
                     match is_last {
-                        Some(is_last) if writing.txn.is_some() => writing.phase = Phase::Compare { is_last },
+                        Some(is_last) if job.txn.is_some() => job.phase = Phase::Compare { is_last },
                         // There was nothing to write.
                         Some(_) => {
-                            self.carried_out(writing.id, writing.batch);
+                            self.reply_when_durable(job.id, job.batch);
                             return true;
                         }
                         None => {}
@@ -122,49 +122,49 @@ impl Replica {
                 }
                 &mut Phase::Compare { is_last } => {
                     if self.store.edit().compare(Origin::Local, budget) {
-                        self.publish(&mut writing, is_last, now);
-                        writing.phase = Phase::Clean { is_last };
+                        self.publish(&mut job, is_last, now);
+                        job.phase = Phase::Clean { is_last };
                     }
                 }
                 &mut Phase::Clean { is_last } => {
                     if self.store.edit().clean(budget) {
-                        self.contents.take();
+                        self.content_digest.take();
                         if is_last {
-                            self.carried_out(writing.id, writing.batch);
+                            self.reply_when_durable(job.id, job.batch);
                             return true;
                         }
-                        writing.phase = Phase::Write;
+                        job.phase = Phase::Write;
                     }
                 }
             }
         }
-        self.writing = Some(writing);
+        self.write_job = Some(job);
         false
     }
 
     /// Creates the events of a transaction's writes. Returns `Some(true)` once it is complete,
     /// since it is the only transaction of the command.
-    fn write_listed(&mut self, writing: &mut Writing, budget: &mut Budget, now: Timestamp) -> Option<bool> {
-        if let (Source::Writes(writes), None) = (&writing.source, writing.txn) {
+    fn write_listed(&mut self, job: &mut WriteJob, budget: &mut Budget, now: Timestamp) -> Option<bool> {
+        if let (Source::Writes(writes), None) = (&job.source, job.txn) {
             self.store.edit().reserve(writes.len(), 0, 0);
         }
-        while budget.take(1) {
-            let Source::Writes(writes) = &mut writing.source else {
+        while budget.spend(1) {
+            let Source::Writes(writes) = &mut job.source else {
                 break;
             };
             match writes.pop() {
                 Some(Write::Put { key, value, context }) => {
-                    let (dot, hlc) = self.next_event(writing, now);
-                    let mut supersedes = writing.seen.superseded_by_put(&key, context.as_ref(), self.author);
-                    let is_blind = context.is_none() && self.config.mutated.is(Mutation::UnshownSuperseded);
+                    let (dot, hlc) = self.next_event(job, now);
+                    let mut supersedes = job.view.superseded_by_put(&key, context.as_ref(), self.author);
+                    let is_blind = context.is_none() && self.config.mutated.is(Mutation::HiddenSuperseded);
                     let supersedes = |sibling: &Candidate<'_>| supersedes(sibling) || is_blind;
                     let mut edit = self.store.edit();
                     let entry = edit.write(dot, hlc, (key, value, Kind::Value), supersedes);
-                    self.message.put(entry);
-                    self.hasher.put(entry);
+                    self.txn_writer.put(entry);
+                    self.txn_hasher.put(entry);
                 }
-                Some(Write::Add { key, amount }) => self.add(writing, key, amount, now),
-                Some(Write::Delete { key, context }) => self.delete(writing, &key, context.as_ref(), now),
+                Some(Write::Add { key, amount }) => self.add(job, key, amount, now),
+                Some(Write::Delete { key, context }) => self.delete(job, &key, context.as_ref(), now),
                 None => {
                     // Free the list now. Later, an allocator that merges free memory at each large
                     // block would have more to do.
@@ -178,40 +178,40 @@ impl Replica {
 
     /// Deletes the next keys for [`Command::Clear`](super::Command::Clear). Once a transaction is
     /// complete, returns whether it is the last.
-    fn delete_keys(&mut self, writing: &mut Writing, budget: &mut Budget, now: Timestamp) -> Option<bool> {
-        let Source::Keys(after) = &writing.source else {
+    fn delete_keys(&mut self, job: &mut WriteJob, budget: &mut Budget, now: Timestamp) -> Option<bool> {
+        let Source::Clear(after) = &job.source else {
             return Some(true);
         };
-        let events = writing.txn.map_or(0, |txn| (txn.next.n - txn.first) as usize);
-        let count = (TXN_EVENTS_MAX - events).min(budget.left());
+        let events = job.txn.map_or(0, |txn| (txn.next.n - txn.first) as usize);
+        let count = (TXN_EVENTS_MAX - events).min(budget.remaining());
         let scan = Scan {
             gt: after.as_deref(),
             ..Scan::default()
         };
         let keys = self.store.scan(&scan).take(count).map(|(key, ..)| key.clone());
         let keys: Vec<Key> = keys.collect();
-        budget.take(count);
+        budget.spend(count);
         for key in &keys {
-            self.delete(writing, key, None, now);
+            self.delete(job, key, None, now);
         }
         if keys.len() < count {
             return Some(true);
         }
-        writing.source = Source::Keys(keys.last().cloned());
+        job.source = Source::Clear(keys.last().cloned());
         (events + count == TXN_EVENTS_MAX).then_some(false)
     }
 
     /// Writes one transaction of unsent events again. The entries that these events remove are
     /// mostly removed here already, but still live on other replicas.
-    fn write_again(&mut self, writing: &mut Writing, now: Timestamp) -> Option<bool> {
-        let Source::Events(events) = &mut writing.source else {
+    fn write_reissued(&mut self, job: &mut WriteJob, now: Timestamp) -> Option<bool> {
+        let Source::Reissue(events) = &mut job.source else {
             return Some(true);
         };
         for event in core::mem::take(events).into_iter().rev() {
             let mut entry = match event {
                 EventRecord::Live(entry) => entry,
                 EventRecord::Dead { removes, .. } => {
-                    self.delete_dots(writing, removes, now);
+                    self.delete_dots(job, removes, now);
                     continue;
                 }
                 EventRecord::Forgotten { .. } => continue,
@@ -220,7 +220,7 @@ impl Replica {
             if entry.kind == Kind::Counter {
                 // Each author has only one subtotal per key, so add to the existing one.
                 let (dots, subtotal) = own_subtotal(&self.store, self.author, &entry.key);
-                let more = entry.value.here().and_then(|value| counter::decode(value));
+                let more = entry.value.loaded().and_then(|value| counter::decode(value));
                 let sum = subtotal.saturating_add(more.unwrap_or_default());
                 (own, entry.value) = (dots, counter::encode(sum).into());
             }
@@ -231,59 +231,59 @@ impl Replica {
                 .take(REMOVES_MAX)
                 .copied()
                 .collect();
-            (entry.dot, entry.hlc) = self.next_event(writing, now);
+            (entry.dot, entry.hlc) = self.next_event(job, now);
             let mut edit = self.store.edit();
             entry.removes.iter().for_each(|dot| edit.remove(dot));
-            self.message.put(&entry);
-            self.hasher.put(&entry);
+            self.txn_writer.put(&entry);
+            self.txn_hasher.put(&entry);
             edit.put(entry);
         }
         Some(true)
     }
 
-    fn delete(&mut self, writing: &mut Writing, key: &str, context: Option<&Context>, now: Timestamp) {
-        let supersedes = writing.seen.superseded_by_delete(context, self.author);
+    fn delete(&mut self, job: &mut WriteJob, key: &str, context: Option<&Context>, now: Timestamp) {
+        let supersedes = job.view.superseded_by_delete(context, self.author);
         let removes = self.store.edit().supersede(key, supersedes);
         if !removes.is_empty() {
-            self.delete_dots(writing, removes, now);
+            self.delete_dots(job, removes, now);
         }
     }
 
     /// Creates a delete event.
-    fn delete_dots(&mut self, writing: &mut Writing, removes: Dots, now: Timestamp) {
-        let (dot, _) = self.next_event(writing, now);
-        self.message.delete(&removes);
-        self.hasher.delete(&removes);
+    fn delete_dots(&mut self, job: &mut WriteJob, removes: Dots, now: Timestamp) {
+        let (dot, _) = self.next_event(job, now);
+        self.txn_writer.delete(&removes);
+        self.txn_hasher.delete(&removes);
         self.store.edit().record(dot, removes);
     }
 
     /// Replaces this author's subtotal with a new one. Subtotals of other authors stay: their
     /// authors continue to count from them, so they would be counted twice (PROTOCOL.md, section 1,
     /// on counters).
-    fn add(&mut self, writing: &mut Writing, key: Key, amount: i64, now: Timestamp) {
+    fn add(&mut self, job: &mut WriteJob, key: Key, amount: i64, now: Timestamp) {
         let (own, subtotal) = own_subtotal(&self.store, self.author, &key);
         let value = counter::encode(subtotal.saturating_add(amount));
-        let (dot, hlc) = self.next_event(writing, now);
+        let (dot, hlc) = self.next_event(job, now);
         let mut edit = self.store.edit();
         let entry = edit.write(dot, hlc, (key, value, Kind::Counter), |candidate| {
             own.contains(&candidate.dot())
         });
-        self.message.put(entry);
-        self.hasher.put(entry);
+        self.txn_writer.put(entry);
+        self.txn_hasher.put(entry);
     }
 
     /// Returns the dot and the timestamp of the next event. The first call starts the transaction.
-    fn next_event(&mut self, writing: &mut Writing, now: Timestamp) -> (Dot, Hlc) {
-        let txn = writing.txn.get_or_insert_with(|| {
+    fn next_event(&mut self, job: &mut WriteJob, now: Timestamp) -> (Dot, Hlc) {
+        let txn = job.txn.get_or_insert_with(|| {
             let replica = self.config.replica;
             let author = *self.author.get_or_insert_with(|| self.random.author(replica));
             let first = self.store.vector().get(&author) + 1;
-            let hlc = writing.hlc.unwrap_or_else(|| self.clock.stamp(now));
+            let hlc = job.hlc.unwrap_or_else(|| self.clock.stamp(now));
             let next = Dot::new(author, first);
             let deps = self.store.frontier().tips();
-            self.message.begin(next, hlc, deps, self.config.gossip_bytes_max);
-            self.hasher.begin(next, hlc, deps);
-            Begun { hlc, first, next }
+            self.txn_writer.begin(next, hlc, deps, self.config.gossip_bytes_max);
+            self.txn_hasher.begin(next, hlc, deps);
+            OpenTxn { hlc, first, next }
         });
         let dot = txn.next;
         txn.next.n += 1;
@@ -291,52 +291,52 @@ impl Replica {
     }
 
     /// Makes the transaction visible, and gossips it.
-    fn publish(&mut self, writing: &mut Writing, is_last: bool, now: Timestamp) {
-        let Some(txn) = writing.txn.take() else { return };
-        let (dot, hash) = (Dot::new(txn.next.author, txn.next.n - 1), self.hasher.finish());
-        self.recent.note(Tip { dot, hash });
+    fn publish(&mut self, job: &mut WriteJob, is_last: bool, now: Timestamp) {
+        let Some(txn) = job.txn.take() else { return };
+        let (dot, hash) = (Dot::new(txn.next.author, txn.next.n - 1), self.txn_hasher.finish());
+        self.recent_hashes.insert(Tip { dot, hash });
         let delivery = self.delivery_after(dot.author, txn.first);
         let mut edit = self.store.edit();
-        edit.conclude(Tip { dot, hash });
+        edit.finish_local_txn(Tip { dot, hash });
         if let Some(delivery) = delivery {
-            edit.own_author(dot.author, delivery);
+            edit.set_delivery(dot.author, delivery);
         }
         let (mut batch, changes) = edit.publish();
-        if is_last && let Some(call) = writing.call {
-            self.store.calls.insert(call);
-            batch.call = Some(call);
+        if is_last && let Some(request) = job.request {
+            self.store.idempotency_log.insert(request);
+            batch.request = Some(request);
         }
         let id = self.commit(batch, changes, now);
-        writing.batch = Some(id);
+        job.batch = Some(id);
         // A request may be retried at another process if this one dies, so nothing may leave before
         // it is durable.
-        let is_held = writing.call.is_some() && self.refused.is_none();
-        if is_held && !self.config.mutated.is(Mutation::CallAtOnce) {
-            self.held.until(id);
+        let is_gated = job.request.is_some() && self.storage_failure.is_none();
+        if is_gated && !self.config.mutated.is(Mutation::GossipBeforeDurable) {
+            self.durability_gate.hold_until(id);
         }
         // The gossip of a plain command need not wait until the write is durable. After a crash the
         // replica has a new author id, so no dot is used twice, and a peer can return the write.
-        let message = self.message.finish();
+        let message = self.txn_writer.finish();
         self.outputs.push_back(Output::Broadcast { message });
     }
 }
 
-impl Writing {
-    pub(super) fn new(wish: PendingCommand) -> Self {
-        let (source, phase) = match wish.what {
+impl WriteJob {
+    pub(super) fn new(command: PendingCommand) -> Self {
+        let (source, phase) = match command.kind {
             // With a single write there are no duplicate keys.
-            CommandKind::Transact(writes) if writes.len() <= 1 => (Source::Writes(writes), Phase::Check(0)),
+            CommandKind::Transact(writes) if writes.len() <= 1 => (Source::Writes(writes), Phase::Validate(0)),
             CommandKind::Transact(writes) => {
                 let kept = (Vec::with_capacity(writes.len()), HashTable::with_capacity(writes.len()));
-                (Source::Writes(kept.0), Phase::Sift(writes, kept.1))
+                (Source::Writes(kept.0), Phase::Deduplicate(writes, kept.1))
             }
-            CommandKind::Clear => (Source::Keys(None), Phase::Write),
-            CommandKind::Join => (Source::Nowhere, Phase::Write),
+            CommandKind::Clear => (Source::Clear(None), Phase::Write),
+            CommandKind::Join => (Source::Join, Phase::Write),
         };
         Self {
-            id: wish.id,
-            call: wish.call,
-            seen: wish.seen,
+            id: command.id,
+            request: command.request,
+            view: command.view,
             source,
             txn: None,
             hlc: None,
@@ -346,17 +346,17 @@ impl Writing {
     }
 
     /// Writes a transaction of unsent events again. `events` are in reverse order.
-    pub(super) fn again(events: Vec<EventRecord>) -> Self {
+    pub(super) fn reissue(events: Vec<EventRecord>) -> Self {
         let hlc = events.iter().find_map(|event| match event {
             EventRecord::Live(entry) => Some(entry.hlc),
             _ => None,
         });
         Self {
             id: None,
-            call: None,
-            seen: CausalView::default(),
+            request: None,
+            view: CausalView::default(),
             hlc,
-            source: Source::Events(events),
+            source: Source::Reissue(events),
             txn: None,
             phase: Phase::Write,
             batch: None,
@@ -365,19 +365,19 @@ impl Writing {
 
     /// Deduplicates the writes from last to first, because the last write to a key counts. Then
     /// enters the next phase.
-    fn sift(&mut self, store: &Store, budget: &mut Budget) -> Result<(), CommandError> {
-        if let (Phase::Sift(writes, places), Source::Writes(kept)) = (&mut self.phase, &mut self.source) {
-            while budget.take(1) {
+    fn deduplicate(&mut self, store: &Store, budget: &mut Budget) -> Result<(), CommandError> {
+        if let (Phase::Deduplicate(writes, positions), Source::Writes(kept)) = (&mut self.phase, &mut self.source) {
+            while budget.spend(1) {
                 let Some(write) = writes.pop() else {
-                    self.phase = Phase::Check(0);
+                    self.phase = Phase::Validate(0);
                     break;
                 };
                 let hash = store.hash(write.key());
-                match places.find(hash, |place| kept[*place as usize].key() == write.key()) {
-                    Some(place) => join(&mut kept[*place as usize], &write)?,
+                match positions.find(hash, |position| kept[*position as usize].key() == write.key()) {
+                    Some(position) => coalesce(&mut kept[*position as usize], &write)?,
                     None => {
                         // The table has capacity for all writes, so it never rehashes.
-                        places.insert_unique(hash, kept.len() as u32, |_| hash);
+                        positions.insert_unique(hash, kept.len() as u32, |_| hash);
                         kept.push(write);
                     }
                 }
@@ -387,8 +387,8 @@ impl Writing {
     }
 
     /// Validates the increments. Then enters the next phase.
-    fn check(&mut self, store: &Store, author: Option<AuthorId>, budget: &mut Budget) -> Result<(), CommandError> {
-        if let (Phase::Check(at), Source::Writes(writes)) = (&mut self.phase, &self.source) {
+    fn validate(&mut self, store: &Store, author: Option<AuthorId>, budget: &mut Budget) -> Result<(), CommandError> {
+        if let (Phase::Validate(at), Source::Writes(writes)) = (&mut self.phase, &self.source) {
             while !budget.is_spent() {
                 let Some(write) = writes.get(*at) else {
                     self.phase = Phase::Write;
@@ -396,13 +396,13 @@ impl Writing {
                 };
                 *at += 1;
                 if let Write::Add { key, amount } = write {
-                    budget.take(1);
+                    budget.spend(1);
                     if store.kind(key) == Some(Kind::Value) {
                         let key = key.clone();
                         return Err(CommandError::NotACounter { key });
                     }
                     let (_, subtotal) = own_subtotal(store, author, key);
-                    add_up(key, subtotal, *amount)?;
+                    checked_sum(key, subtotal, *amount)?;
                 }
             }
         }
@@ -411,9 +411,9 @@ impl Writing {
 }
 
 /// Merges an earlier write to the same key into the one that is kept. Sums up increments.
-fn join(kept: &mut Write, earlier: &Write) -> Result<(), CommandError> {
+fn coalesce(kept: &mut Write, earlier: &Write) -> Result<(), CommandError> {
     match (kept, earlier) {
-        (Write::Add { key, amount }, Write::Add { amount: more, .. }) => *amount = add_up(key, *amount, *more)?,
+        (Write::Add { key, amount }, Write::Add { amount: more, .. }) => *amount = checked_sum(key, *amount, *more)?,
         (Write::Add { .. }, _) | (_, Write::Add { .. }) => {
             let key = earlier.key().clone();
             return Err(CommandError::CounterWritten { key });
@@ -423,7 +423,7 @@ fn join(kept: &mut Write, earlier: &Write) -> Result<(), CommandError> {
     Ok(())
 }
 
-fn add_up(key: &Key, a: i64, b: i64) -> Result<i64, CommandError> {
+fn checked_sum(key: &Key, a: i64, b: i64) -> Result<i64, CommandError> {
     let overflow = || CommandError::CounterOverflow { key: key.clone() };
     a.checked_add(b).ok_or_else(overflow)
 }

@@ -3,7 +3,7 @@
 //!
 //! No write made in isolation may be lost. The engine guarantees this for events that never left
 //! their device. The other replicas therefore synchronise completely before the writer reconnects:
-//! every peer that it then meets has heard the false claims.
+//! every peer that it then meets has received the false claims.
 
 use alloc::{
     collections::{BTreeMap, BTreeSet},
@@ -12,9 +12,9 @@ use alloc::{
 };
 
 use super::{
-    oracle::Flaw,
-    rest::HEALING_AMONG_SLEEPERS_MILLIS_MAX,
-    world::{World, say},
+    oracle::Failure,
+    rest::HEALING_WITH_FROZEN_MILLIS_MAX,
+    world::{World, trace},
 };
 use crate::replica::{Command, CommandId, Input, Key, Value, Write};
 
@@ -23,34 +23,34 @@ const STEPS: usize = 80;
 
 /// The writes of the isolated replica that must survive: the value of each key, or `None` if the
 /// key was deleted again.
-pub(super) type Written = BTreeMap<Key, Option<Value>>;
+pub(super) type IsolatedWrites = BTreeMap<Key, Option<Value>>;
 
 impl World<'_> {
     /// Isolates one replica and has it write, while the hostile member makes claims to the others.
     /// Then the hostile member disconnects for good.
-    pub(super) fn write_apart(&mut self) -> Result<Written, Flaw> {
+    pub(super) fn write_isolated(&mut self) -> Result<IsolatedWrites, Failure> {
         let hostile = self.nodes.len() - 1;
         let honest: Vec<usize> = (0..hostile).collect();
-        let (writer, together) = (honest[0], &honest[1..]);
-        say!(self, Some(writer), "is isolated");
+        let (writer, others) = (honest[0], &honest[1..]);
+        trace!(self, Some(writer), "is isolated");
         for other in 1..=hostile {
             self.cut(writer, other)?;
-            self.close(writer, other)?;
-            self.close(other, writer)?;
+            self.block(writer, other)?;
+            self.block(other, writer)?;
         }
-        let mut written = Written::new();
+        let mut written = IsolatedWrites::new();
         for _ in 0..STEPS {
             self.step += 1;
-            let victim = self.random.pick(together);
+            let victim = self.random.pick(others);
             match self.random.below(10) {
                 0..4 => self.write_own(writer, &mut written)?,
                 4 => self.hand_over(writer)?,
                 // Each new link makes the victim ask the hostile member again what it holds.
                 5 => self.cut(victim, hostile)?,
-                6 | 7 => self.join(victim, hostile)?,
+                6 | 7 => self.connect(victim, hostile)?,
                 8 => {
-                    let other = self.random.pick(together);
-                    self.join(victim, other)?;
+                    let other = self.random.pick(others);
+                    self.connect(victim, other)?;
                 }
                 _ => self.now.0 += self.random.pick(&[1, 400, 2_000]),
             }
@@ -60,22 +60,22 @@ impl World<'_> {
             }
             self.tick()?;
         }
-        say!(self, Some(hostile), "disconnects for good");
+        trace!(self, Some(hostile), "disconnects for good");
         for at in &honest {
             self.cut(*at, hostile)?;
         }
-        self.healed = true;
-        self.mend()?;
-        self.network.sleep(BTreeSet::from([writer]));
-        self.come_to_rest(HEALING_AMONG_SLEEPERS_MILLIS_MAX)?;
+        self.is_healed = true;
+        self.repair_network()?;
+        self.network.freeze(BTreeSet::from([writer]));
+        self.converge(HEALING_WITH_FROZEN_MILLIS_MAX)?;
         Ok(written)
     }
 
     /// Writes to a key that no other replica writes.
-    fn write_own(&mut self, at: usize, written: &mut Written) -> Result<(), Flaw> {
+    fn write_own(&mut self, at: usize, written: &mut IsolatedWrites) -> Result<(), Failure> {
         let key = Key::from(format!("apart {at} {}", self.random.below(20)));
-        let value = self.random.percent(80).then(|| self.value());
-        self.tally.written_apart += 1;
+        let value = self.random.chance(80).then(|| self.value());
+        self.stats.isolated_writes += 1;
         let context = None;
         let write = match &value {
             Some(value) => Write::Put {
@@ -88,8 +88,8 @@ impl World<'_> {
                 context,
             },
         };
-        let what = if value.is_some() { "put" } else { "delete" };
-        say!(self, Some(at), "is asked to {what} {:?}", &*key);
+        let action = if value.is_some() { "put" } else { "delete" };
+        trace!(self, Some(at), "is asked to {action} {:?}", &*key);
         written.insert(key, value);
         let (id, command) = (CommandId(self.step as u64), Command::Transact([write].into()));
         self.feed(at, Input::Command { id, command })?;
@@ -102,11 +102,11 @@ impl World<'_> {
     }
 
     /// Checks that every honest replica shows the writes of the isolated replica.
-    pub(super) fn find(&self, written: &Written) -> Result<(), Flaw> {
+    pub(super) fn check_isolated_writes(&self, written: &IsolatedWrites) -> Result<(), Failure> {
         for at in 0..self.nodes.len() - 1 {
             for (key, value) in written {
-                let shown = self.nodes[at].replica.get(key);
-                if shown != value.clone().map(Into::into).as_ref() {
+                let actual = self.nodes[at].replica.get(key);
+                if actual != value.clone().map(Into::into).as_ref() {
                     return Err(format!("replica {at} has lost the isolated write to {key:?}").into());
                 }
             }

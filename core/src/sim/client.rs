@@ -6,72 +6,72 @@ use alloc::{collections::BTreeMap, vec::Vec};
 use super::random::Random;
 use crate::{
     replica::{Command, CommandId, Input, RequestId},
-    store::{CALLS_WAITING_MAX, ClientId},
+    store::{ClientId, REQUEST_WINDOW},
 };
 
 /// A client of one replica.
 #[derive(Debug)]
 pub(super) struct Client {
-    caller: ClientId,
+    id: ClientId,
     /// The number of the client's next request.
     next: u64,
     /// Requests that are not answered yet.
-    waiting: BTreeMap<u64, (CommandId, Command)>,
+    pending: BTreeMap<u64, (CommandId, Command)>,
     /// Answered requests that changed something.
-    pub(super) done: Vec<RequestId>,
+    pub(super) executed: Vec<RequestId>,
 }
 
 impl Client {
     pub(super) fn new(random: &mut Random) -> Self {
         Self {
-            caller: ClientId(random.number()),
+            id: ClientId(random.next_u64()),
             next: 1,
-            waiting: BTreeMap::new(),
-            done: Vec::new(),
+            pending: BTreeMap::new(),
+            executed: Vec::new(),
         }
     }
 
     /// Turns a command into a numbered request, which is retried after a crash. If too many
     /// requests are unanswered, the command stays a plain one.
-    pub(super) fn call(&mut self, id: CommandId, command: Command) -> Input {
-        let oldest = self.waiting.keys().next();
-        if oldest.is_some_and(|oldest| self.next - oldest > CALLS_WAITING_MAX) {
+    pub(super) fn request(&mut self, id: CommandId, command: Command) -> Input {
+        let oldest = self.pending.keys().next();
+        if oldest.is_some_and(|oldest| self.next - oldest > REQUEST_WINDOW) {
             return Input::Command { id, command };
         }
         let n = self.next;
         self.next += 1;
-        self.waiting.insert(n, (id, command.clone()));
-        let call = self.name(n);
-        Input::Call { id, call, command }
+        self.pending.insert(n, (id, command.clone()));
+        let request = self.request_id(n);
+        Input::Request { id, request, command }
     }
 
-    fn name(&self, n: u64) -> RequestId {
-        RequestId { caller: self.caller, n }
+    fn request_id(&self, n: u64) -> RequestId {
+        RequestId { client: self.id, n }
     }
 
     /// Handles the answer to a command. Returns the request that it belongs to, if it was a
     /// request.
-    pub(super) fn answered(&mut self, id: CommandId) -> Option<RequestId> {
-        let mut calls = self.waiting.iter();
-        let n = *calls.find(|(_, (waiting, _))| *waiting == id)?.0;
-        self.waiting.remove(&n);
-        Some(self.name(n))
+    pub(super) fn on_reply(&mut self, id: CommandId) -> Option<RequestId> {
+        let mut requests = self.pending.iter();
+        let n = *requests.find(|(_, (other, _))| *other == id)?.0;
+        self.pending.remove(&n);
+        Some(self.request_id(n))
     }
 
     /// Returns the unanswered requests, in order, for a retry.
-    pub(super) fn again(&self) -> Vec<Input> {
-        let calls = self.waiting.iter().map(|(n, (id, command))| Input::Call {
+    pub(super) fn retries(&self) -> Vec<Input> {
+        let requests = self.pending.iter().map(|(n, (id, command))| Input::Request {
             id: *id,
-            call: self.name(*n),
+            request: self.request_id(*n),
             command: command.clone(),
         });
-        calls.collect()
+        requests.collect()
     }
 
     /// Forgets all requests, answered or not. Used when the replica's disk is replaced by another
     /// one.
-    pub(super) fn forget(&mut self) {
-        self.waiting.clear();
-        self.done.clear();
+    pub(super) fn clear(&mut self) {
+        self.pending.clear();
+        self.executed.clear();
     }
 }

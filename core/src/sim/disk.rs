@@ -4,13 +4,13 @@
 use alloc::{format, string::ToString, vec::Vec};
 use core::mem;
 
-use super::{oracle::Flaw, profile::store};
+use super::{oracle::Failure, profile::store};
 use crate::{
     causality::{Value, ValueRef},
-    disk::{self, Maintenance, Reading, Transaction},
+    disk::{self, DiskReader, Maintenance, Transaction},
     id::Dot,
     ordered::OrderedMap,
-    replica::{BatchId, Config, Opened, Opening, Replica},
+    replica::{BatchId, Config, Opened, Opener, Replica},
     store::{Batch, Store},
     time::Timestamp,
 };
@@ -21,39 +21,38 @@ const BODY: u8 = 4;
 /// A disk with its [`disk::StoragePlanner`].
 #[derive(Clone, Debug)]
 pub(super) struct Disk {
-    book: disk::StoragePlanner,
+    planner: disk::StoragePlanner,
     flushed: Vec<Transaction>,
     /// The records on the disk.
     records: OrderedMap<Vec<u8>, Vec<u8>>,
-    /// Values that the planner needs to read before its next transaction.
-    wanted: Vec<ValueRef>,
+    pending_loads: Vec<ValueRef>,
     /// The transaction that the storage is executing, and the last batch in it, if there is one.
-    under_way: Option<(Option<BatchId>, Transaction)>,
+    in_flight: Option<(Option<BatchId>, Transaction)>,
 }
 
 impl Disk {
     pub(super) fn new(sizes: disk::Sizes) -> Self {
         Self {
-            book: disk::StoragePlanner::new(store(), sizes),
+            planner: disk::StoragePlanner::new(store(), sizes),
             flushed: Vec::new(),
             records: OrderedMap::new(),
-            wanted: Vec::new(),
-            under_way: None,
+            pending_loads: Vec::new(),
+            in_flight: None,
         }
     }
 
-    pub(super) fn take(&mut self, id: BatchId, batch: Batch) {
-        self.book.take(id, batch);
+    pub(super) fn enqueue(&mut self, id: BatchId, batch: Batch) {
+        self.planner.push(id, batch);
     }
 
     /// Returns whether something waits to be flushed.
-    pub(super) fn is_waiting(&self) -> bool {
-        self.under_way.is_some() || self.book.is_waiting() || !self.wanted.is_empty()
+    pub(super) fn has_pending(&self) -> bool {
+        self.in_flight.is_some() || self.planner.has_pending() || !self.pending_loads.is_empty()
     }
 
     /// Returns whether a transaction is on its way to the disk.
     pub(super) fn is_writing(&self) -> bool {
-        self.under_way.is_some()
+        self.in_flight.is_some()
     }
 
     /// Advances the storage by one step: completes the transaction under way, or reads the values
@@ -61,42 +60,42 @@ impl Disk {
     ///
     /// On completion, returns the last batch that became durable and the entries whose values did.
     pub(super) fn flush(&mut self, store: &Store, idle: bool) -> (Option<BatchId>, Vec<Dot>) {
-        if let Some((last, transaction)) = self.under_way.take() {
+        if let Some((last, transaction)) = self.in_flight.take() {
             self.push(transaction);
-            return (last, self.book.done());
+            return (last, self.planner.on_committed());
         }
-        if !self.wanted.is_empty() {
-            let wanted = mem::take(&mut self.wanted);
-            let read = wanted.into_iter().map(|absent| {
-                let value = self.read(&absent);
-                (absent, value)
+        if !self.pending_loads.is_empty() {
+            let loads = mem::take(&mut self.pending_loads);
+            let read = loads.into_iter().map(|evicted| {
+                let value = self.read(&evicted);
+                (evicted, value)
             });
             let read: Vec<_> = read.collect();
-            self.book.supply(read);
+            self.planner.supply(read);
         }
-        let leisure = if idle { Maintenance::Full } else { Maintenance::None };
-        self.under_way = self.book.next(store, leisure);
-        self.wanted = self.book.wants();
+        let maintenance = if idle { Maintenance::Full } else { Maintenance::None };
+        self.in_flight = self.planner.next_transaction(store, maintenance);
+        self.pending_loads = self.planner.take_loads();
         (None, Vec::new())
     }
 
     fn push(&mut self, transaction: Transaction) {
-        transaction.clone().carry_out(&mut self.records);
+        transaction.clone().apply(&mut self.records);
         self.flushed.push(transaction);
     }
 
     /// Reads a value that is not in memory.
-    pub(super) fn read(&self, absent: &ValueRef) -> Option<Value> {
-        let found = self.records.range(..=absent.record_key()).next_back();
-        let (place, record) = found?;
-        absent.read((place, record)).ok()?
+    pub(super) fn read(&self, evicted: &ValueRef) -> Option<Value> {
+        let found = self.records.range(..=evicted.record_key()).next_back();
+        let (record_key, record) = found?;
+        evicted.read((record_key, record)).ok()?
     }
 
-    /// Simulates a crash of the process. With `kept`, the transaction under way reaches the disk
-    /// although its completion was never reported. All later writes are lost.
-    pub(super) fn crash(&mut self, kept: bool) {
-        self.wanted.clear();
-        if let Some((_, transaction)) = self.under_way.take().filter(|_| kept) {
+    /// Simulates a crash of the process. With `is_committed`, the transaction under way reaches the
+    /// disk although its completion was never reported. All later writes are lost.
+    pub(super) fn crash(&mut self, is_committed: bool) {
+        self.pending_loads.clear();
+        if let Some((_, transaction)) = self.in_flight.take().filter(|_| is_committed) {
             self.push(transaction);
         }
     }
@@ -107,33 +106,33 @@ impl Disk {
     }
 
     /// Fences the disk: another process takes it over from `store`, which is still running. With
-    /// `arrives`, the transaction under way completes before the takeover. Later writes of the
+    /// `is_committed`, the transaction under way completes before the takeover. Later writes of the
     /// former process must fail.
     ///
     /// Returns whether the former process had something to write. Returns an error if one of its
     /// writes succeeds.
-    pub(super) fn seize(&mut self, store: &Store, arrives: bool) -> Result<bool, Flaw> {
-        let mut had_it = self.clone();
-        self.crash(arrives);
-        if arrives {
-            had_it.crash(false);
+    pub(super) fn fence(&mut self, store: &Store, is_committed: bool) -> Result<bool, Failure> {
+        let mut former = self.clone();
+        self.crash(is_committed);
+        if is_committed {
+            former.crash(false);
         }
         // The new process reads all records before it fences the old one.
-        let mut reading = Reading::new(super::profile::store(), disk::Sizes::default());
-        let unreadable = |error| Flaw::from(format!("a disk cannot be read: {error}"));
+        let mut reader = DiskReader::new(super::profile::store(), disk::Sizes::default());
+        let unreadable = |error| Failure::from(format!("a disk cannot be read: {error}"));
         for (key, record) in &self.records {
-            reading.take(key, record).map_err(unreadable)?;
+            reader.push(key, record).map_err(unreadable)?;
         }
-        if !reading.fencing_transaction().carry_out(&mut self.records) {
+        if !reader.fencing_transaction().apply(&mut self.records) {
             return Err("an idle disk cannot be fenced".to_string().into());
         }
-        self.flushed.push(reading.fencing_transaction());
+        self.flushed.push(reader.fencing_transaction());
         // The former process ends at its first refused write, so one attempt is enough.
-        let under_way = had_it.under_way.take();
-        while !had_it.book.prepare() {}
-        let next = under_way.or_else(|| had_it.book.next(store, Maintenance::Full));
+        let in_flight = former.in_flight.take();
+        while !former.planner.prepare() {}
+        let next = in_flight.or_else(|| former.planner.next_transaction(store, Maintenance::Full));
         let is_writing = next.is_some();
-        if next.is_some_and(|(_, transaction)| transaction.carry_out(&mut self.records)) {
+        if next.is_some_and(|(_, transaction)| transaction.apply(&mut self.records)) {
             return Err("a fenced process has written to the disk".to_string().into());
         }
         Ok(is_writing)
@@ -142,11 +141,11 @@ impl Disk {
     /// Returns the disk as it was after its first `transactions`.
     pub(super) fn image(&self, transactions: usize) -> Self {
         let mut image = Self {
-            book: self.book.clone(),
+            planner: self.planner.clone(),
             flushed: Vec::new(),
             records: OrderedMap::new(),
-            wanted: Vec::new(),
-            under_way: None,
+            pending_loads: Vec::new(),
+            in_flight: None,
         };
         for transaction in &self.flushed[..transactions] {
             image.push(transaction.clone());
@@ -155,18 +154,18 @@ impl Disk {
     }
 
     /// Opens the replica from the disk, as after a restart.
-    pub(super) fn open(&mut self, config: Config, now: Timestamp, sizes: disk::Sizes) -> Result<Replica, Flaw> {
-        self.wanted.clear();
-        let unreadable = |error| Flaw::from(format!("a disk cannot be read: {error}"));
-        let opening = Opening::new(config.clone(), now, Reading::new(store(), sizes));
+    pub(super) fn open(&mut self, config: Config, now: Timestamp, sizes: disk::Sizes) -> Result<Replica, Failure> {
+        self.pending_loads.clear();
+        let unreadable = |error| Failure::from(format!("a disk cannot be read: {error}"));
+        let opener = Opener::new(config.clone(), now, DiskReader::new(store(), sizes));
         // Large values are read on demand.
         let is_small = |(key, _): &(&Vec<u8>, &Vec<u8>)| key.first().is_none_or(|kind| *kind < BODY);
         let records = self.records.iter().filter(is_small);
-        let Some(Opened { replica, disk }) = opening.of(records).map_err(unreadable)? else {
+        let Some(Opened { replica, planner }) = opener.open_all(records).map_err(unreadable)? else {
             *self = Self::new(sizes);
             return Ok(Replica::new(config, now));
         };
-        self.book = disk;
+        self.planner = planner;
         Ok(replica)
     }
 }

@@ -6,9 +6,9 @@ use core::iter;
 
 use super::{
     node::Node,
-    oracle::{Flaw, Moment},
+    oracle::{Failure, Moment},
     watch,
-    world::{World, say},
+    world::{World, trace},
 };
 use crate::{
     id::{Dot, Peer},
@@ -19,95 +19,105 @@ use crate::{
 
 impl World<'_> {
     /// Feeds one input and drains the outputs, as a real driver does.
-    pub(super) fn feed(&mut self, at: usize, input: Input) -> Result<(), Flaw> {
+    pub(super) fn feed(&mut self, at: usize, input: Input) -> Result<(), Failure> {
         let now = self.nodes[at].clock.read(self.now);
         let Node { replica, authors, .. } = &mut self.nodes[at];
         replica.handle(input, now);
         authors.extend(replica.author());
         let outputs: Vec<_> = iter::from_fn(|| replica.poll_output()).collect();
         for output in outputs {
-            self.note(at, &output);
+            self.hash_output(at, &output);
             match output {
                 Output::Send { peer, frame } => self.send(at, peer, frame),
                 Output::Broadcast { message } => {
-                    say!(self, Some(at), "gossips {}", watch::message(&message));
+                    trace!(self, Some(at), "gossips {}", watch::message(&message));
                     self.network.gossip(at, &message);
                 }
                 Output::Persist { id, batch } => {
-                    self.persist(at, &batch)?;
-                    self.nodes[at].disk.take(id, batch);
+                    self.on_persist(at, &batch)?;
+                    self.nodes[at].disk.enqueue(id, batch);
                 }
                 Output::Emit(Event::Changed(changes)) => {
                     if let Some(key) = self.nodes[at].subscriber.apply(&changes) {
-                        let what = format!("replica {at} reports a change of {key:?} that did not happen");
-                        return Err(what.into());
+                        let message = format!("replica {at} reports a change of {key:?} that did not happen");
+                        return Err(message.into());
                     }
                 }
                 Output::Emit(Event::Received { peer }) => {
                     self.nodes[at].receiving.remove(&peer);
-                    self.tally.sessions_ended += 1;
-                    say!(self, Some(at), "completes the session with {}", self.name(at, peer));
+                    self.stats.sessions_ended += 1;
+                    trace!(
+                        self,
+                        Some(at),
+                        "completes the session with {}",
+                        self.describe_link(at, peer)
+                    );
                 }
                 Output::Emit(Event::SiblingsDropped { key, values }) => {
-                    self.tally.siblings_dropped += 1;
-                    say!(self, Some(at), "drops {values} values of {key:?}");
+                    self.stats.siblings_dropped += 1;
+                    trace!(self, Some(at), "drops {values} values of {key:?}");
                 }
                 Output::Emit(Event::SessionFailed { peer, error }) => {
                     self.nodes[at].receiving.remove(&peer);
-                    say!(
+                    trace!(
                         self,
                         Some(at),
                         "gives up a session with {}: {error}",
-                        self.name(at, peer)
+                        self.describe_link(at, peer)
                     );
-                    if error == SessionError::Silent {
-                        self.tally.sessions_silent += 1;
+                    if error == SessionError::Timeout {
+                        self.stats.sessions_timed_out += 1;
                     } else if self.is_suspect(at, peer, &error) {
-                        self.tally.hostile_refused += 1;
+                        self.stats.hostile_refused += 1;
                     } else {
                         // Links are reliable: frames arrive in order or not at all.
                         return Err(format!("replica {at} gave up a session: {error}").into());
                     }
                 }
-                Output::Emit(Event::GossipRefused { peer, error }) => self.gossip_refused(at, peer, &error)?,
-                Output::Load { peer, absent } => {
-                    say!(
+                Output::Emit(Event::GossipRefused { peer, error }) => self.on_gossip_refused(at, peer, &error)?,
+                Output::Load { peer, evicted } => {
+                    trace!(
                         self,
                         Some(at),
                         "wants {} values for {}",
-                        absent.len(),
-                        self.name(at, peer)
+                        evicted.len(),
+                        self.describe_link(at, peer)
                     );
-                    self.tally.values_loaded += absent.len() as u64;
-                    self.nodes[at].loads.push_back((peer, absent));
+                    self.stats.values_loaded += evicted.len() as u64;
+                    self.nodes[at].loads.push_back((peer, evicted));
                 }
                 Output::Emit(_) => {}
                 Output::Reply { id, result: Ok(()) } => {
                     let Node { client, replica, .. } = &mut self.nodes[at];
-                    let call = client.answered(id);
+                    let request = client.on_reply(id);
                     // A request that changed nothing has no transaction that could be lost.
-                    let has_become = |call: &RequestId| self.oracle.is_carried_out(call, replica.vector());
-                    client.done.extend(call.filter(has_become));
+                    let is_executed = |request: &RequestId| self.oracle.is_executed(request, replica.vector());
+                    client.executed.extend(request.filter(is_executed));
                 }
                 Output::Reply {
                     id,
                     result: Err(CommandError::NotACounter { .. } | CommandError::CounterWritten { .. }),
                 } => {
-                    self.nodes[at].client.answered(id);
-                    self.tally.additions_refused += 1;
+                    self.nodes[at].client.on_reply(id);
+                    self.stats.additions_refused += 1;
                 }
                 Output::Reply { result: Err(error), .. } => return Err(error.to_string().into()),
             }
         }
-        self.judge(at)
+        self.check(at)
     }
 
-    pub(super) fn gossip_refused(&mut self, at: usize, peer: Peer, error: &SessionError) -> Result<(), Flaw> {
-        say!(self, Some(at), "refuses gossip of {}: {error}", self.name(at, peer));
+    pub(super) fn on_gossip_refused(&mut self, at: usize, peer: Peer, error: &SessionError) -> Result<(), Failure> {
+        trace!(
+            self,
+            Some(at),
+            "refuses gossip of {}: {error}",
+            self.describe_link(at, peer)
+        );
         if !self.is_suspect(at, peer, error) {
             return Err(format!("replica {at} refused gossip: {error}").into());
         }
-        self.tally.hostile_refused += 1;
+        self.stats.hostile_refused += 1;
         Ok(())
     }
 
@@ -120,25 +130,25 @@ impl World<'_> {
         let from = self.network.other_end(at, peer);
         let is_its_link = self.is_hostile(at) || from.is_none_or(|from| self.is_hostile(from));
         let is_gossip = matches!(error, SessionError::UnexpectedEvent(_));
-        !self.is_judged() || self.hostile.is_some() && (is_its_link || is_gossip)
+        !self.is_predictable() || self.hostile.is_some() && (is_its_link || is_gossip)
     }
 
     /// Checks that a replica holds the expected state and exceeds no bound.
-    pub(super) fn judge(&mut self, at: usize) -> Result<(), Flaw> {
+    pub(super) fn check(&mut self, at: usize) -> Result<(), Failure> {
         let node = &mut self.nodes[at];
         if self.hostile.is_some()
-            && let Some(what) = node.replica.over_bounds()
+            && let Some(message) = node.replica.exceeded_bound()
         {
-            return Err(format!("replica {at} holds too many {what}").into());
+            return Err(format!("replica {at} holds too many {message}").into());
         }
-        if self.is_judged() {
+        if self.is_predictable() {
             let moment = Moment {
                 step: self.step,
                 replica: at,
             };
             let node = &mut self.nodes[at];
-            let judged = self.oracle.judge(&mut node.sight, &node.replica, moment);
-            judged.map_err(|flaw| flaw.of(at))?;
+            let result = self.oracle.check(&mut node.expected, &node.replica, moment);
+            result.map_err(|failure| failure.at_replica(at))?;
         }
         let node = &self.nodes[at];
         if !node.subscriber.agrees_with(&node.replica) {
@@ -148,32 +158,32 @@ impl World<'_> {
     }
 
     /// Adds an output to the hash of the trace.
-    fn note(&mut self, at: usize, output: &Output) {
-        self.trace.update(&[at as u8]);
+    fn hash_output(&mut self, at: usize, output: &Output) {
+        self.trace_hash.update(&[at as u8]);
         match output {
             Output::Send { peer, frame } => {
-                self.trace.update(&peer.0.to_le_bytes());
-                self.trace.update(frame);
+                self.trace_hash.update(&peer.0.to_le_bytes());
+                self.trace_hash.update(frame);
             }
             Output::Broadcast { message } => {
-                self.trace.update(message);
+                self.trace_hash.update(message);
             }
             Output::Persist { id, batch } => {
-                self.trace.update(&id.0.to_le_bytes());
+                self.trace_hash.update(&id.0.to_le_bytes());
                 for (author, n) in &batch.vector {
-                    self.trace.update(&author.0);
-                    self.trace.update(&n.to_le_bytes());
+                    self.trace_hash.update(&author.0);
+                    self.trace_hash.update(&n.to_le_bytes());
                 }
             }
             Output::Emit(Event::Changed(changes)) => {
                 for change in changes {
-                    self.trace.update(change.key.as_bytes());
-                    let print = change.value.as_ref().map(|shown| shown.body.print().hash.0);
-                    self.trace.update(&print.unwrap_or_default());
+                    self.trace_hash.update(change.key.as_bytes());
+                    let hash = change.current.as_ref().map(|winner| winner.value.content_id().hash.0);
+                    self.trace_hash.update(&hash.unwrap_or_default());
                 }
             }
             other => {
-                self.trace.update(format!("{other:?}").as_bytes());
+                self.trace_hash.update(format!("{other:?}").as_bytes());
             }
         }
     }
@@ -181,43 +191,43 @@ impl World<'_> {
     fn send(&mut self, at: usize, peer: Peer, frame: Vec<u8>) {
         match watch::kind(&frame) {
             "HELLO" => {
-                self.tally.sessions += 1;
+                self.stats.sessions += 1;
                 self.nodes[at].receiving.insert(peer);
             }
-            "LEAVES" => self.tally.leaves += 1,
-            "JUDGE" => self.tally.descents += 1,
-            "ASK" => self.tally.vectors_asked += 1,
-            "HAVE" => self.tally.resumptions += 1,
-            "BODY" => self.tally.bodies += 1,
-            "ENOUGH" => self.tally.sessions_deferring += 1,
+            "LEAVES" => self.stats.leaves += 1,
+            "JUDGE" => self.stats.descents += 1,
+            "ASK" => self.stats.vector_descents += 1,
+            "HAVE" => self.stats.resumptions += 1,
+            "BODY" => self.stats.bodies += 1,
+            "ENOUGH" => self.stats.sessions_deferring += 1,
             _ => {}
         }
-        say!(
+        trace!(
             self,
             Some(at),
             "sends {} to {}",
             watch::frame(&frame),
-            self.name(at, peer)
+            self.describe_link(at, peer)
         );
         self.network.send(at, peer, frame);
     }
 
-    fn persist(&mut self, at: usize, batch: &Batch) -> Result<(), Flaw> {
+    fn on_persist(&mut self, at: usize, batch: &Batch) -> Result<(), Failure> {
         let node = &mut self.nodes[at];
-        let past = node.seen.clone();
-        node.seen.merge(&batch.vector.iter().copied().collect());
-        say!(
+        let past = node.persisted.clone();
+        node.persisted.merge(&batch.vector.iter().copied().collect());
+        trace!(
             self,
             Some(at),
             "commits {} entries, {} removed, {} records: {}",
             batch.entries.len(),
             batch.removed.len(),
             batch.records.len(),
-            self.state(at)
+            self.describe_state(at)
         );
         // A batch that raises the count of a single own author to a new event is a local
         // transaction. Other batches come from peers.
-        if self.is_judged()
+        if self.is_predictable()
             && let [(author, n)] = batch.vector[..]
             && self.nodes[at].authors.contains(&author)
             && !self.oracle.knows(&Dot::new(author, n))
@@ -226,10 +236,10 @@ impl World<'_> {
                 step: self.step,
                 replica: at,
             };
-            self.tally.deletes += batch.records.len() as u64;
-            self.tally.transactions += u64::from(batch.entries.len() + batch.records.len() > 1);
-            let made = self.oracle.made(author, &past, batch, moment);
-            made.map_err(|flaw| flaw.of(at))?;
+            self.stats.deletes += batch.records.len() as u64;
+            self.stats.transactions += u64::from(batch.entries.len() + batch.records.len() > 1);
+            let result = self.oracle.record_txn(author, &past, batch, moment);
+            result.map_err(|failure| failure.at_replica(at))?;
         }
         Ok(())
     }

@@ -4,11 +4,11 @@
 use alloc::{format, vec::Vec};
 
 use super::{
-    hostile::Act,
+    hostile::Action,
     network::InFlight,
-    oracle::Flaw,
+    oracle::Failure,
     watch,
-    world::{World, say},
+    world::{World, trace},
 };
 use crate::{
     causality::{Value, ValueRef},
@@ -18,9 +18,9 @@ use crate::{
 };
 
 impl World<'_> {
-    pub(super) fn join(&mut self, a: usize, b: usize) -> Result<(), Flaw> {
-        if let Some(peer) = self.network.join(a, b) {
-            say!(self, None, "link {} joins {a} and {b}", peer.0);
+    pub(super) fn connect(&mut self, a: usize, b: usize) -> Result<(), Failure> {
+        if let Some(peer) = self.network.connect(a, b) {
+            trace!(self, None, "link {} joins {a} and {b}", peer.0);
             self.feed(a, Input::PeerUp { peer })?;
             self.feed(b, Input::PeerUp { peer })?;
         }
@@ -28,76 +28,76 @@ impl World<'_> {
     }
 
     /// Notifies one end of a link that the link is gone.
-    pub(super) fn lose(&mut self, at: usize, peer: Peer) -> Result<(), Flaw> {
-        say!(self, Some(at), "loses {}", self.name(at, peer));
-        self.network.give_up(at, peer);
-        self.tally.sessions_cut += u64::from(self.nodes[at].receiving.remove(&peer));
+    pub(super) fn notify_link_down(&mut self, at: usize, peer: Peer) -> Result<(), Failure> {
+        trace!(self, Some(at), "loses {}", self.describe_link(at, peer));
+        self.network.disconnect(at, peer);
+        self.stats.sessions_cut += u64::from(self.nodes[at].receiving.remove(&peer));
         self.feed(at, Input::PeerDown { peer })
     }
 
-    pub(super) fn receive(&mut self, to: usize, peer: Peer, frame: Vec<u8>) -> Result<(), Flaw> {
-        say!(
+    pub(super) fn receive(&mut self, to: usize, peer: Peer, frame: Vec<u8>) -> Result<(), Failure> {
+        trace!(
             self,
             Some(to),
             "receives {} from {}",
             watch::frame(&frame),
-            self.name(to, peer)
+            self.describe_link(to, peer)
         );
-        if self.is_hostile(to) && self.is_answered_falsely(peer, &frame) {
+        if self.is_hostile(to) && self.try_answer_falsely(peer, &frame) {
             return Ok(());
         }
         self.feed(to, Input::Received { peer, frame })
     }
 
     /// Lets the hostile member answer a frame in place of its replica. Returns whether it did.
-    fn is_answered_falsely(&mut self, peer: Peer, frame: &[u8]) -> bool {
+    fn try_answer_falsely(&mut self, peer: Peer, frame: &[u8]) -> bool {
         let at = self.nodes.len() - 1;
         let Some(hostile) = &mut self.hostile else { return false };
-        hostile.hear_frame(peer, frame, self.nodes[at].replica.vector());
+        hostile.record_frame(peer, frame, self.nodes[at].replica.vector());
         if watch::kind(frame) != "HELLO" {
             return false;
         }
-        if self.healed {
+        if self.is_healed {
             // Leave some HELLOs unanswered.
-            return self.random.percent(30);
+            return self.random.chance(30);
         }
-        let Some(acts) = hostile.answer(peer, &mut self.random, &self.oracle) else {
+        let Some(actions) = hostile.answer(peer, &mut self.random, &self.oracle) else {
             return false;
         };
-        self.act(at, acts);
+        self.perform(at, actions);
         true
     }
 
-    pub(super) fn hear(&mut self, message: InFlight) -> Result<(), Flaw> {
+    pub(super) fn receive_gossip(&mut self, message: InFlight) -> Result<(), Failure> {
         let InFlight { to, from, bytes } = message;
-        if self.network.is_asleep(to) {
+        if self.network.is_frozen(to) {
             return Ok(());
         }
-        say!(self, Some(to), "receives {} from {from}", watch::message(&bytes));
+        trace!(self, Some(to), "receives {} from {from}", watch::message(&bytes));
         if self.is_hostile(to)
             && let Some(hostile) = &mut self.hostile
         {
-            hostile.hear_message(&bytes);
+            hostile.record_gossip(&bytes);
         }
         // The link to the peer that handed the message on may be gone.
         let peer = self.network.link(to, from);
         match (Gossip::decode(&bytes), peer) {
             (Ok(message), _) => self.feed(to, Input::Gossiped { peer, message }),
-            (Err(error), Some(peer)) => self.gossip_refused(to, peer, &error.into()),
+            (Err(error), Some(peer)) => self.on_gossip_refused(to, peer, &error.into()),
             (Err(_), None) => Ok(()),
         }
     }
 
-    pub(super) fn flush(&mut self, at: usize) -> Result<(), Flaw> {
-        let idle = self.random.percent(30);
+    pub(super) fn flush(&mut self, at: usize) -> Result<(), Failure> {
+        let idle = self.random.chance(30);
         let node = &mut self.nodes[at];
         let (last, dots) = node.disk.flush(node.replica.store(), idle);
         if !dots.is_empty() {
-            self.feed(at, Input::Kept { dots })?;
+            self.feed(at, Input::ValuesPersisted { dots })?;
         }
         match last {
             Some(id) => {
-                say!(self, Some(at), "has batch {} on the disk", id.0);
+                trace!(self, Some(at), "has batch {} on the disk", id.0);
                 self.feed(at, Input::Persisted { id })
             }
             None => Ok(()),
@@ -105,36 +105,36 @@ impl World<'_> {
     }
 
     /// Reads values from the disk: for a session, or for a reader of the visible state.
-    pub(super) fn read(&mut self, at: usize) -> Result<(), Flaw> {
+    pub(super) fn read(&mut self, at: usize) -> Result<(), Failure> {
         let node = &mut self.nodes[at];
-        let (peer, absent) = match node.loads.pop_front() {
-            Some((peer, absent)) => (Some(peer), absent),
+        let (peer, evicted) = match node.loads.pop_front() {
+            Some((peer, evicted)) => (Some(peer), evicted),
             None => {
                 let all = Scan::default();
-                let absent = |item: Item<'_>| ValueRef::of(item.dot, item.key, item.body);
-                let absent = node.replica.scan(&all).filter_map(absent);
-                let is_deferred = |absent: &ValueRef| node.replica.store().is_deferred(&absent.dot);
-                let (deferred, absent): (Vec<_>, Vec<_>) = absent.partition(is_deferred);
-                if !deferred.is_empty() && self.random.percent(50) {
-                    self.tally.values_awaited += 1;
-                    let dots = deferred.iter().map(|absent| absent.dot).take(1).collect();
-                    return self.feed(at, Input::Await { dots });
+                let evicted = |item: Item<'_>| ValueRef::of(item.dot, item.key, item.value);
+                let evicted = node.replica.scan(&all).filter_map(evicted);
+                let is_deferred = |evicted: &ValueRef| node.replica.store().is_deferred(&evicted.dot);
+                let (deferred, evicted): (Vec<_>, Vec<_>) = evicted.partition(is_deferred);
+                if !deferred.is_empty() && self.random.chance(50) {
+                    self.stats.values_awaited += 1;
+                    let dots = deferred.iter().map(|evicted| evicted.dot).take(1).collect();
+                    return self.feed(at, Input::AwaitValues { dots });
                 }
-                (None, absent.into_iter().take(1).collect())
+                (None, evicted.into_iter().take(1).collect())
             }
         };
-        let unread = self.profile.unread_percent();
-        let fails = unread > 0 && self.now < self.disks_work_at && self.random.percent(unread);
+        let failure_percent = self.profile.read_failure_percent();
+        let fails = failure_percent > 0 && self.now < self.disks_recover_at && self.random.chance(failure_percent);
         let node = &self.nodes[at];
-        let values = absent
+        let values = evicted
             .into_iter()
-            .map(|absent| (absent.dot, node.disk.read(&absent).filter(|_| !fails)));
+            .map(|evicted| (evicted.dot, node.disk.read(&evicted).filter(|_| !fails)));
         let values: Vec<_> = values.collect();
         let lost =
             |(dot, value): &&(Dot, Option<Value>)| value.is_none() && node.replica.live_dots().any(|live| live == *dot);
         let lost = values.iter().filter(lost);
-        self.tally.values_lost += lost.clone().count() as u64;
-        if let Some((dot, _)) = { lost }.next().filter(|_| unread == 0) {
+        self.stats.values_lost += lost.clone().count() as u64;
+        if let Some((dot, _)) = { lost }.next().filter(|_| failure_percent == 0) {
             return Err(format!("replica {at} has lost the value of {dot:?}").into());
         }
         match values.is_empty() {
@@ -144,11 +144,11 @@ impl World<'_> {
     }
 
     /// Sends a tick to each replica whose timeout has passed. Returns whether there was one.
-    pub(super) fn tick(&mut self) -> Result<bool, Flaw> {
+    pub(super) fn tick(&mut self) -> Result<bool, Failure> {
         let mut ticked = false;
         for at in 0..self.nodes.len() {
             let node = &self.nodes[at];
-            let due = node.replica.poll_timeout().filter(|_| !self.network.is_asleep(at));
+            let due = node.replica.poll_timeout().filter(|_| !self.network.is_frozen(at));
             if due.is_some_and(|due| due <= node.clock.read(self.now)) {
                 self.feed(at, Input::Tick)?;
                 ticked = true;
@@ -157,27 +157,27 @@ impl World<'_> {
         Ok(ticked)
     }
 
-    pub(super) fn act(&mut self, at: usize, acts: Vec<Act>) {
-        for act in acts {
-            self.tally.hostile_frames += 1;
-            match act {
-                Act::Send(peer, frame) => {
-                    say!(
+    pub(super) fn perform(&mut self, at: usize, actions: Vec<Action>) {
+        for action in actions {
+            self.stats.hostile_frames += 1;
+            match action {
+                Action::Send(peer, frame) => {
+                    trace!(
                         self,
                         Some(at),
                         "forges {} for {}",
                         watch::frame(&frame),
-                        self.name(at, peer)
+                        self.describe_link(at, peer)
                     );
                     self.network.send(at, peer, frame);
                 }
-                Act::Gossip(message) => {
-                    say!(self, Some(at), "forges {}", watch::message(&message));
+                Action::Gossip(message) => {
+                    trace!(self, Some(at), "forges {}", watch::message(&message));
                     self.network.gossip(at, &message);
                 }
-                Act::Whisper(to, message) => {
-                    say!(self, Some(at), "forges {} for {to}", watch::message(&message));
-                    self.network.whisper(at, to, &message);
+                Action::Unicast(to, message) => {
+                    trace!(self, Some(at), "forges {} for {to}", watch::message(&message));
+                    self.network.unicast(at, to, &message);
                 }
             }
         }

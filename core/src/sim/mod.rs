@@ -31,7 +31,7 @@
 //!   after a restart;
 //! * beside a hostile member, no replica exceeds the bounds of its memory.
 //!
-//! [`run`] returns a [`Tally`] of what happened, [`replay`] reports it line by line, and [`sweep`]
+//! [`run`] returns a [`Stats`] of what happened, [`replay`] reports it line by line, and [`sweep`]
 //! runs many seeds on all cores.
 
 mod apart;
@@ -53,9 +53,9 @@ mod tally;
 mod watch;
 mod world;
 
-pub use oracle::{Flaw, Moment, Oracle};
+pub use oracle::{Failure, Moment, Oracle};
 pub use profile::{Hostility, Lie, Profile};
 pub use run::{Outcome, Violation, replay, replay_hostile, run, run_hostile, run_mutated};
 pub use sweep::sweep;
-pub use tally::Tally;
-pub use watch::{Line, Watch};
+pub use tally::Stats;
+pub use watch::{Line, Tracer};

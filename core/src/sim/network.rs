@@ -40,15 +40,15 @@ struct Link {
     /// Whether each end considers the link up. A link that one end has given up carries nothing.
     up: [bool; 2],
     /// The frames in flight to each end.
-    lanes: [VecDeque<Vec<u8>>; 2],
+    queues: [VecDeque<Vec<u8>>; 2],
 }
 
 impl Link {
-    fn is_whole(&self) -> bool {
+    fn is_up(&self) -> bool {
         self.up == [true; 2]
     }
 
-    fn joins(&self, a: usize, b: usize) -> bool {
+    fn connects(&self, a: usize, b: usize) -> bool {
         self.ends == [a, b] || self.ends == [b, a]
     }
 
@@ -67,9 +67,9 @@ pub(super) struct Network {
     links: BTreeMap<Peer, Link>,
     next_number: u64,
     /// The closed directions, as (from, to).
-    closed: BTreeSet<(usize, usize)>,
+    blocked: BTreeSet<(usize, usize)>,
     /// Frozen replicas: they neither send nor receive, but their links stay up.
-    asleep: BTreeSet<usize>,
+    frozen: BTreeSet<usize>,
     gossip: Vec<InFlight>,
     late_frames: VecDeque<(Peer, InFlight)>,
     late_gossip: VecDeque<InFlight>,
@@ -77,7 +77,7 @@ pub(super) struct Network {
 
 impl Network {
     /// Links two replicas. Returns the number of the link, or `None` if they are linked already.
-    pub(super) fn join(&mut self, a: usize, b: usize) -> Option<Peer> {
+    pub(super) fn connect(&mut self, a: usize, b: usize) -> Option<Peer> {
         if a == b || self.link(a, b).is_some() {
             return None;
         }
@@ -86,21 +86,21 @@ impl Network {
         let link = Link {
             ends: [a, b],
             up: [true; 2],
-            lanes: Default::default(),
+            queues: Default::default(),
         };
         self.links.insert(number, link);
         Some(number)
     }
 
     /// Closes a link at one end and drops the frames in flight. The other end does not notice.
-    pub(super) fn give_up(&mut self, replica: usize, peer: Peer) {
+    pub(super) fn disconnect(&mut self, replica: usize, peer: Peer) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let end = link.end(replica);
         link.up[end] = false;
-        for (to, lane) in link.lanes.iter_mut().enumerate() {
+        for (to, queue) in link.queues.iter_mut().enumerate() {
             let (to, from) = (link.ends[to], link.ends[1 - to]);
-            for bytes in lane.drain(..) {
-                keep(&mut self.late_frames, (peer, InFlight { to, from, bytes }));
+            for bytes in queue.drain(..) {
+                push_bounded(&mut self.late_frames, (peer, InFlight { to, from, bytes }));
             }
         }
         if link.up == [false; 2] {
@@ -111,7 +111,7 @@ impl Network {
     /// Returns the link between two replicas.
     pub(super) fn link(&self, a: usize, b: usize) -> Option<Peer> {
         let mut links = self.links.iter();
-        let (number, _) = links.find(|(_, link)| link.is_whole() && link.joins(a, b))?;
+        let (number, _) = links.find(|(_, link)| link.is_up() && link.connects(a, b))?;
         Some(*number)
     }
 
@@ -125,8 +125,8 @@ impl Network {
 
     /// Returns the half-open links: those that one end has given up, with the end that still
     /// considers them up.
-    pub(super) fn deceived(&self) -> Vec<(usize, Peer)> {
-        let broken = self.links.iter().filter(|(_, link)| !link.is_whole());
+    pub(super) fn half_open(&self) -> Vec<(usize, Peer)> {
+        let broken = self.links.iter().filter(|(_, link)| !link.is_up());
         broken
             .map(|(number, link)| (link.ends[usize::from(link.up[1])], *number))
             .collect()
@@ -139,47 +139,47 @@ impl Network {
     }
 
     /// Closes one direction.
-    pub(super) fn close(&mut self, from: usize, to: usize) {
-        self.closed.insert((from, to));
+    pub(super) fn block(&mut self, from: usize, to: usize) {
+        self.blocked.insert((from, to));
     }
 
     /// Opens all directions.
-    pub(super) fn open(&mut self) {
-        self.closed.clear();
+    pub(super) fn unblock_all(&mut self) {
+        self.blocked.clear();
     }
 
     /// Freezes these replicas and wakes all others.
-    pub(super) fn sleep(&mut self, replicas: BTreeSet<usize>) {
-        self.asleep = replicas;
+    pub(super) fn freeze(&mut self, replicas: BTreeSet<usize>) {
+        self.frozen = replicas;
     }
 
-    pub(super) fn is_anyone_asleep(&self) -> bool {
-        !self.asleep.is_empty()
+    pub(super) fn has_frozen(&self) -> bool {
+        !self.frozen.is_empty()
     }
 
-    pub(super) fn is_asleep(&self, replica: usize) -> bool {
-        self.asleep.contains(&replica)
+    pub(super) fn is_frozen(&self, replica: usize) -> bool {
+        self.frozen.contains(&replica)
     }
 
-    /// Returns whether one replica reaches another through replicas that `passes` accepts.
+    /// Returns whether one replica reaches another through replicas that `is_open` accepts.
     pub(super) fn reaches(&self, from: usize, to: usize, passes: impl Fn(usize) -> bool) -> bool {
         self.hops(from, passes).iter().any(|(_, reached)| *reached == to)
     }
 
     /// Sends a frame to the other end. If the other end has given up the link, the frame is lost.
     pub(super) fn send(&mut self, from: usize, peer: Peer, bytes: Vec<u8>) {
-        if let Some(link) = self.links.get_mut(&peer).filter(|link| link.is_whole()) {
+        if let Some(link) = self.links.get_mut(&peer).filter(|link| link.is_up()) {
             let to = 1 - link.end(from);
-            link.lanes[to].push_back(bytes);
+            link.queues[to].push_back(bytes);
         }
     }
 
     /// Returns where a frame can arrive: the receiving replica and the link.
-    pub(super) fn busy(&self) -> impl Iterator<Item = (usize, Peer)> {
+    pub(super) fn deliverable(&self) -> impl Iterator<Item = (usize, Peer)> {
         self.links.iter().flat_map(|(number, link)| {
             [0, 1].into_iter().filter_map(|to| {
-                let passes = self.passes(link.ends[1 - to], link.ends[to]);
-                (passes && !link.lanes[to].is_empty()).then_some((link.ends[to], *number))
+                let passes = self.is_open(link.ends[1 - to], link.ends[to]);
+                (passes && !link.queues[to].is_empty()).then_some((link.ends[to], *number))
             })
         })
     }
@@ -189,11 +189,11 @@ impl Network {
     pub(super) fn receive(&mut self, to: usize, peer: Peer, copied: bool) -> Option<(InFlight, bool)> {
         let link = self.links.get_mut(&peer)?;
         let end = link.end(to);
-        let bytes = link.lanes[end].pop_front()?;
-        let (from, empty) = (link.ends[1 - end], link.lanes[end].is_empty());
+        let bytes = link.queues[end].pop_front()?;
+        let (from, empty) = (link.ends[1 - end], link.queues[end].is_empty());
         let frame = InFlight { to, from, bytes };
         if copied {
-            keep(&mut self.late_frames, (peer, frame.clone()));
+            push_bounded(&mut self.late_frames, (peer, frame.clone()));
         }
         Some((frame, empty))
     }
@@ -201,12 +201,12 @@ impl Network {
     /// Gossips from one replica to all that it reaches, hop by hop.
     pub(super) fn gossip(&mut self, from: usize, bytes: &[u8]) {
         for (from, to) in self.hops(from, |_| true) {
-            self.whisper(from, to, bytes);
+            self.unicast(from, to, bytes);
         }
     }
 
     /// Sends a gossip message to one replica only.
-    pub(super) fn whisper(&mut self, from: usize, to: usize, bytes: &[u8]) {
+    pub(super) fn unicast(&mut self, from: usize, to: usize, bytes: &[u8]) {
         let bytes = bytes.to_vec();
         self.gossip.push(InFlight { to, from, bytes });
     }
@@ -217,7 +217,7 @@ impl Network {
 
     /// Takes a random gossip message in flight, regardless of the order of sending. With
     /// `duplicate`, the message also stays in flight.
-    pub(super) fn overhear(&mut self, random: &mut Random, duplicate: bool) -> Option<InFlight> {
+    pub(super) fn take_gossip(&mut self, random: &mut Random, duplicate: bool) -> Option<InFlight> {
         if self.gossip.is_empty() {
             return None;
         }
@@ -226,8 +226,8 @@ impl Network {
             return Some(self.gossip[at].clone());
         }
         let message = self.gossip.swap_remove(at);
-        if random.percent(10) {
-            keep(&mut self.late_gossip, message.clone());
+        if random.chance(10) {
+            push_bounded(&mut self.late_gossip, message.clone());
         }
         Some(message)
     }
@@ -235,7 +235,7 @@ impl Network {
     /// Returns a message to deliver late: a frame for a link that is newer than the frame's own, or
     /// a gossip message.
     pub(super) fn late(&self, random: &mut Random) -> Option<Late> {
-        if random.percent(50) {
+        if random.chance(50) {
             let at = random.below(self.late_gossip.len());
             return self.late_gossip.get(at).cloned().map(Late::Gossip);
         }
@@ -249,7 +249,7 @@ impl Network {
         Some(Late::Frame(*peer, (*frame).clone()))
     }
 
-    /// Returns the hops on which a message reaches all replicas that `passes` accepts, nearest
+    /// Returns the hops on which a message reaches all replicas that `is_open` accepts, nearest
     /// first.
     fn hops(&self, from: usize, passes: impl Fn(usize) -> bool) -> Vec<(usize, usize)> {
         let (mut hops, mut reached) = (Vec::new(), BTreeSet::from([from]));
@@ -266,44 +266,47 @@ impl Network {
 
     /// Returns the replicas that a replica reaches in one hop.
     fn neighbours(&self, from: usize) -> Vec<usize> {
-        let whole = self.links.values().filter(|link| link.is_whole());
-        let mine = whole.filter(|link| link.ends.contains(&from));
+        let up = self.links.values().filter(|link| link.is_up());
+        let mine = up.filter(|link| link.ends.contains(&from));
         mine.map(|link| link.ends[1 - link.end(from)])
-            .filter(|to| self.passes(from, *to))
+            .filter(|to| self.is_open(from, *to))
             .collect()
     }
 
-    fn passes(&self, from: usize, to: usize) -> bool {
-        !self.closed.contains(&(from, to)) && !self.asleep.contains(&from) && !self.asleep.contains(&to)
+    fn is_open(&self, from: usize, to: usize) -> bool {
+        !self.blocked.contains(&(from, to)) && !self.frozen.contains(&from) && !self.frozen.contains(&to)
     }
 }
 
-fn keep<T>(late: &mut VecDeque<T>, one: T) {
+fn push_bounded<T>(late: &mut VecDeque<T>, item: T) {
     if late.len() == LATE_MAX {
         late.pop_front();
     }
-    late.push_back(one);
+    late.push_back(item);
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn busy(network: &Network) -> Vec<(usize, Peer)> {
-        network.busy().collect()
+    fn deliverable(network: &Network) -> Vec<(usize, Peer)> {
+        network.deliverable().collect()
     }
 
     #[test]
     fn a_link_given_up_by_one_end_carries_nothing() {
         let mut network = Network::default();
-        let old = network.join(0, 1).expect("not joined yet");
+        let old = network.connect(0, 1).expect("not joined yet");
         network.send(1, old, b"before".to_vec());
-        assert_eq!(busy(&network), [(0, old)]);
-        network.give_up(0, old);
+        assert_eq!(deliverable(&network), [(0, old)]);
+        network.disconnect(0, old);
         network.send(1, old, b"after".to_vec());
-        assert_eq!((busy(&network), network.deceived()), (Vec::new(), [(1, old)].into()));
+        assert_eq!(
+            (deliverable(&network), network.half_open()),
+            (Vec::new(), [(1, old)].into())
+        );
         // The end that noticed may reconnect before the other end notices.
-        let new = network.join(0, 1).expect("the old link is given up");
+        let new = network.connect(0, 1).expect("the old link is given up");
         assert_eq!(network.links_of(0), [(new, 1)]);
         assert_eq!(network.links_of(1), [(old, 0), (new, 0)]);
     }
@@ -317,38 +320,38 @@ mod tests {
                 _ => None,
             })
         };
-        let old = network.join(0, 1).expect("not joined yet");
+        let old = network.connect(0, 1).expect("not joined yet");
         network.send(0, old, b"frame".to_vec());
         assert!(network.receive(1, old, true).is_some());
         assert_eq!(late(&network, &mut random), None);
-        network.give_up(0, old);
-        network.give_up(1, old);
+        network.disconnect(0, old);
+        network.disconnect(1, old);
         assert_eq!(late(&network, &mut random), None);
-        let new = network.join(1, 0).expect("the old link is given up");
+        let new = network.connect(1, 0).expect("the old link is given up");
         assert_eq!(late(&network, &mut random), Some((new, 1, b"frame".to_vec())));
     }
 
     #[test]
     fn a_closed_direction_holds_frames_and_loses_gossip() {
         let mut network = Network::default();
-        let link = network.join(0, 1).expect("not joined yet");
-        network.close(0, 1);
+        let link = network.connect(0, 1).expect("not joined yet");
+        network.block(0, 1);
         network.send(0, link, Vec::new());
         network.send(1, link, Vec::new());
-        assert_eq!(busy(&network), [(0, link)]);
+        assert_eq!(deliverable(&network), [(0, link)]);
         network.gossip(0, b"message");
         assert!(!network.is_gossiping());
         // Through a third replica the message arrives, and that replica is its sender.
-        network.join(0, 2);
-        network.join(2, 1);
+        network.connect(0, 2);
+        network.connect(2, 1);
         network.gossip(0, b"message");
-        let handed: Vec<_> = network
+        let hops: Vec<_> = network
             .gossip
             .iter()
             .map(|message| (message.from, message.to))
             .collect();
-        assert_eq!(handed, [(0, 2), (2, 1)]);
-        network.open();
-        assert_eq!(busy(&network), [(0, link), (1, link)]);
+        assert_eq!(hops, [(0, 2), (2, 1)]);
+        network.unblock_all();
+        assert_eq!(deliverable(&network), [(0, link), (1, link)]);
     }
 }

@@ -5,7 +5,7 @@ use alloc::{
     vec::Vec,
 };
 
-use super::{client::Client, disk::Disk, oracle::Sight, random::Random};
+use super::{client::Client, disk::Disk, oracle::Expected, random::Random};
 use crate::{
     causality::{ContentId, StoredValue, ValueRef},
     id::{AuthorId, Peer},
@@ -24,17 +24,17 @@ pub(super) struct Node {
     /// All authors under which the replica has written.
     pub(super) authors: BTreeSet<AuthorId>,
     /// A context that was read earlier, for a write that has not seen the latest siblings.
-    pub(super) stale: Option<(Key, Context)>,
+    pub(super) stale_context: Option<(Key, Context)>,
     /// The version vector according to the batches that the replica has persisted.
-    pub(super) seen: VersionVector,
+    pub(super) persisted: VersionVector,
     /// The state that the oracle expects of the replica.
-    pub(super) sight: Sight,
+    pub(super) expected: Expected,
     pub(super) subscriber: Subscriber,
     /// The peers from which the replica is receiving a session.
     pub(super) receiving: BTreeSet<Peer>,
     /// The presence of the tab that has the replica open, if there is one. It outlives a crash of
     /// the replica.
-    pub(super) tab: Option<Value>,
+    pub(super) presence: Option<Value>,
     /// The values to read from the disk, each with the peer whose session needs them.
     pub(super) loads: VecDeque<(Peer, Vec<ValueRef>)>,
 }
@@ -48,44 +48,44 @@ impl Node {
             disk,
             client,
             authors: BTreeSet::new(),
-            stale: None,
-            seen: VersionVector::new(),
-            sight: Sight::default(),
+            stale_context: None,
+            persisted: VersionVector::new(),
+            expected: Expected::default(),
             receiving: BTreeSet::new(),
-            tab: None,
+            presence: None,
             loads: VecDeque::new(),
         }
     }
 
     /// Returns whether reads or writes are outstanding.
     pub(super) fn is_waiting_for_disk(&self) -> bool {
-        self.disk.is_waiting() || !self.loads.is_empty()
+        self.disk.has_pending() || !self.loads.is_empty()
     }
 
     /// Returns the visible values that are neither in memory nor on the disk.
     pub(super) fn unreadable(&self) -> Vec<ValueRef> {
         let all = Scan::default();
-        let absent = |item: replica::Item<'_>| ValueRef::of(item.dot, item.key, item.body);
-        let absent = self.replica.scan(&all).filter_map(absent);
-        absent.filter(|absent| self.disk.read(absent).is_none()).collect()
+        let evicted = |item: replica::Item<'_>| ValueRef::of(item.dot, item.key, item.value);
+        let evicted = self.replica.scan(&all).filter_map(evicted);
+        evicted.filter(|evicted| self.disk.read(evicted).is_none()).collect()
     }
 
     /// Returns whether the replica has the value of an entry, in memory or on the disk.
-    pub(super) fn has(&self, absent: &ValueRef) -> bool {
-        let mut siblings = self.replica.store().siblings(&absent.key);
-        let entry = siblings.find(|entry| entry.dot == absent.dot);
+    pub(super) fn has_value(&self, evicted: &ValueRef) -> bool {
+        let mut siblings = self.replica.store().siblings(&evicted.key);
+        let entry = siblings.find(|entry| entry.dot == evicted.dot);
         entry.is_some_and(|entry| match entry.value {
-            StoredValue::Loaded(value) => ContentId::of(value) == absent.print,
-            StoredValue::Evicted(_) => self.disk.read(absent).is_some(),
+            StoredValue::Loaded(value) => ContentId::of(value) == evicted.content_id,
+            StoredValue::Evicted(_) => self.disk.read(evicted).is_some(),
         })
     }
 
     /// Replaces the replica by one that was opened from the disk.
     pub(super) fn reopen(&mut self, replica: Replica) {
-        self.seen = replica.vector().clone();
+        self.persisted = replica.vector().clone();
         self.subscriber = Subscriber::new(&replica);
         self.replica = replica;
-        self.stale = None;
+        self.stale_context = None;
         self.receiving.clear();
         self.loads.clear();
     }
@@ -107,7 +107,7 @@ const SKEW_MAX: i64 = 6 * 3_600_000;
 impl WallClock {
     /// Returns a new clock. One in three is wrong.
     pub(super) fn draw(random: &mut Random) -> Self {
-        let millis = if random.percent(33) { skew(random) } else { 0 };
+        let millis = if random.chance(33) { random_skew(random) } else { 0 };
         Self {
             machine: millis,
             driver: millis,
@@ -120,7 +120,7 @@ impl WallClock {
 
     /// Sets the machine's clock to a random error. Returns that error in milliseconds.
     pub(super) fn set(&mut self, random: &mut Random) -> i64 {
-        self.machine = skew(random);
+        self.machine = random_skew(random);
         self.driver = self.driver.max(self.machine);
         self.machine
     }
@@ -131,6 +131,6 @@ impl WallClock {
     }
 }
 
-fn skew(random: &mut Random) -> i64 {
+fn random_skew(random: &mut Random) -> i64 {
     random.below(2 * SKEW_MAX as usize) as i64 - SKEW_MAX
 }

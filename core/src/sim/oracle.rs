@@ -1,8 +1,8 @@
 //! The oracle: what each replica must show, computed from all events ever made.
 //!
 //! It checks a replica after every step, so it works incrementally. For each replica it keeps a
-//! [`Sight`], the expected state at the last checked vector, and applies the events that the vector
-//! covers since then.
+//! [`Expected`], the expected state at the last checked vector, and applies the events that the
+//! vector covers since then.
 
 use alloc::{
     collections::{BTreeMap, BTreeSet},
@@ -21,31 +21,34 @@ use crate::{
 
 /// A violation found in a replica.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Flaw {
+pub struct Failure {
     /// The description.
-    pub what: String,
+    pub message: String,
     /// The events concerned.
     pub dots: Vec<Dot>,
 }
 
-impl From<String> for Flaw {
-    fn from(what: String) -> Self {
-        Self { what, dots: Vec::new() }
+impl From<String> for Failure {
+    fn from(message: String) -> Self {
+        Self {
+            message,
+            dots: Vec::new(),
+        }
     }
 }
 
-impl Flaw {
-    fn about(dot: Dot, what: String) -> Self {
+impl Failure {
+    fn about(dot: Dot, message: String) -> Self {
         Self {
-            what,
+            message,
             dots: [dot].into(),
         }
     }
 
     /// Prefixes the description with the replica's number.
-    pub(super) fn of(self, replica: usize) -> Self {
+    pub(super) fn at_replica(self, replica: usize) -> Self {
         Self {
-            what: format!("replica {replica} {}", self.what),
+            message: format!("replica {replica} {}", self.message),
             ..self
         }
     }
@@ -53,7 +56,7 @@ impl Flaw {
 
 /// An event as its author made it.
 #[derive(Clone, Debug)]
-pub(super) struct Made {
+pub(super) struct EventInfo {
     /// The entry that the event adds, or `None` for a delete.
     pub(super) put: Option<Put>,
     pub(super) removes: Dots,
@@ -93,35 +96,35 @@ pub struct Moment {
 
 /// The expected state of a replica with a certain version vector.
 #[derive(Debug, Default)]
-pub(super) struct Sight {
-    seen: VersionVector,
+pub(super) struct Expected {
+    vector: VersionVector,
     live: BTreeSet<Dot>,
     removed: BTreeSet<Dot>,
 }
 
 /// The history of events: the dot, the step and replica, and what happened.
-type Told = Vec<(Dot, Moment, &'static str)>;
+type History = Vec<(Dot, Moment, &'static str)>;
 
 /// The set of all events ever made.
 #[derive(Clone, Debug, Default)]
 pub struct Oracle {
-    events: BTreeMap<Dot, Made>,
+    events: BTreeMap<Dot, EventInfo>,
     /// For each request, the last dot of its transaction, once for each time it was executed.
-    calls: BTreeMap<RequestId, Vec<Dot>>,
+    requests: BTreeMap<RequestId, Vec<Dot>>,
     /// The requests that were executed again. That is correct if the first execution was lost.
     repeated: BTreeSet<RequestId>,
     /// The history of events, if it is recorded.
-    told: Option<Told>,
+    history: Option<History>,
 }
 
 impl Oracle {
-    /// Creates an empty oracle. With `telling`, it records the history of each event.
-    pub(super) fn new(telling: bool) -> Self {
+    /// Creates an empty oracle. With `records_history`, it records the history of each event.
+    pub(super) fn new(records_history: bool) -> Self {
         Self {
             events: BTreeMap::new(),
-            calls: BTreeMap::new(),
+            requests: BTreeMap::new(),
             repeated: BTreeSet::new(),
-            told: telling.then(Told::new),
+            history: records_history.then(History::new),
         }
     }
 
@@ -130,9 +133,15 @@ impl Oracle {
     /// # Errors
     /// Returns an error if a dot of the batch has another author, or is already the dot of another
     /// event.
-    pub fn made(&mut self, author: AuthorId, past: &VersionVector, batch: &Batch, at: Moment) -> Result<(), Flaw> {
+    pub fn record_txn(
+        &mut self,
+        author: AuthorId,
+        past: &VersionVector,
+        batch: &Batch,
+        at: Moment,
+    ) -> Result<(), Failure> {
         let puts = batch.entries.iter().map(|entry| {
-            let value = entry.value.here().cloned().unwrap_or_default();
+            let value = entry.value.loaded().cloned().unwrap_or_default();
             let put = Put::new(&entry.key, &value, entry.kind);
             (entry.dot, Some(put), entry.removes.clone())
         });
@@ -142,37 +151,37 @@ impl Oracle {
             first,
             past.get(&author) + (batch.entries.len() + batch.records.len()) as u64,
         );
-        if let Some(call) = batch.call {
-            let dots = self.calls.entry(call).or_default();
+        if let Some(request) = batch.request {
+            let dots = self.requests.entry(request).or_default();
             dots.push(Dot::new(author, txn.1));
             if dots.len() > 1 {
-                self.repeated.insert(call);
+                self.repeated.insert(request);
             }
         }
         let past = Arc::new(past.clone());
         for (dot, put, removes) in puts.chain(deletes) {
             if dot.author != author {
-                let what = format!("made a transaction of {author:?} that holds {dot:?}");
-                return Err(Flaw::about(dot, what));
+                let message = format!("made a transaction of {author:?} that holds {dot:?}");
+                return Err(Failure::about(dot, message));
             }
             let past = Arc::clone(&past);
-            let made = Made {
+            let event = EventInfo {
                 put,
                 removes,
                 txn,
                 past,
                 at,
             };
-            if self.events.insert(dot, made).is_some() {
-                return Err(Flaw::about(dot, format!("gave the dot {dot:?} to a second event")));
+            if self.events.insert(dot, event).is_some() {
+                return Err(Failure::about(dot, format!("gave the dot {dot:?} to a second event")));
             }
         }
         Ok(())
     }
 
     /// Records an event that a hostile member made up.
-    pub(super) fn made_up(&mut self, dot: Dot, made: Made) {
-        self.events.insert(dot, made);
+    pub(super) fn record_forged(&mut self, dot: Dot, event: EventInfo) {
+        self.events.insert(dot, event);
     }
 
     /// Returns whether the event is known.
@@ -192,7 +201,7 @@ impl Oracle {
 
     /// Returns the events that remove this one.
     pub fn removers(&self, dot: &Dot) -> impl Iterator<Item = Dot> {
-        let removing = self.events.iter().filter(|(_, made)| made.removes.contains(dot));
+        let removing = self.events.iter().filter(|(_, event)| event.removes.contains(dot));
         removing.map(|(dot, _)| *dot)
     }
 
@@ -201,41 +210,41 @@ impl Oracle {
         let mut closure = VersionVector::new();
         for dot in dots {
             closure.advance(dot.author, dot.n);
-            if let Some(made) = self.events.get(dot) {
-                closure.merge(&made.past);
+            if let Some(event) = self.events.get(dot) {
+                closure.merge(&event.past);
             }
         }
         closure
     }
 
     /// Checks that the replica holds exactly the expected live entries.
-    pub(super) fn judge(&mut self, sight: &mut Sight, replica: &Replica, at: Moment) -> Result<(), Flaw> {
-        let seen = replica.vector();
-        if *seen != sight.seen {
-            let mut told = self.told.take();
-            let looked = self.look(sight, seen, at, told.as_mut());
-            self.told = told;
-            looked?;
-            self.judge_calls(seen)?;
+    pub(super) fn check(&mut self, expected: &mut Expected, replica: &Replica, at: Moment) -> Result<(), Failure> {
+        let vector = replica.vector();
+        if *vector != expected.vector {
+            let mut history = self.history.take();
+            let result = self.advance(expected, vector, at, history.as_mut());
+            self.history = history;
+            result?;
+            self.check_requests(vector)?;
         }
-        if sight.live.iter().copied().eq(replica.live_dots()) {
+        if expected.live.iter().copied().eq(replica.live_dots()) {
             return Ok(());
         }
-        Self::compare(sight, &replica.live_dots().collect())
+        Self::compare(expected, &replica.live_dots().collect())
     }
 
     /// Checks that no request is visible as two transactions.
-    fn judge_calls(&self, seen: &VersionVector) -> Result<(), Flaw> {
-        for (call, dots) in self
+    fn check_requests(&self, vector: &VersionVector) -> Result<(), Failure> {
+        for (request, dots) in self
             .repeated
             .iter()
-            .filter_map(|call| Some((call, self.calls.get(call)?)))
+            .filter_map(|request| Some((request, self.requests.get(request)?)))
         {
-            let shown: Vec<Dot> = dots.iter().filter(|dot| seen.covers(dot)).copied().collect();
-            if shown.len() > 1 {
-                return Err(Flaw {
-                    what: format!("shows {call:?} executed more than once: {shown:?}"),
-                    dots: shown,
+            let visible: Vec<Dot> = dots.iter().filter(|dot| vector.covers(dot)).copied().collect();
+            if visible.len() > 1 {
+                return Err(Failure {
+                    message: format!("shows {request:?} executed more than once: {visible:?}"),
+                    dots: visible,
                 });
             }
         }
@@ -243,82 +252,85 @@ impl Oracle {
     }
 
     /// Returns whether a transaction of this request is covered by the vector.
-    pub(super) fn is_carried_out(&self, call: &RequestId, seen: &VersionVector) -> bool {
-        let dots = self.calls.get(call);
-        dots.is_some_and(|dots| dots.iter().any(|dot| seen.covers(dot)))
+    pub(super) fn is_executed(&self, request: &RequestId, vector: &VersionVector) -> bool {
+        let dots = self.requests.get(request);
+        dots.is_some_and(|dots| dots.iter().any(|dot| vector.covers(dot)))
     }
 
-    /// Checks that `live` is the expected set of live dots for the vector `seen`.
+    /// Checks that `live` is the expected set of live dots for the vector `vector`.
     ///
     /// # Errors
     /// Returns the entries that were resurrected or lost, or the event that violates an invariant.
-    pub fn judge_state(&self, seen: &VersionVector, live: &BTreeSet<Dot>) -> Result<(), Flaw> {
-        let mut sight = Sight::default();
-        self.look(&mut sight, seen, Moment::default(), None)?;
-        Self::compare(&sight, live)
+    pub fn check_state(&self, vector: &VersionVector, live: &BTreeSet<Dot>) -> Result<(), Failure> {
+        let mut expected = Expected::default();
+        self.advance(&mut expected, vector, Moment::default(), None)?;
+        Self::compare(&expected, live)
     }
 
-    fn compare(sight: &Sight, live: &BTreeSet<Dot>) -> Result<(), Flaw> {
-        if sight.live == *live {
+    fn compare(expected: &Expected, live: &BTreeSet<Dot>) -> Result<(), Failure> {
+        if expected.live == *live {
             return Ok(());
         }
-        let extra: Vec<_> = live.difference(&sight.live).copied().collect();
-        let lost: Vec<_> = sight.live.difference(live).copied().collect();
-        Err(Flaw {
-            what: format!("resurrected {extra:?}, lost {lost:?}"),
+        let extra: Vec<_> = live.difference(&expected.live).copied().collect();
+        let lost: Vec<_> = expected.live.difference(live).copied().collect();
+        Err(Failure {
+            message: format!("resurrected {extra:?}, lost {lost:?}"),
             dots: extra.into_iter().chain(lost).collect(),
         })
     }
 
     /// Applies the events by which the vector has grown since the last check. Checks invariant 1 of
     /// PROTOCOL.md: each visible transaction is complete, and so is its past.
-    fn look(
+    fn advance(
         &self,
-        sight: &mut Sight,
-        seen: &VersionVector,
+        expected: &mut Expected,
+        vector: &VersionVector,
         at: Moment,
-        mut told: Option<&mut Told>,
-    ) -> Result<(), Flaw> {
+        mut history: Option<&mut History>,
+    ) -> Result<(), Failure> {
         // A lower vector follows a crash or a restored image. The state is then computed from the
         // start.
-        if !seen.dominates(&sight.seen) {
-            *sight = Sight::default();
+        if !vector.dominates(&expected.vector) {
+            *expected = Expected::default();
         }
-        for (author, upto) in seen.iter() {
-            for n in sight.seen.get(&author) + 1..=upto {
+        for (author, upto) in vector.iter() {
+            for n in expected.vector.get(&author) + 1..=upto {
                 let dot = Dot::new(author, n);
-                let Some(made) = self.events.get(&dot) else {
-                    return Err(Flaw::about(dot, format!("covers {dot:?}, which was never made")));
+                let Some(event) = self.events.get(&dot) else {
+                    return Err(Failure::about(dot, format!("covers {dot:?}, which was never made")));
                 };
-                if made.txn.1 > upto {
-                    let what = format!("shows {dot:?} without the rest of its transaction up to {}", made.txn.1);
-                    return Err(Flaw::about(dot, what));
+                if event.txn.1 > upto {
+                    let message = format!(
+                        "shows {dot:?} without the rest of its transaction up to {}",
+                        event.txn.1
+                    );
+                    return Err(Failure::about(dot, message));
                 }
-                if !seen.dominates(&made.past) || !made.removes.iter().all(|dot| seen.covers(dot)) {
-                    return Err(Flaw::about(dot, format!("shows {dot:?} without its past")));
+                if !vector.dominates(&event.past) || !event.removes.iter().all(|dot| vector.covers(dot)) {
+                    return Err(Failure::about(dot, format!("shows {dot:?} without its past")));
                 }
                 // Events are visited author by author, so the event that removes this one may have
                 // come first.
-                if made.put.is_some() && !sight.removed.contains(&dot) {
-                    sight.live.insert(dot);
+                if event.put.is_some() && !expected.removed.contains(&dot) {
+                    expected.live.insert(dot);
                 }
-                for removed in &made.removes {
-                    sight.live.remove(removed);
-                    sight.removed.insert(*removed);
+                for removed in &event.removes {
+                    expected.live.remove(removed);
+                    expected.removed.insert(*removed);
                 }
-                if let Some(told) = &mut told {
-                    told.push((dot, at, "visible"));
-                    told.extend(made.removes.iter().map(|removed| (*removed, at, "removed")));
+                if let Some(history) = &mut history {
+                    history.push((dot, at, "visible"));
+                    history.extend(event.removes.iter().map(|removed| (*removed, at, "removed")));
                 }
             }
         }
-        sight.seen = seen.clone();
+        expected.vector = vector.clone();
         Ok(())
     }
 
     /// Checks that the replica shows the counters of each key as one sibling with their sum. The
-    /// replica must have passed [`Self::judge`].
-    pub(super) fn judge_sums(&self, replica: &Replica) -> Result<(), Flaw> {
+    /// replica must have passed [`Self::check`].
+    pub(super) fn check_sums(&self, replica: &Replica) -> Result<(), Failure> {
         let mut keys: BTreeMap<&str, (i128, bool)> = BTreeMap::new();
         let live = replica
             .live_dots()
@@ -337,24 +349,24 @@ impl Oracle {
         }
         for (key, (sum, alone)) in keys {
             let sum = counter::encode(sum.clamp(i64::MIN.into(), i64::MAX.into()) as i64).into();
-            let shown = replica.siblings(key).values;
-            let times = shown.iter().filter(|sibling| sibling.body == sum).count();
-            let others = shown.iter().any(|sibling| sibling.body != sum);
-            if times != 1 || others == alone || replica.get(key) != shown.first().map(|sibling| &sibling.body) {
-                let what = format!("shows {shown:?} under {key:?}, where the sum of the counters is {sum:?}");
-                return Err(what.into());
+            let visible = replica.siblings(key).values;
+            let times = visible.iter().filter(|sibling| sibling.value == sum).count();
+            let others = visible.iter().any(|sibling| sibling.value != sum);
+            if times != 1 || others == alone || replica.get(key) != visible.first().map(|sibling| &sibling.value) {
+                let message = format!("shows {visible:?} under {key:?}, where the sum of the counters is {sum:?}");
+                return Err(message.into());
             }
         }
         Ok(())
     }
 
     /// Returns the frontier of a version vector: the last dots of the maximal transactions.
-    pub fn frontier(&self, seen: &VersionVector) -> Vec<Dot> {
-        let lasts: Vec<_> = seen.iter().map(|(author, n)| Dot::new(author, n)).collect();
+    pub fn frontier(&self, vector: &VersionVector) -> Vec<Dot> {
+        let lasts: Vec<_> = vector.iter().map(|(author, n)| Dot::new(author, n)).collect();
         let followed = |dot: &Dot| {
             let others = lasts.iter().filter(|last| *last != dot);
-            let mut made = others.filter_map(|last| self.events.get(last));
-            made.any(|made| made.past.covers(dot))
+            let mut event = others.filter_map(|last| self.events.get(last));
+            event.any(|event| event.past.covers(dot))
         };
         lasts.iter().filter(|dot| !followed(dot)).copied().collect()
     }
@@ -362,24 +374,26 @@ impl Oracle {
     /// Describes where an event was made, and where it became visible or was removed.
     pub(super) fn history(&self, dot: &Dot) -> Vec<String> {
         let mut lines = Vec::new();
-        if let Some(made) = self.events.get(dot) {
-            let Made {
+        if let Some(event) = self.events.get(dot) {
+            let EventInfo {
                 put, removes, txn, at, ..
-            } = made;
-            let what = match put {
+            } = event;
+            let message = match put {
                 None => "a delete".into(),
                 Some(Put { key, subtotal: None }) => format!("a put of {key:?}"),
                 Some(Put { key, subtotal: Some(n) }) => format!("a subtotal of {n} under {key:?}"),
             };
             lines.push(format!(
-                "{dot:?} is {what} that removes {removes:?}, made in step {} by replica {}; its transaction is {} to {}",
+                "{dot:?} is {message} that removes {removes:?}, made in step {} by replica {}; its transaction is {} to {}",
                 at.step, at.replica, txn.0, txn.1
             ));
         } else {
             lines.push(format!("{dot:?} was never made"));
         }
-        let told = self.told.iter().flatten().filter(|(of, ..)| of == dot);
-        lines.extend(told.map(|(_, at, what)| format!("{dot:?} {what} at replica {} in step {}", at.replica, at.step)));
+        let history = self.history.iter().flatten().filter(|(of, ..)| of == dot);
+        lines.extend(
+            history.map(|(_, at, message)| format!("{dot:?} {message} at replica {} in step {}", at.replica, at.step)),
+        );
         lines
     }
 }

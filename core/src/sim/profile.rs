@@ -127,14 +127,14 @@ pub struct Profile {
     pub late_per_mille: usize,
     /// How often a fault occurs (crash, restored image, copied profile, cut link, closed direction,
     /// clock jump), per thousand steps.
-    pub mishaps_per_mille: usize,
-    /// The share of value reads that a disk fails, in percent. [`Self::unread_percent`] returns the
-    /// rate in effect.
-    pub unread_percent: usize,
+    pub faults_per_mille: usize,
+    /// The share of value reads that a disk fails, in percent. [`Self::read_failure_percent`]
+    /// returns the rate in effect.
+    pub read_failure_percent: usize,
     /// The share of values too large for an event, in percent.
     pub large_percent: usize,
     /// How often a tab changes its presence, in percent of steps.
-    pub present_percent: usize,
+    pub presence_percent: usize,
     /// The behaviour of the last replica, if it is hostile.
     pub hostility: Option<Hostility>,
     /// The deliberate bug in the replicas, if any.
@@ -165,14 +165,14 @@ impl Profile {
                 prepared_bytes: random.pick(&[1, 1_000, 1024 * 1024]),
                 checkpoint_bytes: random.pick(&[1, 60, 128 * 1024]),
                 checkpoint_bytes_max: random.pick(&[100, 4 * 1024 * 1024]),
-                journal_bytes_long: random.pick(&[0, 200, 512 * 1024]),
+                journal_bytes_soft_max: random.pick(&[0, 200, 512 * 1024]),
                 journal_bytes_max: random.pick(&[0, 400, 4 * 1024 * 1024]),
             },
             loss_percent: random.pick(&[0, 20, 60, 100]),
             duplicate_percent: random.pick(&[0, 20]),
             late_per_mille: random.pick(&[0, 0, 30]),
-            mishaps_per_mille: random.pick(&[0, 30, 120]),
-            unread_percent: random.pick(&[0, 30, 100]),
+            faults_per_mille: random.pick(&[0, 30, 120]),
+            read_failure_percent: random.pick(&[0, 30, 100]),
             large_percent: random.pick(&[0, 0, 0, 0, 0, 0, 0, 5]),
             hostility: match random.below(12) {
                 0 => Some(Hostility::Liar),
@@ -181,7 +181,7 @@ impl Profile {
                 3 => Some(Hostility::Claimant),
                 _ => None,
             },
-            present_percent: random.pick(&[0, 0, 5]),
+            presence_percent: random.pick(&[0, 0, 5]),
             value_bytes_max: random.pick(&[0, 100, 300, usize::MAX, usize::MAX, usize::MAX]),
             authors_max: random.pick(&[500, AUTHORS_MAX, AUTHORS_MAX]),
             tips_max: random.pick(&[100, FRONTIER_MAX, FRONTIER_MAX]),
@@ -192,9 +192,9 @@ impl Profile {
     /// Returns the share of value reads that a disk fails, in percent, until some time after the
     /// network is repaired. The rate is 0 in runs with other faults or a hostile member, where a
     /// value that one replica loses may be lost everywhere.
-    pub(super) fn unread_percent(&self) -> usize {
-        let is_safe = self.mishaps_per_mille == 0 && self.hostility.is_none();
-        if is_safe { self.unread_percent } else { 0 }
+    pub(super) fn read_failure_percent(&self) -> usize {
+        let is_safe = self.faults_per_mille == 0 && self.hostility.is_none();
+        if is_safe { self.read_failure_percent } else { 0 }
     }
 
     /// Returns the most authors of a version vector and the most tips of a frontier. Only a
@@ -208,10 +208,10 @@ impl Profile {
 
     /// Sets the kind of hostile member. At least two honest replicas run beside it.
     pub(super) fn with_hostility(self, hostility: Option<Hostility>) -> Self {
-        let least = if hostility.is_some() { 3 } else { 2 };
+        let min = if hostility.is_some() { 3 } else { 2 };
         Self {
             hostility,
-            replicas: self.replicas.max(least),
+            replicas: self.replicas.max(min),
             ..self
         }
     }
@@ -237,8 +237,8 @@ impl Profile {
             values: self.values,
             value_bytes_max: self.value_bytes_max,
             slice_events: self.slice_events,
-            mutated: Mutated::by(self.mutation),
-            anti_entropy_every: Duration::from_secs(20),
+            mutated: Mutated::new(self.mutation),
+            anti_entropy_interval: Duration::from_secs(20),
             ..Config::new(store(), seed)
         }
     }

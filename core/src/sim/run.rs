@@ -5,11 +5,11 @@ use core::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::{
-    Hostility, Profile, Tally,
-    oracle::Flaw,
+    Hostility, Profile, Stats,
+    oracle::Failure,
     random::Random,
-    watch::Watch,
-    world::{World, say},
+    watch::Tracer,
+    world::{World, trace},
 };
 use crate::mutation::Mutation;
 
@@ -19,7 +19,7 @@ pub struct Outcome {
     /// The parameters of the run.
     pub profile: Profile,
     /// How often each thing happened.
-    pub tally: Tally,
+    pub stats: Stats,
     /// The BLAKE3 hash of every output of every replica, in order. Equal seeds give equal hashes.
     pub trace: [u8; 32],
 }
@@ -32,12 +32,12 @@ pub struct Violation {
     /// The number of the step.
     pub step: usize,
     /// The description.
-    pub what: String,
+    pub message: String,
 }
 
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "seed {} step {}: {}", self.seed, self.step, self.what)
+        write!(f, "seed {} step {}: {}", self.seed, self.step, self.message)
     }
 }
 
@@ -64,7 +64,7 @@ pub fn run(seed: u64) -> Result<Outcome, Violation> {
 /// # Errors
 /// Returns the first violation.
 pub fn run_mutated(seed: u64, mutation: Option<Mutation>) -> Result<Outcome, Violation> {
-    carry_out(seed, |profile| Profile { mutation, ..profile }, None)
+    execute(seed, |profile| Profile { mutation, ..profile }, None)
 }
 
 /// Runs the schedule of a seed with a hostile member of this kind.
@@ -72,7 +72,7 @@ pub fn run_mutated(seed: u64, mutation: Option<Mutation>) -> Result<Outcome, Vio
 /// # Errors
 /// Returns the first violation.
 pub fn run_hostile(seed: u64, hostility: Hostility) -> Result<Outcome, Violation> {
-    carry_out(seed, |profile| profile.with_hostility(Some(hostility)), None)
+    execute(seed, |profile| profile.with_hostility(Some(hostility)), None)
 }
 
 /// Runs the schedule of a seed and reports it line by line. After a violation, also reports the
@@ -80,68 +80,71 @@ pub fn run_hostile(seed: u64, hostility: Hostility) -> Result<Outcome, Violation
 ///
 /// # Errors
 /// Returns the first violation.
-pub fn replay(seed: u64, mutation: Option<Mutation>, watch: Watch<'_>) -> Result<Outcome, Violation> {
-    carry_out(seed, |profile| Profile { mutation, ..profile }, Some(watch))
+pub fn replay(seed: u64, mutation: Option<Mutation>, tracer: Tracer<'_>) -> Result<Outcome, Violation> {
+    execute(seed, |profile| Profile { mutation, ..profile }, Some(tracer))
 }
 
 /// Does the same as [`replay`], with a hostile member of this kind.
 ///
 /// # Errors
 /// Returns the first violation.
-pub fn replay_hostile(seed: u64, hostility: Hostility, watch: Watch<'_>) -> Result<Outcome, Violation> {
-    carry_out(seed, |profile| profile.with_hostility(Some(hostility)), Some(watch))
+pub fn replay_hostile(seed: u64, hostility: Hostility, tracer: Tracer<'_>) -> Result<Outcome, Violation> {
+    execute(seed, |profile| profile.with_hostility(Some(hostility)), Some(tracer))
 }
 
-fn carry_out(
+fn execute(
     seed: u64,
     adapt: impl FnOnce(Profile) -> Profile,
-    watch: Option<Watch<'_>>,
+    tracer: Option<Tracer<'_>>,
 ) -> Result<Outcome, Violation> {
     let mut random = Random::new(seed);
     let drawn = Profile::draw(&mut random);
-    let mut world = World::new(adapt(drawn.with_hostility(drawn.hostility)), random, watch);
+    let mut world = World::new(adapt(drawn.with_hostility(drawn.hostility)), random, tracer);
     // A failed assertion of the engine is a violation too.
-    let ended = catch_unwind(AssertUnwindSafe(|| whole(&mut world)));
-    let flaw = match ended {
+    let result = catch_unwind(AssertUnwindSafe(|| run_schedule(&mut world)));
+    let failure = match result {
         Ok(Ok(())) => None,
-        Ok(Err(flaw)) => Some(flaw),
+        Ok(Err(failure)) => Some(failure),
         Err(panic) => {
-            let said = panic.downcast_ref::<String>().map(String::as_str);
-            let said = said.or_else(|| panic.downcast_ref::<&str>().copied());
-            Some(Flaw::from(format!("panicked: {}", said.unwrap_or("without a message"))))
+            let text = panic.downcast_ref::<String>().map(String::as_str);
+            let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
+            Some(Failure::from(format!(
+                "panicked: {}",
+                text.unwrap_or("without a message")
+            )))
         }
     };
-    if let Some(Flaw { what, dots }) = flaw {
+    if let Some(Failure { message, dots }) = failure {
         let history: Vec<String> = dots.iter().flat_map(|dot| world.oracle.history(dot)).collect();
         for line in &history {
-            world.say(None, line);
+            world.trace(None, line);
         }
         let step = world.step;
-        return Err(Violation { seed, step, what });
+        return Err(Violation { seed, step, message });
     }
     Ok(Outcome {
         profile: world.profile,
-        tally: world.tally,
-        trace: *world.trace.finalize().as_bytes(),
+        stats: world.stats,
+        trace: *world.trace_hash.finalize().as_bytes(),
     })
 }
 
-fn whole(world: &mut World<'_>) -> Result<(), Flaw> {
-    say!(world, None, "{:#?}", world.profile);
+fn run_schedule(world: &mut World<'_>) -> Result<(), Failure> {
+    trace!(world, None, "{:#?}", world.profile);
     for _ in 0..world.profile.steps {
         world.step += 1;
         world.random_step()?;
     }
     if world.profile.hostility == Some(Hostility::Claimant) {
-        let written = world.write_apart()?;
+        let written = world.write_isolated()?;
         world.heal()?;
-        world.find(&written)?;
+        world.check_isolated_writes(&written)?;
     } else {
         world.heal()?;
     }
-    world.tally.events += world.oracle.len() as u64;
+    world.stats.events += world.oracle.len() as u64;
     if let Some(hostile) = &world.hostile {
-        world.tally.hostile_accepted += hostile.accepted(world.nodes[0].replica.vector());
+        world.stats.hostile_accepted += hostile.accepted(world.nodes[0].replica.vector());
     }
     Ok(())
 }

@@ -5,9 +5,9 @@ use alloc::{borrow::ToOwned, format, string::String, vec::Vec};
 use super::{
     disk::Disk,
     network::{InFlight, Late},
-    oracle::{Flaw, Moment},
+    oracle::{Failure, Moment},
     watch,
-    world::{World, say},
+    world::{World, trace},
 };
 use crate::{
     causality::Kind,
@@ -18,16 +18,16 @@ use crate::{
 };
 
 impl World<'_> {
-    pub(super) fn random_step(&mut self) -> Result<(), Flaw> {
+    pub(super) fn random_step(&mut self) -> Result<(), Failure> {
         let node = self.random.below(self.nodes.len());
         let other = self.random.below(self.nodes.len());
-        let drawn = self.random.below(1_000);
-        if drawn < self.profile.mishaps_per_mille {
+        let roll = self.random.below(1_000);
+        if roll < self.profile.faults_per_mille {
             return match self.random.below(12) {
                 0 | 1 => self.cut(node, other),
                 2 => self.cut_unnoticed(node, other),
-                3 => self.close(node, other),
-                4 => self.part(),
+                3 => self.block(node, other),
+                4 => self.partition(),
                 5 | 6 => self.crash(node),
                 7 => self.restore_backup(node),
                 8 => self.clone_profile(node, other),
@@ -36,84 +36,84 @@ impl World<'_> {
                 _ => self.set_clock(node),
             };
         }
-        if drawn >= 1_000 - self.profile.late_per_mille {
+        if roll >= 1_000 - self.profile.late_per_mille {
             return self.deliver_late();
         }
-        if self.profile.is(Mutation::DotEvicted) && self.random.percent(2) {
+        if self.profile.is(Mutation::DotEvicted) && self.random.chance(2) {
             return self.evict(node);
         }
-        if self.hostile.is_some() && self.random.percent(15) {
-            self.mislead();
+        if self.hostile.is_some() && self.random.chance(15) {
+            self.attack();
             return Ok(());
         }
-        if self.profile.present_percent > 0 && self.random.percent(self.profile.present_percent) {
-            return self.present(node);
+        if self.profile.presence_percent > 0 && self.random.chance(self.profile.presence_percent) {
+            return self.change_presence(node);
         }
         match self.random.below(100) {
             0..24 => self.write(node),
-            24..32 => self.join(node, other),
+            24..32 => self.connect(node, other),
             32..59 => self.deliver_frame(),
             59..79 => self.deliver_gossip(),
             79..87 => self.flush(node),
             87..89 => self.read(node),
-            89..91 => self.mend(),
+            89..91 => self.repair_network(),
             91..94 => self.tick().map(|_| ()),
-            _ => self.pass_time(),
+            _ => self.advance_time(),
         }
     }
 
-    fn write(&mut self, at: usize) -> Result<(), Flaw> {
+    fn write(&mut self, at: usize) -> Result<(), Failure> {
         let count = self.random.pick(&[1, 1, 1, 2, 5]);
         let mut writes = Vec::new();
         for _ in 0..count {
-            let which = self.random.below(self.profile.keys);
-            let key = Key::from(format!("key {which}"));
+            let index = self.random.below(self.profile.keys);
+            let key = Key::from(format!("key {index}"));
             // The first key is mostly a counter. It is deleted more often than overwritten, because
             // a plain value would end the counting.
-            let counts = which == 0;
-            if counts && self.random.percent(70) {
+            let is_counter = index == 0;
+            if is_counter && self.random.chance(70) {
                 let amount = self.random.below(9) as i64 - 3;
-                self.tally.additions += 1;
+                self.stats.additions += 1;
                 let entries = self.nodes[at].replica.siblings(&key).context;
-                self.tally.additions_shared += u64::from(entries.dots().len() > 1);
+                self.stats.additions_shared += u64::from(entries.dots().len() > 1);
                 writes.push(Write::Add { key, amount });
                 continue;
             }
             let stale = self.nodes[at]
-                .stale
+                .stale_context
                 .clone()
-                .filter(|(stale, _)| *stale == key && self.random.percent(50));
+                .filter(|(stale, _)| *stale == key && self.random.chance(50));
             let context = stale.map(|(_, context)| context);
-            self.tally.stale_contexts += u64::from(context.is_some());
-            if self.random.percent(20) {
+            self.stats.stale_contexts += u64::from(context.is_some());
+            if self.random.chance(20) {
                 let context = self.nodes[at].replica.siblings(&key).context;
-                self.tally.siblings += u64::from(context.dots().len() > 1);
-                self.nodes[at].stale = Some((key.clone(), context));
+                self.stats.siblings += u64::from(context.dots().len() > 1);
+                self.nodes[at].stale_context = Some((key.clone(), context));
             }
-            writes.push(if self.random.percent(if counts { 80 } else { 30 }) {
+            writes.push(if self.random.chance(if is_counter { 80 } else { 30 }) {
                 Write::Delete { key, context }
             } else {
                 let value = self.value();
                 Write::Put { key, value, context }
             });
         }
-        let command = if self.random.percent(2) {
+        let command = if self.random.chance(2) {
             Command::Clear
         } else {
             Command::Transact(writes)
         };
-        say!(self, Some(at), "is asked to {}", told(&command));
-        let unshown = self.unshown(at, &command);
+        trace!(self, Some(at), "is asked to {}", describe(&command));
+        let hidden = self.hidden_siblings(at, &command);
         let id = CommandId(self.step as u64);
-        let input = if self.random.percent(50) {
-            self.tally.calls += 1;
-            self.nodes[at].client.call(id, command)
+        let input = if self.random.chance(50) {
+            self.stats.requests += 1;
+            self.nodes[at].client.request(id, command)
         } else {
             Input::Command { id, command }
         };
         self.feed(at, input)?;
         let store = self.nodes[at].replica.store();
-        match unshown.iter().find(|dot| store.status(dot) != Status::Live) {
+        match hidden.iter().find(|dot| store.status(dot) != Status::Live) {
             Some(dot) => Err(format!("replica {at} has overwritten {dot:?}, which plain reads never showed").into()),
             None => Ok(()),
         }
@@ -124,7 +124,7 @@ impl World<'_> {
     /// section 1, Writing).
     ///
     /// Returns none while other work is under way, which may remove them.
-    fn unshown(&mut self, at: usize, command: &Command) -> Vec<Dot> {
+    fn hidden_siblings(&mut self, at: usize, command: &Command) -> Vec<Dot> {
         let replica = &self.nodes[at].replica;
         let (Command::Transact(writes), false) = (command, replica.has_work()) else {
             return Vec::new();
@@ -132,116 +132,116 @@ impl World<'_> {
         let is_plain = |write: &&Write| matches!(write, Write::Put { context: None, .. });
         // Of several writes to one key the last counts, and it may be a delete.
         let once = |write: &&Write| writes.iter().filter(|other| other.key() == write.key()).count() == 1;
-        let mut unshown = Vec::new();
+        let mut hidden = Vec::new();
         for write in writes.iter().filter(is_plain).filter(once) {
             let siblings: Vec<_> = replica.store().siblings(write.key()).collect();
             let others = siblings.iter().filter(|entry| {
-                let is_shown =
+                let is_winning =
                     entry.kind == siblings[0].kind && (entry.kind == Kind::Counter || entry.value == siblings[0].value);
-                !is_shown && !replica.store().own_authors().contains(&entry.dot.author)
+                !is_winning && !replica.store().own_authors().contains(&entry.dot.author)
             });
-            unshown.extend(others.map(|entry| entry.dot));
+            hidden.extend(others.map(|entry| entry.dot));
         }
-        self.tally.siblings_left += unshown.len() as u64;
-        unshown
+        self.stats.siblings_kept += hidden.len() as u64;
+        hidden
     }
 
     /// Changes the presence of a replica's tab, or closes the tab.
-    fn present(&mut self, at: usize) -> Result<(), Flaw> {
-        let number = self.random.number();
-        let says = self.random.percent(80);
-        self.nodes[at].tab = says.then(|| Value::from(&number.to_le_bytes()[..]));
-        self.tally.presences += 1;
-        self.say_present(at)
+    fn change_presence(&mut self, at: usize) -> Result<(), Failure> {
+        let number = self.random.next_u64();
+        let is_present = self.random.chance(80);
+        self.nodes[at].presence = is_present.then(|| Value::from(&number.to_le_bytes()[..]));
+        self.stats.presences += 1;
+        self.feed_presence(at)
     }
 
     /// Passes the presence of the tab to its replica.
-    fn say_present(&mut self, at: usize) -> Result<(), Flaw> {
-        let (id, value) = (tab(at), self.nodes[at].tab.clone());
-        let what = if value.is_some() { "present" } else { "gone" };
-        say!(self, Some(at), "has its tab {what}");
-        self.feed(at, Input::Present { id, value })
+    fn feed_presence(&mut self, at: usize) -> Result<(), Failure> {
+        let (id, value) = (presence_id(at), self.nodes[at].presence.clone());
+        let state = if value.is_some() { "present" } else { "gone" };
+        trace!(self, Some(at), "has its tab {state}");
+        self.feed(at, Input::SetPresence { id, value })
     }
 
     pub(super) fn value(&mut self) -> Value {
         // One bit of randomness makes equal values at several replicas likely. Eight bytes are too
         // short to be evicted.
         let bits = self.random.pick(&[64, 64, 64, 1]);
-        let number = self.random.number() & (u64::MAX >> (64 - bits));
+        let number = self.random.next_u64() & (u64::MAX >> (64 - bits));
         let mut value = number.to_le_bytes().to_vec();
         value.resize(self.random.pick(&[8, 60, 60, 200]), 7);
-        if self.random.percent(self.profile.large_percent) {
-            self.tally.large_values += 1;
+        if self.random.chance(self.profile.large_percent) {
+            self.stats.large_values += 1;
             value.resize(33_000 + self.random.below(100_000), 7);
         }
         Value::from(value)
     }
 
-    pub(super) fn cut(&mut self, a: usize, b: usize) -> Result<(), Flaw> {
+    pub(super) fn cut(&mut self, a: usize, b: usize) -> Result<(), Failure> {
         if let Some(peer) = self.network.link(a, b) {
-            self.tally.cuts += 1;
-            self.lose(a, peer)?;
-            self.lose(b, peer)?;
+            self.stats.cuts += 1;
+            self.notify_link_down(a, peer)?;
+            self.notify_link_down(b, peer)?;
         }
         Ok(())
     }
 
     /// Cuts a link and notifies only one end. The other end keeps sending.
-    fn cut_unnoticed(&mut self, told: usize, other: usize) -> Result<(), Flaw> {
-        if let Some(peer) = self.network.link(told, other) {
-            self.tally.cuts_unnoticed += 1;
-            self.lose(told, peer)?;
+    fn cut_unnoticed(&mut self, notified: usize, other: usize) -> Result<(), Failure> {
+        if let Some(peer) = self.network.link(notified, other) {
+            self.stats.cuts_unnoticed += 1;
+            self.notify_link_down(notified, peer)?;
         }
         Ok(())
     }
 
     /// Blocks one direction between two replicas. The other direction stays as it is.
-    pub(super) fn close(&mut self, from: usize, to: usize) -> Result<(), Flaw> {
+    pub(super) fn block(&mut self, from: usize, to: usize) -> Result<(), Failure> {
         if from == to {
             return Ok(());
         }
-        say!(self, None, "the direction from {from} to {to} is blocked");
-        self.tally.directions_closed += 1;
-        self.network.close(from, to);
+        trace!(self, None, "the direction from {from} to {to} is blocked");
+        self.stats.directions_blocked += 1;
+        self.network.block(from, to);
         Ok(())
     }
 
     /// Partitions the network into two parts.
-    fn part(&mut self) -> Result<(), Flaw> {
+    fn partition(&mut self) -> Result<(), Failure> {
         let (mut left, mut right) = (Vec::new(), Vec::new());
         for at in 0..self.nodes.len() {
-            if self.random.percent(50) {
+            if self.random.chance(50) {
                 left.push(at);
             } else {
                 right.push(at);
             }
         }
-        say!(self, None, "the network is partitioned into {left:?} and {right:?}");
-        self.tally.partitions += 1;
+        trace!(self, None, "the network is partitioned into {left:?} and {right:?}");
+        self.stats.partitions += 1;
         // The links stay up: neither end notices the partition.
         for (a, b) in left.iter().flat_map(|a| right.iter().map(move |b| (*a, *b))) {
-            self.network.close(a, b);
-            self.network.close(b, a);
+            self.network.block(a, b);
+            self.network.block(b, a);
         }
         Ok(())
     }
 
     /// Opens all directions and notifies the ends of half-open links.
-    pub(super) fn mend(&mut self) -> Result<(), Flaw> {
-        self.network.open();
-        for (at, peer) in self.network.deceived() {
-            self.lose(at, peer)?;
+    pub(super) fn repair_network(&mut self) -> Result<(), Failure> {
+        self.network.unblock_all();
+        for (at, peer) in self.network.half_open() {
+            self.notify_link_down(at, peer)?;
         }
         Ok(())
     }
 
-    pub(super) fn deliver_frame(&mut self) -> Result<(), Flaw> {
-        let busy: Vec<_> = self.network.busy().collect();
-        if busy.is_empty() {
+    pub(super) fn deliver_frame(&mut self) -> Result<(), Failure> {
+        let deliverable: Vec<_> = self.network.deliverable().collect();
+        if deliverable.is_empty() {
             return Ok(());
         }
-        let (to, peer) = self.random.pick(&busy);
-        let copied = !self.healed && self.profile.late_per_mille > 0 && self.random.percent(10);
+        let (to, peer) = self.random.pick(&deliverable);
+        let copied = !self.is_healed && self.profile.late_per_mille > 0 && self.random.chance(10);
         let Some((frame, empty)) = self.network.receive(to, peer, copied) else {
             return Ok(());
         };
@@ -252,15 +252,15 @@ impl World<'_> {
         Ok(())
     }
 
-    pub(super) fn deliver_gossip(&mut self) -> Result<(), Flaw> {
-        let duplicate = !self.healed && self.random.percent(self.profile.duplicate_percent);
-        let Some(message) = self.network.overhear(&mut self.random, duplicate) else {
+    pub(super) fn deliver_gossip(&mut self) -> Result<(), Failure> {
+        let duplicate = !self.is_healed && self.random.chance(self.profile.duplicate_percent);
+        let Some(message) = self.network.take_gossip(&mut self.random, duplicate) else {
             return Ok(());
         };
-        self.tally.gossip_duplicated += u64::from(duplicate);
-        if !self.healed && self.random.percent(self.profile.loss_percent) {
-            self.tally.gossip_lost += 1;
-            say!(
+        self.stats.gossip_duplicated += u64::from(duplicate);
+        if !self.is_healed && self.random.chance(self.profile.loss_percent) {
+            self.stats.gossip_lost += 1;
+            trace!(
                 self,
                 Some(message.to),
                 "never receives {} from {}",
@@ -269,109 +269,110 @@ impl World<'_> {
             );
             return Ok(());
         }
-        self.hear(message)
+        self.receive_gossip(message)
     }
 
-    fn deliver_late(&mut self) -> Result<(), Flaw> {
+    fn deliver_late(&mut self) -> Result<(), Failure> {
         match self.network.late(&mut self.random) {
             Some(Late::Frame(peer, InFlight { to, bytes, .. })) => {
-                self.tally.late_frames += 1;
-                say!(self, Some(to), "is sent a frame of an earlier link");
+                self.stats.late_frames += 1;
+                trace!(self, Some(to), "is sent a frame of an earlier link");
                 self.receive(to, peer, bytes)
             }
             Some(Late::Gossip(message)) => {
-                self.tally.late_gossip += 1;
-                self.hear(message)
+                self.stats.late_gossip += 1;
+                self.receive_gossip(message)
             }
             None => Ok(()),
         }
     }
 
-    fn pass_time(&mut self) -> Result<(), Flaw> {
+    fn advance_time(&mut self) -> Result<(), Failure> {
         self.now.0 += self.random.pick(&[1, 1, 50, 50, 400, 400, 2_000, 2_000, 40_000]);
         self.tick().map(|_| ())
     }
 
-    fn set_clock(&mut self, at: usize) -> Result<(), Flaw> {
+    fn set_clock(&mut self, at: usize) -> Result<(), Failure> {
         let millis = self.nodes[at].clock.set(&mut self.random);
-        say!(self, Some(at), "has its clock set {millis} ms off the true time");
-        self.tally.clock_jumps += 1;
+        trace!(self, Some(at), "has its clock set {millis} ms off the true time");
+        self.stats.clock_jumps += 1;
         Ok(())
     }
 
     /// Implements the bug [`Mutation::DotEvicted`]. The oracle notices it at the next input.
-    fn evict(&mut self, at: usize) -> Result<(), Flaw> {
+    fn evict(&mut self, at: usize) -> Result<(), Failure> {
         let dot = self.nodes[at].replica.live_dots().next();
         if let Some(dot) = dot {
-            say!(self, Some(at), "evicts {dot:?}");
-            self.nodes[at].replica.forget(&dot);
+            trace!(self, Some(at), "evicts {dot:?}");
+            self.nodes[at].replica.drop_entry(&dot);
         }
         Ok(())
     }
 
     /// Crashes the process. The transaction on its way to the disk may reach it although its
     /// completion was never reported.
-    fn crash(&mut self, at: usize) -> Result<(), Flaw> {
-        let kept = self.random.percent(50);
+    fn crash(&mut self, at: usize) -> Result<(), Failure> {
+        let is_committed = self.random.chance(50);
         let disk = &self.nodes[at].disk;
-        match (disk.is_writing(), kept) {
-            (true, true) => self.tally.crashes_torn += 1,
-            (true, false) => self.tally.crashes_with_loss += 1,
-            (false, _) if disk.is_waiting() => self.tally.crashes_with_loss += 1,
-            (false, _) => self.tally.crashes_clean += 1,
+        match (disk.is_writing(), is_committed) {
+            (true, true) => self.stats.crashes_torn += 1,
+            (true, false) => self.stats.crashes_with_loss += 1,
+            (false, _) if disk.has_pending() => self.stats.crashes_with_loss += 1,
+            (false, _) => self.stats.crashes_clean += 1,
         }
-        let fate = if kept { "kept" } else { "lost" };
-        say!(self, Some(at), "crashes; the transaction under way is {fate}");
-        self.nodes[at].disk.crash(kept);
+        let outcome = if is_committed { "kept" } else { "lost" };
+        trace!(self, Some(at), "crashes; the transaction under way is {outcome}");
+        self.nodes[at].disk.crash(is_committed);
         self.reopen(at)?;
-        self.call_again(at)
+        self.retry_requests(at)
     }
 
     /// Closes the store with everything durable. Another process continues as the same author.
-    pub(super) fn hand_over(&mut self, at: usize) -> Result<(), Flaw> {
-        while self.nodes[at].disk.is_waiting() {
+    pub(super) fn hand_over(&mut self, at: usize) -> Result<(), Failure> {
+        while self.nodes[at].disk.has_pending() {
             self.flush(at)?;
         }
         let replica = &self.nodes[at].replica;
         // A command that waits for a merge is not executed. Its client retries it.
         let last = replica.last_event().filter(|_| replica.is_durable());
-        say!(self, Some(at), "hands over to another process");
-        self.tally.hand_overs += 1;
+        trace!(self, Some(at), "hands over to another process");
+        self.stats.handovers += 1;
         self.reopen(at)?;
         if let Some(last) = last
             && !self.nodes[at].replica.resume_after(last)
         {
             return Err(format!("replica {at} cannot go on from {last:?}").into());
         }
-        self.call_again(at)
+        self.retry_requests(at)
     }
 
     /// Fences a process that is alive but was considered dead: another process takes over its disk.
-    fn take_over(&mut self, at: usize) -> Result<(), Flaw> {
-        say!(self, Some(at), "has its disk taken over");
-        let arrives = self.random.percent(50);
+    fn take_over(&mut self, at: usize) -> Result<(), Failure> {
+        trace!(self, Some(at), "has its disk taken over");
+        let is_committed = self.random.chance(50);
         let node = &mut self.nodes[at];
-        let refused = node.disk.seize(node.replica.store(), arrives);
-        self.tally.take_overs += 1;
-        self.tally.writes_refused += u64::from(refused.map_err(|flaw| flaw.of(at))?);
+        let refused = node.disk.fence(node.replica.store(), is_committed);
+        self.stats.takeovers += 1;
+        self.stats.writes_refused += u64::from(refused.map_err(|failure| failure.at_replica(at))?);
         self.reopen(at)?;
-        self.call_again(at)
+        self.retry_requests(at)
     }
 
     /// Retries the requests that the replica had not answered, and checks that no answered request
     /// was lost.
-    fn call_again(&mut self, at: usize) -> Result<(), Flaw> {
+    fn retry_requests(&mut self, at: usize) -> Result<(), Failure> {
         let node = &self.nodes[at];
-        let lost = |call: &&RequestId| !self.oracle.is_carried_out(call, node.replica.vector());
-        if self.is_judged()
-            && let Some(call) = node.client.done.iter().find(lost)
+        let lost = |request: &&RequestId| !self.oracle.is_executed(request, node.replica.vector());
+        if self.is_predictable()
+            && let Some(request) = node.client.executed.iter().find(lost)
         {
-            return Err(format!("replica {at} has lost the answered request {call:?}").into());
+            return Err(format!("replica {at} has lost the answered request {request:?}").into());
         }
-        for input in node.client.again() {
-            if let Input::Call { call, .. } = &input {
-                self.tally.calls_repeated += 1;
-                self.tally.calls_known += u64::from(self.nodes[at].replica.store().calls().contains(call));
+        for input in node.client.retries() {
+            if let Input::Request { request, .. } = &input {
+                self.stats.requests_retried += 1;
+                self.stats.requests_deduplicated +=
+                    u64::from(self.nodes[at].replica.store().idempotency_log().contains(request));
             }
             self.feed(at, input)?;
         }
@@ -379,21 +380,21 @@ impl World<'_> {
     }
 
     /// Restores an old image of the disk.
-    fn restore_backup(&mut self, at: usize) -> Result<(), Flaw> {
+    fn restore_backup(&mut self, at: usize) -> Result<(), Failure> {
         let transactions = self.random.below(self.nodes[at].disk.len() + 1);
-        say!(self, Some(at), "has an image of {transactions} transactions restored");
-        self.tally.restores += 1;
+        trace!(self, Some(at), "has an image of {transactions} transactions restored");
+        self.stats.restores += 1;
         let image = self.nodes[at].disk.image(transactions);
         self.replace_disk(at, image)
     }
 
     /// Copies a profile onto another machine.
-    fn clone_profile(&mut self, from: usize, to: usize) -> Result<(), Flaw> {
+    fn clone_profile(&mut self, from: usize, to: usize) -> Result<(), Failure> {
         if from == to {
             return Ok(());
         }
-        say!(self, Some(to), "is replaced by a copy of {from}");
-        self.tally.clones += 1;
+        trace!(self, Some(to), "is replaced by a copy of {from}");
+        self.stats.clones += 1;
         let disk = &self.nodes[from].disk;
         let image = disk.image(disk.len());
         self.replace_disk(to, image)?;
@@ -404,39 +405,39 @@ impl World<'_> {
         Ok(())
     }
 
-    fn replace_disk(&mut self, at: usize, disk: Disk) -> Result<(), Flaw> {
+    fn replace_disk(&mut self, at: usize, disk: Disk) -> Result<(), Failure> {
         self.nodes[at].disk = disk;
-        self.nodes[at].client.forget();
+        self.nodes[at].client.clear();
         self.reopen(at)
     }
 
     /// Opens a replica again from its disk. Its peers notice the lost links.
-    fn reopen(&mut self, at: usize) -> Result<(), Flaw> {
+    fn reopen(&mut self, at: usize) -> Result<(), Failure> {
         for (peer, other) in self.network.links_of(at) {
-            self.network.give_up(at, peer);
-            self.tally.sessions_cut += u64::from(self.nodes[at].receiving.remove(&peer));
-            self.lose(other, peer)?;
+            self.network.disconnect(at, peer);
+            self.stats.sessions_cut += u64::from(self.nodes[at].receiving.remove(&peer));
+            self.notify_link_down(other, peer)?;
         }
         let config = self.profile.config(self.random.bytes());
         let node = &mut self.nodes[at];
         node.clock.reopen();
         let author = node.replica.author();
         let opened = node.disk.open(config, node.clock.read(self.now), self.profile.disk);
-        let mut replica = opened.map_err(|flaw| flaw.of(at))?;
+        let mut replica = opened.map_err(|failure| failure.at_replica(at))?;
         if self.profile.is(Mutation::AuthorResumed) {
             replica.resume_author(author);
         }
         node.reopen(replica);
-        say!(self, Some(at), "opens with {}", self.state(at));
-        self.judge(at)?;
-        match self.nodes[at].tab {
-            Some(_) => self.say_present(at),
+        trace!(self, Some(at), "opens with {}", self.describe_state(at));
+        self.check(at)?;
+        match self.nodes[at].presence {
+            Some(_) => self.feed_presence(at),
             None => Ok(()),
         }
     }
 
     /// The hostile member sends unsolicited messages.
-    fn mislead(&mut self) {
+    fn attack(&mut self) {
         let at = self.nodes.len() - 1;
         let links = self.network.links_of(at);
         let moment = Moment {
@@ -444,30 +445,30 @@ impl World<'_> {
             replica: at,
         };
         if let Some(hostile) = &mut self.hostile {
-            let acts = hostile.act(&links, moment, &mut self.random, &mut self.oracle);
-            self.act(at, acts);
+            let actions = hostile.act(&links, moment, &mut self.random, &mut self.oracle);
+            self.perform(at, actions);
         }
     }
 }
 
 /// Returns the presence id of the tab at a replica.
-pub(super) fn tab(at: usize) -> PresenceId {
+pub(super) fn presence_id(at: usize) -> PresenceId {
     PresenceId(at as u64)
 }
 
 /// Describes a command.
-fn told(command: &Command) -> String {
+fn describe(command: &Command) -> String {
     let Command::Transact(writes) = command else {
         return "clear".to_owned();
     };
     let words = writes.iter().map(|write| match write {
         Write::Put { key, value, context } => {
-            let seen = context.as_ref().map_or("", |_| " with a stale context");
-            format!("put {key:?} ({} bytes){seen}", value.len())
+            let suffix = context.as_ref().map_or("", |_| " with a stale context");
+            format!("put {key:?} ({} bytes){suffix}", value.len())
         }
         Write::Delete { key, context } => {
-            let seen = context.as_ref().map_or("", |_| " with a stale context");
-            format!("delete {key:?}{seen}")
+            let suffix = context.as_ref().map_or("", |_| " with a stale context");
+            format!("delete {key:?}{suffix}")
         }
         Write::Add { key, amount } => format!("add {amount} to {key:?}"),
     });

@@ -9,11 +9,11 @@ macro_rules! counts {
     ($($(#[$doc:meta])* $name:ident),* $(,)?) => {
         /// How often each thing happened.
         #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-        pub struct Tally {
+        pub struct Stats {
             $($(#[$doc])* pub $name: u64,)*
         }
 
-        impl Tally {
+        impl Stats {
             /// Adds the counts of another run.
             pub fn add(&mut self, other: &Self) {
                 $(self.$name += other.$name;)*
@@ -42,11 +42,11 @@ counts! {
     /// Additions to a counter with subtotals of several authors.
     additions_shared,
     /// Commands sent as requests, which are retried if the replica crashes before it answers.
-    calls,
+    requests,
     /// Requests that were retried.
-    calls_repeated,
+    requests_retried,
     /// Retried requests that had been executed already.
-    calls_known,
+    requests_deduplicated,
     /// Writes with a context that was read earlier.
     stale_contexts,
     /// Values too large to travel inside their event.
@@ -55,11 +55,11 @@ counts! {
     siblings,
     /// Siblings that a put without a context kept, because plain reads had never shown them to its
     /// writer.
-    siblings_left,
+    siblings_kept,
     /// Merge events that dropped siblings of a key with too many.
     siblings_dropped,
     /// Writes by isolated replicas while a hostile member made false claims about them.
-    written_apart,
+    isolated_writes,
     /// Changes of presence by tabs.
     presences,
     /// Sessions opened.
@@ -69,13 +69,13 @@ counts! {
     /// Sessions interrupted by a cut link.
     sessions_cut,
     /// Sessions that timed out because nothing arrived.
-    sessions_silent,
+    sessions_timed_out,
     /// LEAVES frames, sent in sessions that could not describe every event.
     leaves,
     /// Descents through the live dots, used where LEAVES would be long.
     descents,
     /// Version vectors that a HELLO omitted and a descent found.
-    vectors_asked,
+    vector_descents,
     /// HAVE frames, with which a session resumes from the stage of an interrupted one.
     resumptions,
     /// BODY frames.
@@ -101,7 +101,7 @@ counts! {
     /// Links cut with only one end notified.
     cuts_unnoticed,
     /// Directions closed.
-    directions_closed,
+    directions_blocked,
     /// Partitions of the network.
     partitions,
     /// Crashes that lost unflushed writes.
@@ -111,9 +111,9 @@ counts! {
     /// Crashes with no write outstanding.
     crashes_clean,
     /// Stores handed over to another process.
-    hand_overs,
+    handovers,
     /// Disks taken over from a process that was still writing.
-    take_overs,
+    takeovers,
     /// Writes of such a process that fencing refused.
     writes_refused,
     /// Old disk images restored.
@@ -121,7 +121,7 @@ counts! {
     /// Profiles copied.
     clones,
     /// Replicas that were frozen while the others synchronised.
-    sleepers,
+    frozen_replicas,
     /// Clock jumps.
     clock_jumps,
     /// Runs with a hostile member that tells lies the engine withstands.
@@ -140,7 +140,7 @@ counts! {
     hostile_refused,
 }
 
-impl fmt::Display for Tally {
+impl fmt::Display for Stats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (at, (name, count)) in self.counts().enumerate() {
             let separator = if at == 0 { "" } else { ", " };

@@ -17,11 +17,11 @@ pub struct Line<'a> {
     /// The index of the replica concerned, or `None` if the line concerns the network.
     pub replica: Option<usize>,
     /// The description.
-    pub what: &'a str,
+    pub text: &'a str,
 }
 
 /// A callback that receives the lines of a trace.
-pub type Watch<'a> = &'a mut dyn FnMut(&Line<'_>);
+pub type Tracer<'a> = &'a mut dyn FnMut(&Line<'_>);
 
 /// Returns the kind of a frame, by its name in PROTOCOL.md.
 pub(super) fn kind(frame: &[u8]) -> &'static str {

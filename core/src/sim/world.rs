@@ -7,7 +7,7 @@ use alloc::{
 };
 
 use super::{
-    Hostility, Profile, Tally,
+    Hostility, Profile, Stats,
     client::Client,
     disk::Disk,
     hostile::Hostile,
@@ -15,12 +15,12 @@ use super::{
     node::{Node, WallClock},
     oracle::Oracle,
     random::Random,
-    watch::{Line, Watch},
+    watch::{Line, Tracer},
 };
 use crate::{id::Peer, replica::Replica, time::Timestamp};
 
 /// The start time of the simulated clock, in every run.
-const BEGIN: Timestamp = Timestamp(1_700_000_000_000);
+const START: Timestamp = Timestamp(1_700_000_000_000);
 
 /// The state of a run: the replicas, the network between them, and the oracle.
 pub(super) struct World<'w> {
@@ -33,87 +33,87 @@ pub(super) struct World<'w> {
     pub(super) oracle: Oracle,
     /// The hostile member, which intercepts the traffic of the last replica.
     pub(super) hostile: Option<Hostile>,
-    pub(super) tally: Tally,
-    pub(super) healed: bool,
+    pub(super) stats: Stats,
+    pub(super) is_healed: bool,
     /// The time from which disks no longer fail to read.
-    pub(super) disks_work_at: Timestamp,
-    pub(super) trace: blake3::Hasher,
-    pub(super) watch: Option<Watch<'w>>,
+    pub(super) disks_recover_at: Timestamp,
+    pub(super) trace_hash: blake3::Hasher,
+    pub(super) tracer: Option<Tracer<'w>>,
 }
 
-/// Reports a line to the watcher. Without a watcher, the line is not formatted.
-macro_rules! say {
+/// Reports a line to the tracer. Without a tracer, the line is not formatted.
+macro_rules! trace {
     ($world:expr, $replica:expr, $($line:tt)*) => {
-        if $world.watch.is_some() {
+        if $world.tracer.is_some() {
             let line = format!($($line)*);
-            $world.say($replica, &line);
+            $world.trace($replica, &line);
         }
     };
 }
 
-pub(super) use say;
+pub(super) use trace;
 
 impl<'w> World<'w> {
-    pub(super) fn new(profile: Profile, mut random: Random, watch: Option<Watch<'w>>) -> Self {
+    pub(super) fn new(profile: Profile, mut random: Random, tracer: Option<Tracer<'w>>) -> Self {
         let nodes = (0..profile.replicas).map(|_| {
             let clock = WallClock::draw(&mut random);
-            let replica = Replica::new(profile.config(random.bytes()), clock.read(BEGIN));
+            let replica = Replica::new(profile.config(random.bytes()), clock.read(START));
             Node::new(replica, clock, Disk::new(profile.disk), Client::new(&mut random))
         });
         let nodes = nodes.collect();
         let hostile = Hostile::new(&profile, &mut random);
-        let mut tally = Tally::default();
+        let mut stats = Stats::default();
         match profile.hostility {
-            Some(Hostility::Liar) => tally.liars += 1,
-            Some(Hostility::Forger) => tally.forgers += 1,
-            Some(Hostility::Equivocator) => tally.equivocators += 1,
-            Some(Hostility::Claimant) => tally.claimants += 1,
+            Some(Hostility::Liar) => stats.liars += 1,
+            Some(Hostility::Forger) => stats.forgers += 1,
+            Some(Hostility::Equivocator) => stats.equivocators += 1,
+            Some(Hostility::Claimant) => stats.claimants += 1,
             Some(Hostility::One(_)) | None => {}
         }
         Self {
             profile,
             random,
-            now: BEGIN,
+            now: START,
             step: 0,
             nodes,
             network: Network::default(),
-            oracle: Oracle::new(watch.is_some()),
+            oracle: Oracle::new(tracer.is_some()),
             hostile,
-            tally,
-            healed: false,
-            disks_work_at: Timestamp(u64::MAX),
-            trace: blake3::Hasher::new(),
-            watch,
+            stats,
+            is_healed: false,
+            disks_recover_at: Timestamp(u64::MAX),
+            trace_hash: blake3::Hasher::new(),
+            tracer,
         }
     }
 
-    pub(super) fn say(&mut self, replica: Option<usize>, what: &str) {
-        if let Some(watch) = &mut self.watch {
-            watch(&Line {
+    pub(super) fn trace(&mut self, replica: Option<usize>, text: &str) {
+        if let Some(tracer) = &mut self.tracer {
+            tracer(&Line {
                 step: self.step,
-                millis: self.now.0 - BEGIN.0,
+                millis: self.now.0 - START.0,
                 replica,
-                what,
+                text,
             });
         }
     }
 
     /// Describes a link and the replica at its other end.
-    pub(super) fn name(&self, at: usize, peer: Peer) -> String {
+    pub(super) fn describe_link(&self, at: usize, peer: Peer) -> String {
         let other = self.network.other_end(at, peer);
         let other = other.map_or("an unknown replica".into(), |other| other.to_string());
         format!("{other} (link {})", peer.0)
     }
 
     /// Describes the state of a replica.
-    pub(super) fn state(&self, at: usize) -> String {
+    pub(super) fn describe_state(&self, at: usize) -> String {
         let replica = &self.nodes[at].replica;
         format!("{:?}, {} live", replica.digest(), replica.live_dots().count())
     }
 
     /// Returns whether the oracle can predict what replicas show. It cannot where a forged event
     /// means different things to different replicas.
-    pub(super) fn is_judged(&self) -> bool {
+    pub(super) fn is_predictable(&self) -> bool {
         !matches!(
             self.profile.hostility,
             Some(Hostility::Forger | Hostility::Equivocator | Hostility::Claimant)

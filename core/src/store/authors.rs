@@ -29,7 +29,7 @@ impl Authors {
             .copied()
     }
 
-    pub(super) fn number_or_add(&mut self, id: AuthorId) -> AuthorNumber {
+    pub(super) fn intern(&mut self, id: AuthorId) -> AuthorNumber {
         if let Some(number) = self.number(&id) {
             return number;
         }
@@ -41,13 +41,13 @@ impl Authors {
         number
     }
 
-    pub(super) fn dot(&self, compact: Compact) -> Dot {
+    pub(super) fn dot(&self, compact: CompactDot) -> Dot {
         Dot::new(self.id(compact.author), compact.n)
     }
 
-    pub(super) fn compact(&mut self, dot: &Dot) -> Compact {
-        Compact {
-            author: self.number_or_add(dot.author),
+    pub(super) fn compact(&mut self, dot: &Dot) -> CompactDot {
+        CompactDot {
+            author: self.intern(dot.author),
             n: dot.n,
         }
     }
@@ -55,7 +55,7 @@ impl Authors {
 
 /// A dot with the author's number in place of the author's id.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) struct Compact {
+pub(super) struct CompactDot {
     pub(super) author: AuthorNumber,
     pub(super) n: u64,
 }

@@ -22,7 +22,7 @@ pub struct Batch {
     /// Entries that are dead after the step. Each leaves a record of what its event had removed.
     pub removed: Vec<Removed>,
     /// Live entries whose missing values have arrived. The disk has to write them again.
-    pub healed: Vec<Entry>,
+    pub restored: Vec<Entry>,
     /// Records of dead events that were never live on this replica.
     pub records: Vec<(Dot, Dots)>,
     /// The counts of the version vector that rose.
@@ -34,7 +34,7 @@ pub struct Batch {
     /// The authors under which this replica writes, if their [`Delivery`] changed.
     pub own_authors: Vec<(AuthorId, Delivery)>,
     /// The request of another tab that this batch executes, if it may be retried.
-    pub call: Option<RequestId>,
+    pub request: Option<RequestId>,
     /// The size of the store after the step.
     pub totals: Totals,
 }
@@ -49,16 +49,16 @@ pub struct Totals {
 }
 
 impl Totals {
-    /// Adds a key that reads as `body`.
-    pub(super) fn add(&mut self, key: &Key, body: &StoredValue) {
+    /// Adds a key that reads as `value`.
+    pub(super) fn add(&mut self, key: &Key, value: &StoredValue) {
         self.keys += 1;
-        self.bytes += (key.len() + body.len()) as u64;
+        self.bytes += (key.len() + value.len()) as u64;
     }
 
-    /// Subtracts a key that reads as `body`.
-    pub(super) fn take(&mut self, key: &Key, body: &StoredValue) {
+    /// Subtracts a key that reads as `value`.
+    pub(super) fn subtract(&mut self, key: &Key, value: &StoredValue) {
         self.keys -= 1;
-        self.bytes -= (key.len() + body.len()) as u64;
+        self.bytes -= (key.len() + value.len()) as u64;
     }
 }
 
@@ -69,7 +69,7 @@ impl Batch {
         // others of them can change without an event: an equivocation, for example, removes entries
         // of events that were applied before.
         self.vector.is_empty()
-            && self.healed.is_empty()
+            && self.restored.is_empty()
             && self.forks.is_empty()
             && self.removed.is_empty()
             && self.own_authors.is_empty()

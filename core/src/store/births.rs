@@ -15,38 +15,38 @@ pub struct Moment(pub u64);
 /// Records when keys get their values. It records nothing before the first call of [`Self::now`],
 /// so that loading a store costs nothing, nor does a store whose keys nobody iterates over.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Births {
+pub(super) struct KeyAges {
     now: Moment,
-    is_asked_for: cell::Cell<bool>,
+    is_enabled: cell::Cell<bool>,
     /// The keys that got their values after the first call of [`Self::now`].
-    born: OrderedMap<KeyNumber, Moment>,
+    created_at: OrderedMap<KeyNumber, Moment>,
 }
 
-impl Births {
+impl KeyAges {
     pub(super) fn now(&self) -> Moment {
-        self.is_asked_for.set(true);
+        self.is_enabled.set(true);
         self.now
     }
 
     /// Returns the moment since which a key has had a value without interruption, or the default if
     /// that was not recorded.
-    pub(super) fn of(&self, key: KeyNumber) -> Moment {
-        if self.born.is_empty() {
+    pub(super) fn created_at(&self, key: KeyNumber) -> Moment {
+        if self.created_at.is_empty() {
             return Moment::default();
         }
-        self.born.get(&key).copied().unwrap_or_default()
+        self.created_at.get(&key).copied().unwrap_or_default()
     }
 
-    /// Records that a key gets its first value with the step under way (`is_born`), or loses its
+    /// Records that a key gets its first value with the step under way (`is_created`), or loses its
     /// last.
-    pub(super) fn note(&mut self, key: KeyNumber, is_born: bool) {
-        if !self.is_asked_for.get() {
+    pub(super) fn record(&mut self, key: KeyNumber, is_created: bool) {
+        if !self.is_enabled.get() {
             return;
         }
-        if is_born {
-            self.born.insert(key, Moment(self.now.0 + 1));
+        if is_created {
+            self.created_at.insert(key, Moment(self.now.0 + 1));
         } else {
-            self.born.remove(&key);
+            self.created_at.remove(&key);
         }
     }
 

@@ -14,7 +14,7 @@ pub struct Candidate<'a> {
 impl Candidate<'_> {
     /// Returns the dot of the event that wrote the sibling.
     pub fn dot(&self) -> Dot {
-        self.store.authors.dot(self.store.cells[self.slot].dot())
+        self.store.authors.dot(self.store.slots[self.slot].dot())
     }
 
     /// Returns whether this replica wrote the sibling, in this opening or an earlier one.
@@ -24,14 +24,14 @@ impl Candidate<'_> {
 
     /// Returns whether a plain read of the key shows the sibling's value. That is so if it is the
     /// winner or equal to it, or one of the counters whose sum is shown.
-    pub fn is_shown(&self) -> bool {
+    pub fn is_winning(&self) -> bool {
         if self.slot == self.winner {
             return true;
         }
-        let (cell, winner) = (&self.store.cells[self.slot], &self.store.cells[self.winner]);
-        match (cell.kind, winner.kind) {
+        let (entry, winner) = (&self.store.slots[self.slot], &self.store.slots[self.winner]);
+        match (entry.kind, winner.kind) {
             (Kind::Counter, Kind::Counter) => true,
-            (Kind::Value, Kind::Value) => cell.body == winner.body,
+            (Kind::Value, Kind::Value) => entry.value == winner.value,
             _ => false,
         }
     }

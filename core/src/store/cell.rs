@@ -1,7 +1,7 @@
 //! A live entry as the store holds it in memory.
 
 use super::{
-    authors::{AuthorNumber, Compact},
+    authors::{AuthorNumber, CompactDot},
     removals::Removes,
 };
 use crate::{
@@ -34,7 +34,7 @@ pub(super) enum State {
 /// One sibling of a key. Takes 56 bytes, or 48 if pointers have 32 bits.
 #[derive(Clone, Debug)]
 pub(super) struct EntrySlot {
-    pub(super) body: StoredValue,
+    pub(super) value: StoredValue,
     /// What the event superseded. Kept as long as the entry is live, for the record that its
     /// removal leaves in the ring.
     pub(super) removes: Removes,
@@ -54,8 +54,8 @@ pub(super) struct EntrySlot {
 const _: () = assert!(size_of::<Option<EntrySlot>>() == 2 * size_of::<usize>() + 40);
 
 impl EntrySlot {
-    pub(super) fn dot(&self) -> Compact {
-        Compact {
+    pub(super) fn dot(&self) -> CompactDot {
+        CompactDot {
             author: self.author,
             n: self.n,
         }
@@ -64,10 +64,10 @@ impl EntrySlot {
     /// Returns whether the value has yet to arrive from a peer: it is neither in memory nor on the
     /// disk.
     pub(super) fn is_deferred(&self) -> bool {
-        !self.persisted && self.body.here().is_none()
+        !self.persisted && self.value.loaded().is_none()
     }
 
-    pub(super) fn visible(&self, after_step: bool) -> bool {
+    pub(super) fn is_visible(&self, after_step: bool) -> bool {
         match self.state {
             State::Live => true,
             State::Added => after_step,

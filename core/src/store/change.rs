@@ -18,7 +18,7 @@ pub struct Change {
     /// The key that changed.
     pub key: Key,
     /// The winner after the step, or `None` if the key was deleted.
-    pub value: Option<Winner>,
+    pub current: Option<Winner>,
     /// The winner before the step. If its value is not in memory, it can still be read from the
     /// disk for a short time.
     pub previous: Option<Winner>,

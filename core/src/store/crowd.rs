@@ -10,20 +10,20 @@ use core::ops::Bound;
 
 use super::{
     Store,
-    authors::Compact,
+    authors::CompactDot,
     cell::{EntrySlot, KeyNumber, NO_SLOT, Slot, State},
 };
 use crate::{id::Dot, ordered::OrderedMap, time::Hlc};
 
 /// An index is built when a search has taken this many steps along a chain.
-const STEPS_MAX: usize = 32;
+const LINEAR_SEARCH_MAX: usize = 32;
 
 /// The index is dropped when this few siblings are left.
-const LEFT_MAX: usize = 16;
+const DROP_THRESHOLD: usize = 16;
 
 /// The search index of one long chain.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Crowd {
+pub(super) struct SiblingIndex {
     by_rank: OrderedMap<(Hlc, Dot), Slot>,
     /// How many of the siblings are added or removed by the step under way.
     changed: usize,
@@ -32,12 +32,12 @@ pub(super) struct Crowd {
 impl Store {
     /// Returns the sibling before the position of the rank (`hlc`, `dot`) in a key's chain, or
     /// `None` if that is the first position.
-    pub(super) fn before(&mut self, key: KeyNumber, hlc: Hlc, dot: Compact) -> Option<Slot> {
+    pub(super) fn predecessor(&mut self, key: KeyNumber, hlc: Hlc, dot: CompactDot) -> Option<Slot> {
         let mut before = None;
         // Search a short chain without an index.
-        if !self.crowds.contains_key(&key) {
-            for slot in self.chain(key).take(STEPS_MAX) {
-                let other = &self.cells[slot];
+        if !self.sibling_indexes.contains_key(&key) {
+            for slot in self.chain(key).take(LINEAR_SEARCH_MAX) {
+                let other = &self.slots[slot];
                 let dots = || self.authors.dot(other.dot()).cmp(&self.authors.dot(dot));
                 if other.hlc.cmp(&hlc).then_with(dots).is_le() {
                     return before;
@@ -45,73 +45,76 @@ impl Store {
                 before = Some(slot);
             }
             // The chain ended within the steps above.
-            if before.is_none_or(|last| self.cells[last].next == NO_SLOT) {
+            if before.is_none_or(|last| self.slots[last].next == NO_SLOT) {
                 return before;
             }
         }
         let rank = (hlc, self.authors.dot(dot));
-        let mut above = self.crowd(key).by_rank.range((Bound::Excluded(rank), Bound::Unbounded));
+        let mut above = self
+            .sibling_index(key)
+            .by_rank
+            .range((Bound::Excluded(rank), Bound::Unbounded));
         above.next().map(|(_, slot)| *slot)
     }
 
     /// Returns whether the step under way adds or removes entries of a key.
     pub(super) fn is_touched(&mut self, key: KeyNumber) -> bool {
-        if !self.crowds.contains_key(&key) {
+        if !self.sibling_indexes.contains_key(&key) {
             let mut chain = self.chain(key);
-            let is_changed = |slot| self.cells[slot].state != State::Live;
-            if chain.by_ref().take(STEPS_MAX).any(is_changed) {
+            let is_changed = |slot| self.slots[slot].state != State::Live;
+            if chain.by_ref().take(LINEAR_SEARCH_MAX).any(is_changed) {
                 return true;
             }
             if chain.next().is_none() {
                 return false;
             }
         }
-        self.crowd(key).changed > 0
+        self.sibling_index(key).changed > 0
     }
 
     /// Adds an entry to the index of its chain, if there is one.
-    pub(super) fn join_crowd(&mut self, slot: Slot) {
-        let EntrySlot { key, hlc, state, .. } = self.cells[slot];
-        if let Some(crowd) = self.crowds.get_mut(&key) {
-            let dot = self.authors.dot(self.cells[slot].dot());
-            crowd.by_rank.insert((hlc, dot), slot);
-            crowd.changed += usize::from(state != State::Live);
+    pub(super) fn index_sibling(&mut self, slot: Slot) {
+        let EntrySlot { key, hlc, state, .. } = self.slots[slot];
+        if let Some(index) = self.sibling_indexes.get_mut(&key) {
+            let dot = self.authors.dot(self.slots[slot].dot());
+            index.by_rank.insert((hlc, dot), slot);
+            index.changed += usize::from(state != State::Live);
         }
     }
 
     /// Removes an entry from the index of its chain, if there is one, and drops an index that has
     /// become small.
-    pub(super) fn leave_crowd(&mut self, cell: &EntrySlot) {
-        if let Some(crowd) = self.crowds.get_mut(&cell.key) {
-            crowd.by_rank.remove(&(cell.hlc, self.authors.dot(cell.dot())));
-            crowd.changed -= usize::from(cell.state != State::Live);
-            if crowd.by_rank.len() <= LEFT_MAX {
-                self.crowds.remove(&cell.key);
+    pub(super) fn unindex_sibling(&mut self, entry: &EntrySlot) {
+        if let Some(index) = self.sibling_indexes.get_mut(&entry.key) {
+            index.by_rank.remove(&(entry.hlc, self.authors.dot(entry.dot())));
+            index.changed -= usize::from(entry.state != State::Live);
+            if index.by_rank.len() <= DROP_THRESHOLD {
+                self.sibling_indexes.remove(&entry.key);
             }
         }
     }
 
     /// Changes which readers see an entry.
     pub(super) fn set_state(&mut self, slot: Slot, state: State) {
-        let cell = &mut self.cells[slot];
-        let before = core::mem::replace(&mut cell.state, state);
-        if let Some(crowd) = self.crowds.get_mut(&cell.key) {
-            crowd.changed += usize::from(state != State::Live);
-            crowd.changed -= usize::from(before != State::Live);
+        let entry = &mut self.slots[slot];
+        let before = core::mem::replace(&mut entry.state, state);
+        if let Some(index) = self.sibling_indexes.get_mut(&entry.key) {
+            index.changed += usize::from(state != State::Live);
+            index.changed -= usize::from(before != State::Live);
         }
     }
 
     /// Returns the index of a chain. Builds it if there is none.
-    fn crowd(&mut self, key: KeyNumber) -> &Crowd {
-        if !self.crowds.contains_key(&key) {
-            let mut crowd = Crowd::default();
+    fn sibling_index(&mut self, key: KeyNumber) -> &SiblingIndex {
+        if !self.sibling_indexes.contains_key(&key) {
+            let mut index = SiblingIndex::default();
             for slot in self.chain(key) {
-                let cell = &self.cells[slot];
-                crowd.by_rank.insert((cell.hlc, self.authors.dot(cell.dot())), slot);
-                crowd.changed += usize::from(cell.state != State::Live);
+                let entry = &self.slots[slot];
+                index.by_rank.insert((entry.hlc, self.authors.dot(entry.dot())), slot);
+                index.changed += usize::from(entry.state != State::Live);
             }
-            self.crowds.insert(key, crowd);
+            self.sibling_indexes.insert(key, index);
         }
-        &self.crowds[&key]
+        &self.sibling_indexes[&key]
     }
 }

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use core::mem;
 
 use super::{
-    Batch, Candidate, Change, Delivery, Origin, Reading, Removed, Store, Winner,
+    Batch, Candidate, Change, Delivery, KeyView, Origin, Removed, Store, Winner,
     cell::{EntrySlot, KeyNumber, NO_SLOT, Slot, State},
 };
 use crate::{
@@ -45,14 +45,14 @@ impl<'a> Edit<'a> {
     /// never copies what it has collected.
     pub fn reserve(&mut self, entries: usize, removed: usize, records: usize) {
         let Batch {
-            entries: put,
-            removed: taken_out,
-            records: kept,
+            entries: added_entries,
+            removed: removed_entries,
+            records: dead_records,
             ..
         } = &mut self.store.step.batch;
-        put.reserve_exact(entries);
-        taken_out.reserve_exact(removed);
-        kept.reserve_exact(records);
+        added_entries.reserve_exact(entries);
+        removed_entries.reserve_exact(removed);
+        dead_records.reserve_exact(records);
     }
 
     /// Adds a live entry. Does nothing if the event was applied before, or if the step has an entry
@@ -68,7 +68,7 @@ impl<'a> Edit<'a> {
     /// Removes the entry with this dot, if it is live.
     pub fn remove(&mut self, dot: &Dot) {
         if let Some(slot) = self.store.slot(dot) {
-            self.take_out(slot);
+            self.remove_slot(slot);
         }
     }
 
@@ -82,7 +82,7 @@ impl<'a> Edit<'a> {
         supersedes: impl FnMut(&Candidate<'_>) -> bool,
     ) -> &Entry {
         let number = self.store.keys.find_or_add(&key);
-        let removes = self.take_out_some(number, supersedes);
+        let removes = self.remove_siblings(number, supersedes);
         let entry = Entry {
             dot,
             key,
@@ -99,40 +99,40 @@ impl<'a> Edit<'a> {
     /// the event that removes them.
     pub fn supersede(&mut self, key: &str, supersedes: impl FnMut(&Candidate<'_>) -> bool) -> Dots {
         let key = self.store.keys.find(key);
-        key.map_or_else(Dots::default, |key| self.take_out_some(key, supersedes))
+        key.map_or_else(Dots::default, |key| self.remove_siblings(key, supersedes))
     }
 
     /// Adds the record of a dead event that was never live on this replica: the dots that it had
     /// removed.
     pub fn record(&mut self, dot: Dot, removes: Dots) {
-        self.store.remember(&dot, &removes);
+        self.store.push_record(&dot, &removes);
         self.store.step.batch.records.push((dot, removes));
     }
 
     /// Puts back the missing value of a live entry, if the value has the expected hash. If the key
     /// shows this value, subscribers are notified as if it had changed.
-    pub fn heal(&mut self, dot: &Dot, value: Value) {
-        let Some((healed, absent)) = self.store.restore_value(dot, value) else {
+    pub fn restore_value(&mut self, dot: &Dot, value: Value) {
+        let Some((restored, evicted)) = self.store.restore_value(dot, value) else {
             return;
         };
         let store = &mut *self.store;
-        if let Some(key) = store.keys.find(&healed.key) {
-            let (Reading { shown, siblings, .. }, _) = store.reading(key, false);
-            if let Some(shown) = shown.filter(|shown| shown.dot == *dot) {
+        if let Some(key) = store.keys.find(&restored.key) {
+            let (KeyView { winner, siblings, .. }, _) = store.key_view(key, false);
+            if let Some(winner) = winner.filter(|winner| winner.dot == *dot) {
                 store.step.changes.push(Change {
-                    key: healed.key.clone(),
+                    key: restored.key.clone(),
                     previous: Some(Winner {
                         dot: *dot,
-                        time: shown.time,
-                        body: absent,
+                        time: winner.time,
+                        value: evicted,
                     }),
-                    value: Some(shown),
+                    current: Some(winner),
                     siblings,
                     origin: Origin::Remote,
                 });
             }
         }
-        store.step.batch.healed.push(healed);
+        store.step.batch.restored.push(restored);
     }
 
     /// Raises the author's count in the version vector to `n` with the step.
@@ -175,23 +175,23 @@ impl<'a> Edit<'a> {
 
     /// Ends a transaction that this replica wrote. It depends on everything that was visible
     /// before, so it becomes the only tip of the frontier.
-    pub fn conclude(&mut self, last: Tip) {
+    pub fn finish_local_txn(&mut self, last: Tip) {
         self.advance(last.dot.author, last.dot.n);
         self.store.step.frontier = Some(Frontier::at(last));
     }
 
     /// Records an equivocation, unless one by the same author is known or there are [`FORKS_MAX`]
     /// already.
-    pub fn fork(&mut self, fork: Equivocation) {
-        let (known, noted) = (&self.store.forks, &mut self.store.step.batch.forks);
-        let is_known = |noted: &[Equivocation]| noted.iter().any(|other| other.dot.author == fork.dot.author);
-        if known.len() + noted.len() < FORKS_MAX && !known.contains_key(&fork.dot.author) && !is_known(noted) {
-            noted.push(fork);
+    pub fn record_fork(&mut self, fork: Equivocation) {
+        let (known, added) = (&self.store.forks, &mut self.store.step.batch.forks);
+        let is_known = |added: &[Equivocation]| added.iter().any(|other| other.dot.author == fork.dot.author);
+        if known.len() + added.len() < FORKS_MAX && !known.contains_key(&fork.dot.author) && !is_known(added) {
+            added.push(fork);
         }
     }
 
     /// Records that this replica writes as `author`, and how far the author's events have come.
-    pub fn own_author(&mut self, author: AuthorId, delivery: Delivery) {
+    pub fn set_delivery(&mut self, author: AuthorId, delivery: Delivery) {
         self.store.step.batch.own_authors.push((author, delivery));
     }
 
@@ -203,7 +203,7 @@ impl<'a> Edit<'a> {
         if store.vector == *vector {
             // Both have applied the same events. Their frontiers differ only if a member lied, and
             // then both keep all tips (PROTOCOL.md, "Forks").
-            merged.unite(frontier);
+            merged.union_with(frontier);
         } else {
             // For the frontier of a union see PROTOCOL.md, "Why this is right".
             merged.merge(&store.vector, frontier, vector);
@@ -216,44 +216,44 @@ impl<'a> Edit<'a> {
     /// may be added to the step after the first call.
     pub fn compare(&mut self, origin: Origin, budget: &mut Budget) -> bool {
         let store = &mut *self.store;
-        let (from, all) = (store.step.compared, store.step.touched.len());
+        let (from, count) = (store.step.compared, store.step.touched.len());
         if from == 0 {
-            store.step.changes.reserve_exact(all);
+            store.step.changes.reserve_exact(count);
         }
-        let to = all.min(from.saturating_add(budget.left()));
+        let to = count.min(from.saturating_add(budget.remaining()));
         for at in from..to {
             let Some(&key) = store.step.touched.get(at) else { break };
-            let (before, _) = store.reading(key, false);
-            let (after, sum) = store.reading(key, true);
+            let (before, _) = store.key_view(key, false);
+            let (after, sum) = store.key_view(key, true);
             if store.is_crowded(key) {
                 store.crowded.push(store.keys.get(key).text.clone());
             }
             if sum.is_some() || store.sums.contains_key(&key) {
                 store.step.sums.insert(key, sum);
             }
-            if before.shown.is_some() != after.shown.is_some() {
-                store.births.note(key, after.shown.is_some());
+            if before.winner.is_some() != after.winner.is_some() {
+                store.key_ages.record(key, after.winner.is_some());
             }
-            if !before.is_as(&after) {
+            if !before.looks_same(&after) {
                 let key = store.keys.get(key).text.clone();
-                if let Some(shown) = &after.shown {
-                    store.step.gained.add(&key, &shown.body);
+                if let Some(winner) = &after.winner {
+                    store.step.totals_added.add(&key, &winner.value);
                 }
-                if let Some(shown) = &before.shown {
-                    store.step.lost.add(&key, &shown.body);
+                if let Some(winner) = &before.winner {
+                    store.step.totals_removed.add(&key, &winner.value);
                 }
                 store.step.changes.push(Change {
                     key,
-                    value: after.shown,
-                    previous: before.shown,
+                    current: after.winner,
+                    previous: before.winner,
                     siblings: after.siblings,
                     origin,
                 });
             }
         }
         store.step.compared = to;
-        budget.take(to - from);
-        to == all
+        budget.spend(to - from);
+        to == count
     }
 
     /// Makes the whole step visible at once. Returns the batch that storage has to write, and the
@@ -262,11 +262,11 @@ impl<'a> Edit<'a> {
     pub fn publish(&mut self) -> (Batch, Vec<Change>) {
         let store = &mut *self.store;
         let step = &mut store.step;
-        step.flipped = true;
-        store.births.advance();
+        step.is_published = true;
+        store.key_ages.advance();
         step.compared = 0;
         step.touched.clear();
-        store.vector.raise(&step.batch.vector);
+        store.vector.advance_all(&step.batch.vector);
         if let Some(frontier) = step.frontier.take() {
             store.frontier = frontier;
         }
@@ -275,8 +275,8 @@ impl<'a> Edit<'a> {
                 store
                     .authors
                     .number(&author)
-                    .and_then(|number| store.logs.get(number as usize))
-                    .is_some_and(|log| !log.is_empty())
+                    .and_then(|number| store.live_indexes.get(number as usize))
+                    .is_some_and(|index| !index.is_empty())
             };
             store.vector = store.vector.iter().filter(|(author, _)| live(*author)).collect();
         }
@@ -284,9 +284,9 @@ impl<'a> Edit<'a> {
         store.forks.extend(forks);
         store.own_authors.extend(step.batch.own_authors.iter().copied());
         step.batch.frontier = store.frontier.clone();
-        let (gained, lost) = (mem::take(&mut step.gained), mem::take(&mut step.lost));
-        store.totals.keys = store.totals.keys + gained.keys - lost.keys;
-        store.totals.bytes = store.totals.bytes + gained.bytes - lost.bytes;
+        let (added, removed) = (mem::take(&mut step.totals_added), mem::take(&mut step.totals_removed));
+        store.totals.keys = store.totals.keys + added.keys - removed.keys;
+        store.totals.bytes = store.totals.bytes + added.bytes - removed.bytes;
         step.batch.totals = store.totals;
         (mem::take(&mut step.batch), mem::take(&mut step.changes))
     }
@@ -294,13 +294,13 @@ impl<'a> Edit<'a> {
     /// Removes the dead entries of the published step from the indexes and marks the new ones as
     /// live, up to about `budget` entries. Returns whether everything is done.
     pub fn clean(&mut self, budget: &mut Budget) -> bool {
-        while budget.take(1) {
-            if let Some(slot) = self.store.step.dying.pop() {
-                budget.take(REMOVAL_COST - 1);
+        while budget.spend(1) {
+            if let Some(slot) = self.store.step.removed.pop() {
+                budget.spend(REMOVAL_COST - 1);
                 self.store.remove_entry(slot);
-            } else if let Some(slot) = self.store.step.born.pop() {
+            } else if let Some(slot) = self.store.step.added.pop() {
                 // Entries that the step added and removed again are gone already.
-                if self.store.cells.get_mut(slot).is_some() {
+                if self.store.slots.get_mut(slot).is_some() {
                     self.store.set_state(slot, State::Live);
                 }
             } else if let Some((key, sum)) = self.store.step.sums.pop_first() {
@@ -309,7 +309,7 @@ impl<'a> Edit<'a> {
                     None => self.store.sums.remove(&key),
                 };
             } else if self.store.evict(budget) {
-                self.store.step.flipped = false;
+                self.store.step.is_published = false;
                 return true;
             }
         }
@@ -330,15 +330,15 @@ impl<'a> Edit<'a> {
             store.step.touched.push(key);
         }
         let slot = store.insert(key, &entry, State::Added, false);
-        store.step.born.push(slot);
+        store.step.added.push(slot);
         let entries = &mut store.step.batch.entries;
         entries.push(entry);
         &entries[entries.len() - 1]
     }
 
-    fn take_out(&mut self, slot: Slot) {
+    fn remove_slot(&mut self, slot: Slot) {
         let store = &mut *self.store;
-        let EntrySlot { state, key, .. } = store.cells[slot];
+        let EntrySlot { state, key, .. } = store.slots[slot];
         let state = match state {
             State::Live => State::Removing,
             State::Added => State::AddedThenRemoved,
@@ -348,21 +348,21 @@ impl<'a> Edit<'a> {
             store.step.touched.push(key);
         }
         store.set_state(slot, state);
-        store.step.dying.push(slot);
-        let cell = &store.cells[slot];
+        store.step.removed.push(slot);
+        let entry = &store.slots[slot];
         store.step.batch.removed.push(Removed {
-            dot: store.authors.dot(cell.dot()),
+            dot: store.authors.dot(entry.dot()),
             key: store.keys.get(key).text.clone(),
-            bytes: cell.body.len(),
+            bytes: entry.value.len(),
         });
     }
 
-    fn take_out_some(&mut self, key: KeyNumber, mut supersedes: impl FnMut(&Candidate<'_>) -> bool) -> Dots {
+    fn remove_siblings(&mut self, key: KeyNumber, mut supersedes: impl FnMut(&Candidate<'_>) -> bool) -> Dots {
         let (mut next, mut winner) = (self.store.keys.get(key).head, None);
         let superseded = core::iter::from_fn(|| {
             while next != NO_SLOT {
                 let slot = next;
-                next = self.store.cells[slot].next;
+                next = self.store.slots[slot].next;
                 if !self.store.is_visible(slot) {
                     continue;
                 }
@@ -373,7 +373,7 @@ impl<'a> Edit<'a> {
                 };
                 if supersedes(&candidate) {
                     let dot = candidate.dot();
-                    self.take_out(slot);
+                    self.remove_slot(slot);
                     return Some(dot);
                 }
             }

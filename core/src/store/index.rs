@@ -26,22 +26,22 @@ impl<const PARTS: usize> Default for Index<PARTS> {
 }
 
 impl<const PARTS: usize> Index<PARTS> {
-    /// Returns the number with this hash for which `is_it` returns `true`.
-    pub(super) fn find(&self, hash: u32, is_it: impl Fn(u32) -> bool) -> Option<u32> {
+    /// Returns the number with this hash for which `eq` returns `true`.
+    pub(super) fn find(&self, hash: u32, eq: impl Fn(u32) -> bool) -> Option<u32> {
         let part = &self.parts[hash as usize % PARTS];
-        part.find(spread(hash), |number| is_it(*number)).copied()
+        part.find(spread(hash), |number| eq(*number)).copied()
     }
 
-    /// Returns the table entry of the number with this hash for which `is_it` returns `true`. The
+    /// Returns the table entry of the number with this hash for which `eq` returns `true`. The
     /// entry is vacant if there is no such number.
     pub(super) fn entry(
         &mut self,
         hash: u32,
-        is_it: impl Fn(u32) -> bool,
+        eq: impl Fn(u32) -> bool,
         hash_of: impl Fn(u32) -> u32,
     ) -> Entry<'_, u32> {
         let part = self.part(hash);
-        part.entry(spread(hash), |number| is_it(*number), |number| spread(hash_of(*number)))
+        part.entry(spread(hash), |number| eq(*number), |number| spread(hash_of(*number)))
     }
 
     /// Adds a number that is not in the index.
@@ -81,7 +81,7 @@ mod tests {
         // Each hash belongs to two numbers.
         let hash = |number: u32| (number / 2).wrapping_mul(2_654_435_761);
         let mut index = Index::<8>::default();
-        let room = |index: &Index<8>| index.parts.iter().map(HashTable::capacity).sum::<usize>();
+        let capacity = |index: &Index<8>| index.parts.iter().map(HashTable::capacity).sum::<usize>();
         for number in 0..COUNT {
             match index.entry(hash(number), |other| other == number, hash) {
                 Entry::Occupied(_) => panic!("{number} is already in the index"),
@@ -100,10 +100,10 @@ mod tests {
                 .step_by(100)
                 .all(|number| index.find(hash(number), |other| other == number).is_some())
         );
-        assert!(room(&index) < COUNT as usize / 10, "{}", room(&index));
+        assert!(capacity(&index) < COUNT as usize / 10, "{}", capacity(&index));
         (0..COUNT)
             .step_by(100)
             .for_each(|number| index.remove(hash(number), number, hash));
-        assert_eq!(room(&index), 0);
+        assert_eq!(capacity(&index), 0);
     }
 }

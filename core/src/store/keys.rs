@@ -9,8 +9,8 @@ use hashbrown::hash_table::Entry;
 use super::{
     cell::{KeyNumber, NO_SLOT, Slot},
     index::Index,
-    order::Order,
-    pages::Pages,
+    order::KeyOrder,
+    pages::Slab,
 };
 use crate::causality::Key;
 
@@ -49,34 +49,34 @@ const INDEX_PARTS: usize = 256;
 
 #[derive(Clone, Debug)]
 pub(super) struct Keys {
-    keys: Pages<Record>,
+    keys: Slab<Record>,
     /// Seeded, so that nobody can choose keys that collide. The seed comes from the replica's, so
     /// that the same inputs give the same run.
     hasher: FixedState,
     index: Index<INDEX_PARTS>,
-    order: Order,
+    order: KeyOrder,
 }
 
 impl Keys {
     pub(super) fn new(seed: u64) -> Self {
         Self {
-            keys: Pages::default(),
+            keys: Slab::default(),
             hasher: FixedState::with_seed(seed),
             index: Index::default(),
-            order: Order::default(),
+            order: KeyOrder::default(),
         }
     }
 
     pub(super) fn find(&self, text: &str) -> Option<KeyNumber> {
-        let is_it = |key: KeyNumber| self.keys[key].text == *text;
-        self.index.find(self.short_hash(text).get(), is_it)
+        let eq = |key: KeyNumber| self.keys[key].text == *text;
+        self.index.find(self.short_hash(text).get(), eq)
     }
 
     pub(super) fn find_or_add(&mut self, text: &Key) -> KeyNumber {
         let hash = self.short_hash(text);
         let keys = &self.keys;
-        let is_it = |key: KeyNumber| keys[key].text == *text;
-        let vacant = match self.index.entry(hash.get(), is_it, |key| keys[key].hash.get()) {
+        let eq = |key: KeyNumber| keys[key].text == *text;
+        let vacant = match self.index.entry(hash.get(), eq, |key| keys[key].hash.get()) {
             Entry::Occupied(found) => return *found.get(),
             Entry::Vacant(vacant) => vacant,
         };
@@ -121,21 +121,21 @@ impl Keys {
         // The narrowest of several bounds applies: the last of the lower and the first of the upper
         // ones.
         let text = |key: KeyNumber| &self.keys[key].text;
-        let place = |bound: &Bound<&str>, is_low: bool| match *bound {
-            Bound::Included(key) => self.order.place(key, !is_low, text),
-            Bound::Excluded(key) => self.order.place(key, is_low, text),
+        let position = |bound: &Bound<&str>, is_low: bool| match *bound {
+            Bound::Included(key) => self.order.position(key, !is_low, text),
+            Bound::Excluded(key) => self.order.position(key, is_low, text),
             Bound::Unbounded => self.order.end(),
         };
         let first = low
             .iter()
             .flatten()
-            .map(|bound| place(bound, true))
+            .map(|bound| position(bound, true))
             .max()
             .unwrap_or_default();
         let end = high
             .iter()
             .flatten()
-            .map(|bound| place(bound, false))
+            .map(|bound| position(bound, false))
             .min()
             .unwrap_or_else(|| self.order.end());
         self.order.range(first, end, scan.reverse)

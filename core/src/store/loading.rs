@@ -32,43 +32,42 @@ pub enum LoadError {
     /// vector is too old, or an update of it was lost.
     NotCovered(Dot),
     /// An event is stored twice.
-    StoredBefore(Dot),
+    Duplicate(Dot),
     /// An entry is live although a stored event removes it. The removal was lost.
     NotRemoved(Dot),
 }
 
 /// A store that is being filled. Loading can be interrupted and continued.
 #[derive(Debug)]
-pub struct Loading {
+pub struct Loader {
     store: Store,
-    /// The keys that have more than one entry.
-    shared: Vec<KeyNumber>,
+    keys_with_siblings: Vec<KeyNumber>,
     /// The dots that stored events remove. None of them may be live.
     removed: Vec<Dot>,
 }
 
-impl Loading {
+impl Loader {
     /// Begins to fill an empty store.
     pub fn new(store: Store) -> Self {
         debug_assert!(store.vector.is_empty(), "a store is filled once");
         Self {
             store,
-            shared: Vec::new(),
+            keys_with_siblings: Vec::new(),
             removed: Vec::new(),
         }
     }
 
-    /// Adds a live entry. `kept` says whether its value can be read from the disk again, which is
-    /// not so if only the journal has it. `vector` is the version vector of the disk. Adding
+    /// Adds a live entry. `persisted` says whether its value can be read from the disk again, which
+    /// is not so if only the journal has it. `vector` is the version vector of the disk. Adding
     /// entries in key order is fastest.
     ///
     /// # Errors
     /// If the entry contradicts the version vector or an earlier entry.
-    pub fn entry(&mut self, entry: &Entry, kept: bool, vector: &VersionVector) -> Result<(), LoadError> {
-        self.event(&entry.dot, &entry.removes, vector)?;
+    pub fn add_entry(&mut self, entry: &Entry, persisted: bool, vector: &VersionVector) -> Result<(), LoadError> {
+        self.check_event(&entry.dot, &entry.removes, vector)?;
         let store = &mut self.store;
         if store.slot(&entry.dot).is_some() {
-            return Err(LoadError::StoredBefore(entry.dot));
+            return Err(LoadError::Duplicate(entry.dot));
         }
         let key = store.keys.find_or_add(&entry.key);
         match store.keys.get(key).head {
@@ -76,14 +75,14 @@ impl Loading {
             head => {
                 // `finish` adds the size of keys with several entries, because it depends on the
                 // winner.
-                let EntrySlot { body, next, .. } = &store.cells[head];
+                let EntrySlot { value, next, .. } = &store.slots[head];
                 if *next == NO_SLOT {
-                    store.totals.take(&entry.key, body);
+                    store.totals.subtract(&entry.key, value);
                 }
-                self.shared.push(key);
+                self.keys_with_siblings.push(key);
             }
         }
-        store.insert(key, entry, State::Live, kept);
+        store.insert(key, entry, State::Live, persisted);
         store.evict(&mut Budget::unlimited());
         Ok(())
     }
@@ -97,9 +96,9 @@ impl Loading {
     ///
     /// # Errors
     /// If the version vector of the disk does not cover the event.
-    pub fn record(&mut self, dot: &Dot, removes: &Dots, vector: &VersionVector) -> Result<(), LoadError> {
-        self.event(dot, removes, vector)?;
-        self.store.remember(dot, removes);
+    pub fn add_record(&mut self, dot: &Dot, removes: &Dots, vector: &VersionVector) -> Result<(), LoadError> {
+        self.check_event(dot, removes, vector)?;
+        self.store.push_record(dot, removes);
         Ok(())
     }
 
@@ -109,7 +108,7 @@ impl Loading {
     /// # Errors
     /// [`LoadError::NotRemoved`] if one of them is live.
     pub fn check(&mut self, budget: &mut Budget) -> Result<bool, LoadError> {
-        while budget.take(1) {
+        while budget.spend(1) {
             match self.removed.pop() {
                 Some(dot) if self.store.slot(&dot).is_some() => return Err(LoadError::NotRemoved(dot)),
                 Some(_) => {}
@@ -131,17 +130,21 @@ impl Loading {
         own_authors: OwnAuthors,
     ) -> Result<Store, LoadError> {
         debug_assert_eq!(self.removed.len(), 0, "some removed dots are not checked");
-        vector.iter().try_for_each(|(author, n)| number(&Dot::new(author, n)))?;
-        frontier.dots().try_for_each(|dot| covered(&dot, &vector))?;
+        vector
+            .iter()
+            .try_for_each(|(author, n)| check_number(&Dot::new(author, n)))?;
+        frontier.dots().try_for_each(|dot| check_covered(&dot, &vector))?;
         let Self {
-            mut store, mut shared, ..
+            mut store,
+            mut keys_with_siblings,
+            ..
         } = self;
-        ordered::sort(&mut shared);
-        shared.dedup();
-        for key in shared {
-            let (reading, sum) = store.reading(key, false);
-            if let Some(shown) = &reading.shown {
-                store.totals.add(&store.keys.get(key).text, &shown.body);
+        ordered::sort(&mut keys_with_siblings);
+        keys_with_siblings.dedup();
+        for key in keys_with_siblings {
+            let (view, sum) = store.key_view(key, false);
+            if let Some(winner) = &view.winner {
+                store.totals.add(&store.keys.get(key).text, &winner.value);
             }
             if let Some(sum) = sum {
                 store.sums.insert(key, sum);
@@ -154,11 +157,11 @@ impl Loading {
         store.frontier = frontier;
         // Own authors matter only for undelivered events and live entries. The others are dropped.
         let is_needed = |author: &AuthorId| {
-            let log = store
+            let index = store
                 .authors
                 .number(author)
-                .and_then(|number| store.logs.get(number as usize));
-            log.is_some_and(|log| !log.is_empty())
+                .and_then(|number| store.live_indexes.get(number as usize));
+            index.is_some_and(|index| !index.is_empty())
         };
         store.own_authors = own_authors
             .iter()
@@ -168,16 +171,16 @@ impl Loading {
         Ok(store)
     }
 
-    fn event(&mut self, dot: &Dot, removes: &Dots, vector: &VersionVector) -> Result<(), LoadError> {
-        covered(dot, vector)?;
-        removes.iter().try_for_each(|dot| covered(dot, vector))?;
+    fn check_event(&mut self, dot: &Dot, removes: &Dots, vector: &VersionVector) -> Result<(), LoadError> {
+        check_covered(dot, vector)?;
+        removes.iter().try_for_each(|dot| check_covered(dot, vector))?;
         self.removed.extend(removes.iter());
         Ok(())
     }
 }
 
-fn covered(dot: &Dot, vector: &VersionVector) -> Result<(), LoadError> {
-    number(dot)?;
+fn check_covered(dot: &Dot, vector: &VersionVector) -> Result<(), LoadError> {
+    check_number(dot)?;
     if vector.covers(dot) {
         Ok(())
     } else {
@@ -185,7 +188,7 @@ fn covered(dot: &Dot, vector: &VersionVector) -> Result<(), LoadError> {
     }
 }
 
-fn number(dot: &Dot) -> Result<(), LoadError> {
+fn check_number(dot: &Dot) -> Result<(), LoadError> {
     if (1..=DOT_NUMBER_MAX).contains(&dot.n) {
         Ok(())
     } else {
@@ -198,7 +201,7 @@ impl fmt::Display for LoadError {
         match self {
             Self::DotNumber(dot) => write!(f, "the event number of {dot} is out of range"),
             Self::NotCovered(dot) => write!(f, "{dot} is stored but not covered by the version vector"),
-            Self::StoredBefore(dot) => write!(f, "{dot} is stored twice"),
+            Self::Duplicate(dot) => write!(f, "{dot} is stored twice"),
             Self::NotRemoved(dot) => write!(f, "{dot} is live although a stored event removes it"),
         }
     }

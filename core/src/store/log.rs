@@ -49,14 +49,14 @@ impl LiveIndex {
     }
 
     pub(super) fn get(&self, n: u64) -> Option<u32> {
-        let (index, bit) = self.place(n)?;
+        let (index, bit) = self.locate(n)?;
         let at = self.find(index).ok()?;
         self.blocks[at].1.as_ref()?.get(bit)
     }
 
     pub(super) fn insert(&mut self, n: u64, slot: u32) {
         self.digest.take();
-        let (index, bit) = self.place(n).expect("dots are numbered from 1");
+        let (index, bit) = self.locate(n).expect("dots are numbered from 1");
         let at = self.find(index).unwrap_or_else(|at| {
             if self.blocks.capacity() == 0 {
                 // Many authors never need a second block.
@@ -76,17 +76,17 @@ impl LiveIndex {
 
     pub(super) fn remove(&mut self, n: u64) -> Option<u32> {
         self.digest.take();
-        let (index, bit) = self.place(n)?;
+        let (index, bit) = self.locate(n)?;
         let at = self.find(index).ok()?;
-        let place = &mut self.blocks[at].1;
-        let block = place.as_mut()?;
+        let entry = &mut self.blocks[at].1;
+        let block = entry.as_mut()?;
         let rank = block.live_rank(bit)?;
         let slot = block.slots.remove(rank);
         block.live[bit / 64] &= !(1 << (bit % 64));
         if block.slots.is_empty() {
-            *place = None;
+            *entry = None;
             self.len -= 1;
-            self.tidy();
+            self.compact();
         } else if block.slots.len() < block.slots.capacity() / 4 {
             block.slots.shrink_to(block.slots.len() * 2);
         }
@@ -130,8 +130,8 @@ impl LiveIndex {
             for (index, live) in self.blocks(0) {
                 let mut bytes = [0; 40];
                 bytes[..8].copy_from_slice(&index.to_le_bytes());
-                for (word, place) in live.iter().zip(bytes[8..].as_chunks_mut().0) {
-                    *place = word.to_le_bytes();
+                for (word, chunk) in live.iter().zip(bytes[8..].as_chunks_mut().0) {
+                    *chunk = word.to_le_bytes();
                 }
                 hasher.update(&bytes);
             }
@@ -142,7 +142,7 @@ impl LiveIndex {
     }
 
     /// Compacts the list of blocks when at least half of them are `None`.
-    fn tidy(&mut self) {
+    fn compact(&mut self) {
         if self.len <= self.blocks.len() / 2 {
             self.blocks.retain(|(_, block)| block.is_some());
             if self.blocks.len() < self.blocks.capacity() / 4 {
@@ -168,7 +168,7 @@ impl LiveIndex {
     }
 
     /// Returns the index of a dot's block, and the dot's bit in it.
-    fn place(&self, n: u64) -> Option<(u64, usize)> {
+    fn locate(&self, n: u64) -> Option<(u64, usize)> {
         let at = n.checked_sub(1)?;
         Some((at / self.block_dots, (at % self.block_dots) as usize))
     }
@@ -193,12 +193,12 @@ impl Block {
         {
             return self.slots.len();
         }
-        let whole: u32 = self.live[..word].iter().map(|word| word.count_ones()).sum();
-        let part = self
+        let full_words: u32 = self.live[..word].iter().map(|word| word.count_ones()).sum();
+        let partial_word = self
             .live
             .get(word)
             .map_or(0, |word| (word & ((1 << rest) - 1)).count_ones());
-        (whole + part) as usize
+        (full_words + partial_word) as usize
     }
 }
 
@@ -211,11 +211,11 @@ mod tests {
     #[test]
     fn behaves_like_a_map_from_dots_to_slots() {
         for block_dots in [4, BLOCK_DOTS_MAX] {
-            walk(LiveIndex::new(block_dots));
+            random_walk(LiveIndex::new(block_dots));
         }
     }
 
-    fn walk(mut log: LiveIndex) {
+    fn random_walk(mut index: LiveIndex) {
         let mut model = BTreeMap::new();
         // A pseudorandom walk with a fixed seed, which inserts and removes dots in three blocks.
         let mut state = 7_u64;
@@ -223,21 +223,25 @@ mod tests {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             let n = 1 + (state >> 33) % 700;
             if let Some(slot) = model.remove(&n) {
-                assert_eq!(log.remove(n), Some(slot));
-                assert_eq!(log.remove(n), None);
+                assert_eq!(index.remove(n), Some(slot));
+                assert_eq!(index.remove(n), None);
             } else {
-                log.insert(n, step);
+                index.insert(n, step);
                 model.insert(n, step);
             }
-            assert_eq!(log.get(n), model.get(&n).copied());
+            assert_eq!(index.get(n), model.get(&n).copied());
             let (after, upto) = ((state >> 20) % 701, (state >> 40) % 701);
             let expected: Vec<u32> = model
                 .iter()
                 .filter(|(n, _)| **n > after && **n <= upto)
                 .map(|(_, s)| *s)
                 .collect();
-            assert_eq!(log.range(after, upto).collect::<Vec<_>>(), expected, "{after}..{upto}");
+            assert_eq!(
+                index.range(after, upto).collect::<Vec<_>>(),
+                expected,
+                "{after}..{upto}"
+            );
         }
-        assert_eq!(log.get(0), None);
+        assert_eq!(index.get(0), None);
     }
 }

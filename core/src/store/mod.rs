@@ -43,24 +43,24 @@ use alloc::{sync::Arc, vec::Vec};
 pub use batch::{Batch, BatchId, Removed, Totals};
 pub use births::Moment;
 pub(crate) use calls::ClientWindow;
-pub use calls::{CALLERS_MAX, CALLS_WAITING_MAX, Calls, ClientId, RequestId};
+pub use calls::{CLIENTS_MAX, ClientId, IdempotencyLog, REQUEST_WINDOW, RequestId};
 pub use candidate::Candidate;
 pub use change::{Change, Origin};
 pub use edit::Edit;
 pub use keys::Scan;
-pub use loading::{LoadError, Loading};
+pub use loading::{LoadError, Loader};
 pub use log::{BLOCK_DOTS_MAX, Bitmap};
 pub use own_authors::{Delivery, OwnAuthors};
 pub use shown::Winner;
 
 use self::{
     authors::Authors,
-    births::Births,
+    births::KeyAges,
     cell::{EntrySlot, KeyNumber, NO_SLOT, Slot, State},
-    crowd::Crowd,
+    crowd::SiblingIndex,
     keys::Keys,
     log::LiveIndex,
-    pages::Pages,
+    pages::Slab,
     removals::Removals,
     resident::ValueCache,
     ring::Ring,
@@ -93,7 +93,7 @@ pub const SIBLINGS_COUNTED_MAX: usize = 1_000;
 
 /// How many bytes can be hashed in the time that it takes to add an entry. Evicting a value hashes
 /// it.
-const HASHED_AS_EVENT: usize = 2 * 1024;
+const HASHED_BYTES_PER_UNIT: usize = 2 * 1024;
 
 /// The live entries of a closed event set, indexed by dot and by key.
 #[derive(Clone, Debug)]
@@ -104,21 +104,21 @@ pub struct Store {
     forks: OrderedMap<AuthorId, Equivocation>,
     own_authors: OwnAuthors,
     /// The idempotency log: requests that were executed already and may be retried.
-    pub(crate) calls: Calls,
+    pub(crate) idempotency_log: IdempotencyLog,
     authors: Authors,
     block_dots: u64,
     /// The live dots of each author, by the author's number. Authors that never had a live event
     /// may be missing at the end.
-    logs: Vec<LiveIndex>,
-    cells: Pages<EntrySlot>,
+    live_indexes: Vec<LiveIndex>,
+    slots: Slab<EntrySlot>,
     keys: Keys,
-    births: Births,
+    key_ages: KeyAges,
     /// A key with more siblings than this is reported by [`Self::take_crowded`].
     siblings_max: usize,
     /// The keys that a step has left with more than `siblings_max` siblings.
     crowded: Vec<Key>,
     /// Search indexes for keys with long chains of siblings.
-    crowds: OrderedMap<KeyNumber, Crowd>,
+    sibling_indexes: OrderedMap<KeyNumber, SiblingIndex>,
     /// For each key whose winner is one of several counters: the sum that a plain read shows.
     sums: OrderedMap<KeyNumber, StoredValue>,
     totals: Totals,
@@ -126,11 +126,11 @@ pub struct Store {
     /// The dots that the events of the live entries removed.
     removals: Removals,
     /// The values in memory, in the order of their last use.
-    resident: ValueCache,
+    value_cache: ValueCache,
     /// How many live entries have a value that is not in memory.
     evicted_count: usize,
     /// How many of those values have yet to arrive from a peer.
-    deferred: usize,
+    deferred_count: usize,
     step: StagedChanges,
     mutated: Mutated,
 }
@@ -156,23 +156,23 @@ impl Store {
             frontier: Frontier::default(),
             forks: OrderedMap::new(),
             own_authors: OwnAuthors::default(),
-            calls: Calls::default(),
+            idempotency_log: IdempotencyLog::default(),
             authors: Authors::default(),
             block_dots: block_dots.clamp(1, BLOCK_DOTS_MAX),
-            logs: Vec::new(),
-            cells: Pages::default(),
+            live_indexes: Vec::new(),
+            slots: Slab::default(),
             keys: Keys::new(hash_seed),
-            births: Births::default(),
+            key_ages: KeyAges::default(),
             siblings_max,
             crowded: Vec::new(),
-            crowds: OrderedMap::new(),
+            sibling_indexes: OrderedMap::new(),
             sums: OrderedMap::new(),
             totals: Totals::default(),
             ring: Ring::new(ring_records),
             removals: Removals::default(),
-            resident: ValueCache::new(values),
+            value_cache: ValueCache::new(values),
             evicted_count: 0,
-            deferred: 0,
+            deferred_count: 0,
             step: StagedChanges::default(),
             mutated,
         }
@@ -204,8 +204,8 @@ impl Store {
     }
 
     /// Returns the idempotency log.
-    pub fn calls(&self) -> &Calls {
-        &self.calls
+    pub fn idempotency_log(&self) -> &IdempotencyLog {
+        &self.idempotency_log
     }
 
     /// Returns whether an event is unknown, live or removed.
@@ -246,12 +246,14 @@ impl Store {
     }
 
     /// Returns whether no step is under way.
-    pub fn is_at_rest(&self) -> bool {
+    pub fn is_idle(&self) -> bool {
         self.step.is_empty()
     }
 
     fn slot(&self, dot: &Dot) -> Option<Slot> {
-        self.logs.get(self.authors.number(&dot.author)? as usize)?.get(dot.n)
+        self.live_indexes
+            .get(self.authors.number(&dot.author)? as usize)?
+            .get(dot.n)
     }
 
     /// Returns the keys that have exceeded `siblings_max` siblings since the last call. Some may
@@ -264,13 +266,13 @@ impl Store {
     fn is_crowded(&self, key: KeyNumber) -> bool {
         // Counters are not counted: each author keeps its own. Most chains are shorter than the
         // limit, so this is fast.
-        let counts = |slot: &Slot| self.cells[*slot].visible(true) && self.cells[*slot].kind != Kind::Counter;
-        let mut siblings = self.chain(key).filter(counts);
+        let is_sibling = |slot: &Slot| self.slots[*slot].is_visible(true) && self.slots[*slot].kind != Kind::Counter;
+        let mut siblings = self.chain(key).filter(is_sibling);
         siblings.nth(self.siblings_max).is_some()
     }
 
     fn is_visible(&self, slot: Slot) -> bool {
-        self.cells[slot].visible(self.step.flipped)
+        self.slots[slot].is_visible(self.step.is_published)
     }
 
     /// Iterates over the slots of a key's entries, the greatest rank first, including those that
@@ -279,7 +281,7 @@ impl Store {
         let mut next = self.keys.get(key).head;
         core::iter::from_fn(move || {
             let slot = (next != NO_SLOT).then_some(next)?;
-            next = self.cells[slot].next;
+            next = self.slots[slot].next;
             Some(slot)
         })
     }
@@ -296,44 +298,44 @@ impl Store {
             })
     }
 
-    fn visible(&self, key: KeyNumber) -> impl Iterator<Item = EntryRef<'_>> {
+    fn visible_entries(&self, key: KeyNumber) -> impl Iterator<Item = EntryRef<'_>> {
         self.chain(key)
             .filter(|slot| self.is_visible(*slot))
             .map(|slot| self.entry(slot))
     }
 
     fn entry(&self, slot: Slot) -> EntryRef<'_> {
-        let cell = &self.cells[slot];
-        let removes = self.removals.dots(cell.dot(), cell.removes);
+        let entry = &self.slots[slot];
+        let removes = self.removals.dots(entry.dot(), entry.removes);
         EntryRef {
-            dot: self.authors.dot(cell.dot()),
-            key: &self.keys.get(cell.key).text,
-            value: &cell.body,
-            kind: cell.kind,
-            hlc: cell.hlc,
+            dot: self.authors.dot(entry.dot()),
+            key: &self.keys.get(entry.key).text,
+            value: &entry.value,
+            kind: entry.kind,
+            hlc: entry.hlc,
             removes: removes.map(|dot| self.authors.dot(dot)).collect(),
-            deferred: cell.is_deferred(),
-            persisted: cell.persisted,
+            deferred: entry.is_deferred(),
+            persisted: entry.persisted,
         }
     }
 
     /// Removes an entry from the indexes and adds the record of its event to the ring.
     fn remove_entry(&mut self, slot: Slot) {
-        let cell = self.unlink(slot);
+        let entry = self.unlink(slot);
         if !self.mutated.is(Mutation::RingOfDeletes) {
-            let removed = self.removals.dots(cell.dot(), cell.removes);
-            self.ring.push(cell.dot(), removed);
+            let removed = self.removals.dots(entry.dot(), entry.removes);
+            self.ring.push(entry.dot(), removed);
         }
-        self.removals.forget(cell.dot(), cell.removes);
+        self.removals.remove(entry.dot(), entry.removes);
     }
 
     /// Adds an entry of the given key to the indexes.
-    fn insert(&mut self, key: KeyNumber, entry: &Entry, state: State, kept: bool) -> Slot {
+    fn insert(&mut self, key: KeyNumber, entry: &Entry, state: State, persisted: bool) -> Slot {
         let dot = self.authors.compact(&entry.dot);
         let removed = entry.removes.iter().map(|dot| self.authors.compact(dot));
-        let removes = self.removals.keep(dot, removed);
+        let removes = self.removals.insert(dot, removed);
         self.link(EntrySlot {
-            body: entry.value.clone(),
+            value: entry.value.clone(),
             removes,
             hlc: entry.hlc,
             n: dot.n,
@@ -342,92 +344,93 @@ impl Store {
             next: NO_SLOT,
             state,
             kind: entry.kind,
-            persisted: kept || self.mutated.is(Mutation::BodyEvictedEarly),
+            persisted: persisted || self.mutated.is(Mutation::ValueEvictedEarly),
         })
     }
 
     /// Adds the record of an event that was never live on this replica.
-    fn remember(&mut self, dot: &Dot, removes: &Dots) {
+    fn push_record(&mut self, dot: &Dot, removes: &Dots) {
         let Self { authors, ring, .. } = self;
         let event = authors.compact(dot);
         ring.push(event, removes.iter().map(|dot| authors.compact(dot)));
     }
 
     /// Adds an entry to the indexes.
-    fn link(&mut self, mut cell: EntrySlot) -> Slot {
-        let (key, dot) = (cell.key, cell.dot());
+    fn link(&mut self, mut entry: EntrySlot) -> Slot {
+        let (key, dot) = (entry.key, entry.dot());
         // The chain is sorted by descending rank.
-        let before = self.before(key, cell.hlc, dot);
-        cell.next = before.map_or(self.keys.get(key).head, |before| self.cells[before].next);
-        self.evicted_count += usize::from(cell.body.here().is_none());
-        self.deferred += usize::from(cell.is_deferred());
-        let slot = self.cells.insert(cell);
-        self.resident.add(slot, &self.cells[slot]);
+        let before = self.predecessor(key, entry.hlc, dot);
+        entry.next = before.map_or(self.keys.get(key).head, |before| self.slots[before].next);
+        self.evicted_count += usize::from(entry.value.loaded().is_none());
+        self.deferred_count += usize::from(entry.is_deferred());
+        let slot = self.slots.insert(entry);
+        self.value_cache.add(slot, &self.slots[slot]);
         match before {
-            Some(before) => self.cells[before].next = slot,
+            Some(before) => self.slots[before].next = slot,
             None => self.keys.get_mut(key).head = slot,
         }
-        self.join_crowd(slot);
+        self.index_sibling(slot);
         let author = dot.author as usize;
-        if self.logs.len() <= author {
-            self.logs.resize_with(author + 1, || LiveIndex::new(self.block_dots));
+        if self.live_indexes.len() <= author {
+            self.live_indexes
+                .resize_with(author + 1, || LiveIndex::new(self.block_dots));
         }
-        self.logs[author].insert(dot.n, slot);
+        self.live_indexes[author].insert(dot.n, slot);
         slot
     }
 
     /// Removes an entry from the indexes.
     fn unlink(&mut self, slot: Slot) -> EntrySlot {
-        let EntrySlot { key, hlc, .. } = self.cells[slot];
+        let EntrySlot { key, hlc, .. } = self.slots[slot];
         // Most keys have one entry. It needs no search.
         let is_first = self.keys.get(key).head == slot;
-        let before = (!is_first).then(|| self.before(key, hlc, self.cells[slot].dot()));
-        let cell = self.cells.remove(slot);
-        self.evicted_count -= usize::from(cell.body.here().is_none());
-        self.deferred -= usize::from(cell.is_deferred());
-        self.resident.remove(slot, &cell);
-        self.logs[cell.author as usize].remove(cell.n);
-        self.leave_crowd(&cell);
+        let before = (!is_first).then(|| self.predecessor(key, hlc, self.slots[slot].dot()));
+        let entry = self.slots.remove(slot);
+        self.evicted_count -= usize::from(entry.value.loaded().is_none());
+        self.deferred_count -= usize::from(entry.is_deferred());
+        self.value_cache.remove(slot, &entry);
+        self.live_indexes[entry.author as usize].remove(entry.n);
+        self.unindex_sibling(&entry);
         match before.flatten() {
-            Some(before) => self.cells[before].next = cell.next,
-            None if cell.next == NO_SLOT => self.keys.remove(key),
-            None => self.keys.get_mut(key).head = cell.next,
+            Some(before) => self.slots[before].next = entry.next,
+            None if entry.next == NO_SLOT => self.keys.remove(key),
+            None => self.keys.get_mut(key).head = entry.next,
         }
-        cell
+        entry
     }
 }
 
 /// How a key reads: the winner, and its siblings.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-struct Reading {
+struct KeyView {
     /// The winner, or `None` if the key has no live entry.
-    shown: Option<Winner>,
+    winner: Option<Winner>,
     /// The number of siblings with different values. More than one is a conflict.
     siblings: usize,
     /// Differs if the key has other siblings. 0 if there is one at most.
-    mark: u64,
+    siblings_hash: u64,
 }
 
-impl Reading {
+impl KeyView {
     /// Returns whether both look the same to a reader.
-    fn is_as(&self, other: &Self) -> bool {
-        let is_same = match (&self.shown, &other.shown) {
-            (Some(one), Some(other)) => one.body == other.body,
+    fn looks_same(&self, other: &Self) -> bool {
+        let is_same = match (&self.winner, &other.winner) {
+            (Some(one), Some(other)) => one.value == other.value,
             (one, other) => one.is_none() && other.is_none(),
         };
-        is_same && self.siblings == other.siblings && self.mark == other.mark
+        is_same && self.siblings == other.siblings && self.siblings_hash == other.siblings_hash
     }
 }
 
 /// Returns a number that is different for each slot and looks random, so that sums of several are
 /// different, too (the finalizer of SplitMix64).
-fn scattered(slot: Slot) -> u64 {
+fn mix(slot: Slot) -> u64 {
     let mixed = (u64::from(slot) + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     mixed ^ (mixed >> 27)
 }
 
 /// Returns whether both are the same allocation, not only equal values.
-fn is_same(one: &StoredValue, other: &StoredValue) -> bool {
+fn is_same_allocation(one: &StoredValue, other: &StoredValue) -> bool {
     matches!((one, other), (StoredValue::Loaded(one), StoredValue::Loaded(other)) if Arc::ptr_eq(one, other))
 }

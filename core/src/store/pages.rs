@@ -10,7 +10,7 @@ const PAGE_ITEMS: usize = 256;
 /// Items by number. The numbers of removed items are reused. A page without items takes no memory
 /// except its header.
 #[derive(Clone, Debug)]
-pub(super) struct Pages<T> {
+pub(super) struct Slab<T> {
     pages: Vec<Page<T>>,
     /// The pages with vacant places, each once. The last of them is filled first, because its
     /// memory was touched last. As long as no item is removed, numbers are assigned from 0 without
@@ -26,7 +26,7 @@ struct Page<T> {
     vacant: [u64; PAGE_ITEMS / 64],
 }
 
-impl<T> Default for Pages<T> {
+impl<T> Default for Slab<T> {
     fn default() -> Self {
         Self {
             pages: Vec::new(),
@@ -36,7 +36,7 @@ impl<T> Default for Pages<T> {
     }
 }
 
-impl<T> Pages<T> {
+impl<T> Slab<T> {
     pub(super) fn len(&self) -> usize {
         self.len
     }
@@ -49,26 +49,26 @@ impl<T> Pages<T> {
             at
         });
         let page = &mut self.pages[at as usize];
-        let place = page.insert(item);
+        let offset = page.insert(item);
         if page.is_full() {
             self.open.pop();
         }
         self.len += 1;
-        at.checked_mul(PAGE_ITEMS as u32).expect(FITS) + place as u32
+        at.checked_mul(PAGE_ITEMS as u32).expect(FITS) + offset as u32
     }
 
     pub(super) fn get_mut(&mut self, at: u32) -> Option<&mut T> {
-        let (page, place) = split(at);
-        self.pages.get_mut(page)?.items.get_mut(place)?.as_mut()
+        let (page, offset) = split(at);
+        self.pages.get_mut(page)?.items.get_mut(offset)?.as_mut()
     }
 
     pub(super) fn remove(&mut self, at: u32) -> T {
-        let (at, place) = split(at);
+        let (at, offset) = split(at);
         let page = &mut self.pages[at];
         if page.is_full() {
             self.open.push(at as u32);
         }
-        let item = page.remove(place);
+        let item = page.remove(offset);
         self.len -= 1;
         if self.len == 0 {
             *self = Self::default();
@@ -96,22 +96,22 @@ impl<T> Page<T> {
             .iter()
             .position(|word| *word != 0)
             .expect("an open page has room");
-        let place = word * 64 + self.vacant[word].trailing_zeros() as usize;
+        let offset = word * 64 + self.vacant[word].trailing_zeros() as usize;
         self.vacant[word] &= self.vacant[word] - 1;
         if self.items.capacity() == 0 {
             self.items.reserve_exact(PAGE_ITEMS);
         }
-        if place == self.items.len() {
+        if offset == self.items.len() {
             self.items.push(Some(item));
         } else {
-            self.items[place] = Some(item);
+            self.items[offset] = Some(item);
         }
-        place
+        offset
     }
 
-    fn remove(&mut self, place: usize) -> T {
-        let item = self.items[place].take().expect(OCCUPIED);
-        self.vacant[place / 64] |= 1 << (place % 64);
+    fn remove(&mut self, offset: usize) -> T {
+        let item = self.items[offset].take().expect(OCCUPIED);
+        self.vacant[offset / 64] |= 1 << (offset % 64);
         if self.vacant == [u64::MAX; PAGE_ITEMS / 64] {
             self.items = Vec::new();
         }
@@ -119,21 +119,21 @@ impl<T> Page<T> {
     }
 }
 
-impl<T> Index<u32> for Pages<T> {
+impl<T> Index<u32> for Slab<T> {
     type Output = T;
 
     #[inline(always)]
     fn index(&self, at: u32) -> &T {
-        let (page, place) = split(at);
-        self.pages[page].items[place].as_ref().expect(OCCUPIED)
+        let (page, offset) = split(at);
+        self.pages[page].items[offset].as_ref().expect(OCCUPIED)
     }
 }
 
-impl<T> IndexMut<u32> for Pages<T> {
+impl<T> IndexMut<u32> for Slab<T> {
     #[inline(always)]
     fn index_mut(&mut self, at: u32) -> &mut T {
-        let (page, place) = split(at);
-        self.pages[page].items[place].as_mut().expect(OCCUPIED)
+        let (page, offset) = split(at);
+        self.pages[page].items[offset].as_mut().expect(OCCUPIED)
     }
 }
 
@@ -153,15 +153,15 @@ mod tests {
     use super::*;
 
     /// Checks that exactly the pages with items take memory.
-    fn check(pages: &Pages<u64>) {
-        for page in &pages.pages {
+    fn check(slab: &Slab<u64>) {
+        for page in &slab.pages {
             assert_eq!(page.items.capacity() > 0, page.items.iter().any(Option::is_some));
         }
     }
 
     #[test]
     fn behaves_like_a_map_and_releases_empty_pages() {
-        let (mut pages, mut model) = (Pages::default(), BTreeMap::new());
+        let (mut slab, mut model) = (Slab::default(), BTreeMap::new());
         let mut state = 7_u64;
         for step in 0..20_000_u64 {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
@@ -169,21 +169,21 @@ mod tests {
             let grows = (state >> 33) % 10 < if step % 10_000 < 5_000 { 7 } else { 3 };
             let some = model.range((state >> 40) as u32 % 4_000..).next();
             if let Some((at, item)) = some.filter(|_| !grows).map(|(at, item)| (*at, *item)) {
-                assert_eq!(pages[at], item);
-                assert_eq!(pages.remove(at), item);
+                assert_eq!(slab[at], item);
+                assert_eq!(slab.remove(at), item);
                 model.remove(&at);
-                assert_eq!(pages.get_mut(at), None);
+                assert_eq!(slab.get_mut(at), None);
             } else if grows {
-                let at = pages.insert(step);
+                let at = slab.insert(step);
                 assert_eq!(model.insert(at, step), None, "the new item's place was vacant");
             }
-            check(&pages);
+            check(&slab);
         }
         assert!(model.len() > 100);
         for (at, item) in model {
-            assert_eq!(pages.remove(at), item);
-            check(&pages);
+            assert_eq!(slab.remove(at), item);
+            check(&slab);
         }
-        assert!(pages.pages.capacity() == 0 && pages.open.capacity() == 0);
+        assert!(slab.pages.capacity() == 0 && slab.open.capacity() == 0);
     }
 }

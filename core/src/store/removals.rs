@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 use core::iter;
 
-use super::authors::{AuthorNumber, Compact};
+use super::authors::{AuthorNumber, CompactDot};
 use crate::ordered::OrderedMap;
 
 /// The dots that one event removed, in eight bytes. No dot, or one dot of the usual size, is stored
@@ -20,14 +20,14 @@ impl Removes {
     const N_BITS: u32 = 43;
 
     /// Encodes one dot, if its parts are small enough.
-    fn one(dot: Compact) -> Option<Self> {
+    fn one(dot: CompactDot) -> Option<Self> {
         let word = Self(u64::from(dot.author) << Self::N_BITS | dot.n);
         (dot.n != 0 && word.dot() == dot && word != Self::MANY).then_some(word)
     }
 
     /// Decodes the dot of a value that is neither [`Self::NONE`] nor [`Self::MANY`].
-    fn dot(self) -> Compact {
-        Compact {
+    fn dot(self) -> CompactDot {
+        CompactDot {
             author: (self.0 >> Self::N_BITS) as AuthorNumber,
             n: self.0 & ((1 << Self::N_BITS) - 1),
         }
@@ -38,12 +38,12 @@ impl Removes {
 /// are few, because few keys have siblings.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Removals {
-    lists: OrderedMap<Compact, Box<[Compact]>>,
+    lists: OrderedMap<CompactDot, Box<[CompactDot]>>,
 }
 
 impl Removals {
-    /// Stores the dots that an event removed, until [`Self::forget`].
-    pub(super) fn keep(&mut self, event: Compact, removed: impl IntoIterator<Item = Compact>) -> Removes {
+    /// Stores the dots that an event removed, until [`Self::remove`].
+    pub(super) fn insert(&mut self, event: CompactDot, removed: impl IntoIterator<Item = CompactDot>) -> Removes {
         let mut removed = removed.into_iter();
         let Some(first) = removed.next() else {
             return Removes::NONE;
@@ -57,14 +57,14 @@ impl Removals {
         Removes::MANY
     }
 
-    pub(super) fn forget(&mut self, event: Compact, removes: Removes) {
+    pub(super) fn remove(&mut self, event: CompactDot, removes: Removes) {
         if removes == Removes::MANY {
             self.lists.remove(&event);
         }
     }
 
     /// Iterates over the dots that an event removed.
-    pub(super) fn dots(&self, event: Compact, removes: Removes) -> impl Iterator<Item = Compact> {
+    pub(super) fn dots(&self, event: CompactDot, removes: Removes) -> impl Iterator<Item = CompactDot> {
         let one = (removes != Removes::NONE && removes != Removes::MANY).then(|| removes.dot());
         let many = (removes == Removes::MANY).then(|| self.lists.get(&event)).flatten();
         one.into_iter()
@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn returns_the_removed_dots_until_forgotten() {
-        let dot = |author, n| Compact { author, n };
+        let dot = |author, n| CompactDot { author, n };
         let (large_n, large_author) = ((1 << Removes::N_BITS) - 1, (1 << (64 - Removes::N_BITS)) - 1);
         let cases = [
             (vec![], false),
@@ -99,7 +99,7 @@ mod tests {
             .zip(cases)
             .map(|(n, (removed, is_list))| {
                 let lists = removals.lists.len();
-                let removes = removals.keep(dot(9, n), removed.iter().copied());
+                let removes = removals.insert(dot(9, n), removed.iter().copied());
                 assert_eq!(removals.lists.len() - lists, usize::from(is_list), "{removed:?}");
                 (dot(9, n), removes, removed)
             })
@@ -108,7 +108,7 @@ mod tests {
             assert_eq!(removals.dots(*event, *removes).collect::<Vec<_>>(), *removed);
         }
         for (event, removes, _) in kept {
-            removals.forget(event, removes);
+            removals.remove(event, removes);
         }
         assert!(removals.lists.is_empty());
     }

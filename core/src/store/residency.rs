@@ -1,6 +1,6 @@
 //! Which values are in memory, on the disk, or still with a peer.
 
-use super::{HASHED_AS_EVENT, Scan, Store, cell::Slot};
+use super::{HASHED_BYTES_PER_UNIT, Scan, Store, cell::Slot};
 use crate::{
     budget::Budget,
     causality::{Entry, Key, StoredValue, Value},
@@ -10,87 +10,92 @@ use crate::{
 impl Store {
     /// Notes that the value of an entry is on the disk. From then on the value can be evicted.
     pub fn mark_persisted(&mut self, dot: &Dot) {
-        let is_new = |slot: &Slot| !self.cells[*slot].persisted && self.cells[*slot].body.here().is_some();
+        let is_new = |slot: &Slot| !self.slots[*slot].persisted && self.slots[*slot].value.loaded().is_some();
         let Some(slot) = self.slot(dot).filter(is_new) else {
             return;
         };
-        self.resident.remove(slot, &self.cells[slot]);
-        self.cells[slot].persisted = true;
-        self.resident.add(slot, &self.cells[slot]);
+        self.value_cache.remove(slot, &self.slots[slot]);
+        self.slots[slot].persisted = true;
+        self.value_cache.add(slot, &self.slots[slot]);
     }
 
     /// Returns whether all values are in memory.
-    pub fn is_whole(&self) -> bool {
+    pub fn is_fully_loaded(&self) -> bool {
         self.evicted_count == 0
     }
 
     /// Returns whether an entry is live and its value is not in memory.
     pub fn is_evicted(&self, dot: &Dot) -> bool {
         self.slot(dot)
-            .is_some_and(|slot| self.is_visible(slot) && self.cells[slot].body.here().is_none())
+            .is_some_and(|slot| self.is_visible(slot) && self.slots[slot].value.loaded().is_none())
     }
 
     /// Puts back a value that was read from the disk. Does nothing if the value has another hash
     /// than expected, or is not needed because the entry is gone or complete.
     pub fn supply(&mut self, dot: &Dot, value: Value) {
-        self.put_back(dot, value, true);
+        self.reload(dot, value, true);
     }
 
     /// Puts back a missing value that arrived from a peer. Returns the entry, which has to be
     /// written to the disk again, and the hash and length that stood in place of the value.
     pub(super) fn restore_value(&mut self, dot: &Dot, value: Value) -> Option<(Entry, StoredValue)> {
-        let absent = self.cells[self.slot(dot)?].body.clone();
-        let slot = self.put_back(dot, value, false)?;
-        Some((self.entry(slot).into(), absent))
+        let evicted = self.slots[self.slot(dot)?].value.clone();
+        let slot = self.reload(dot, value, false)?;
+        Some((self.entry(slot).into(), evicted))
     }
 
-    pub(super) fn put_back(&mut self, dot: &Dot, value: Value, kept: bool) -> Option<Slot> {
+    pub(super) fn reload(&mut self, dot: &Dot, value: Value, persisted: bool) -> Option<Slot> {
         let slot = self.slot(dot)?;
-        let cell = &mut self.cells[slot];
-        // Bodies are compared by length and hash where one of them is not in memory.
-        if cell.body.here().is_some() || cell.body != StoredValue::Loaded(Value::clone(&value)) {
+        let entry = &mut self.slots[slot];
+        // Values are compared by length and hash where one of them is not in memory.
+        if entry.value.loaded().is_some() || entry.value != StoredValue::Loaded(Value::clone(&value)) {
             return None;
         }
         self.evicted_count -= 1;
-        self.deferred -= usize::from(cell.is_deferred());
-        cell.body = value.into();
-        cell.persisted = kept;
-        self.resident.add(slot, &self.cells[slot]);
+        self.deferred_count -= usize::from(entry.is_deferred());
+        entry.value = value.into();
+        entry.persisted = persisted;
+        self.value_cache.add(slot, &self.slots[slot]);
         Some(slot)
     }
 
     /// Returns the number of live entries whose values have yet to arrive from a peer.
-    pub fn deferred(&self) -> usize {
-        self.deferred
+    pub fn deferred_count(&self) -> usize {
+        self.deferred_count
     }
 
     /// Returns whether an entry is live and its value has yet to arrive from a peer.
     pub fn is_deferred(&self, dot: &Dot) -> bool {
         let slot = self.slot(dot).filter(|slot| self.is_visible(*slot));
-        slot.is_some_and(|slot| self.cells[slot].is_deferred())
+        slot.is_some_and(|slot| self.slots[slot].is_deferred())
     }
 
     /// Returns the length in bytes of a live entry's value, if the value is not in memory.
-    pub fn away_bytes(&self, dot: &Dot) -> Option<usize> {
+    pub fn evicted_len(&self, dot: &Dot) -> Option<usize> {
         let slot = self.slot(dot).filter(|slot| self.is_visible(*slot))?;
-        Some(&self.cells[slot].body)
-            .filter(|body| body.here().is_none())
+        Some(&self.slots[slot].value)
+            .filter(|value| value.loaded().is_none())
             .map(StoredValue::len)
     }
 
-    /// Searches about `left` keys after the key `after` for live entries whose values have yet to
-    /// arrive from a peer. Passes their dots to `take`, and stops after the key at which `take`
-    /// returns `false`. Returns the last key searched, or `None` if there are no keys left.
-    pub fn seek_deferred(&self, after: Option<&str>, left: usize, mut take: impl FnMut(Dot) -> bool) -> Option<Key> {
+    /// Searches about `keys_max` keys after the key `after` for live entries whose values have yet
+    /// to arrive from a peer. Passes their dots to `visit`, and stops after the key at which
+    /// `visit` returns `false`. Returns the last key searched, or `None` if there are no keys left.
+    pub fn scan_deferred(
+        &self,
+        after: Option<&str>,
+        keys_max: usize,
+        mut visit: impl FnMut(Dot) -> bool,
+    ) -> Option<Key> {
         let scan = Scan {
             gt: after,
             ..Scan::default()
         };
         for (count, key) in (1..).zip(self.keys.scan(&scan)) {
-            let mut wants_more = count < left;
+            let mut wants_more = count < keys_max;
             for slot in self.chain(key) {
-                if self.is_visible(slot) && self.cells[slot].is_deferred() {
-                    wants_more &= take(self.authors.dot(self.cells[slot].dot()));
+                if self.is_visible(slot) && self.slots[slot].is_deferred() {
+                    wants_more &= visit(self.authors.dot(self.slots[slot].dot()));
                 }
             }
             if !wants_more {
@@ -104,7 +109,7 @@ impl Store {
     pub fn touch<'a>(&mut self, dots: impl IntoIterator<Item = &'a Dot>) {
         for dot in dots {
             if let Some(slot) = self.slot(dot) {
-                self.resident.touch(slot);
+                self.value_cache.touch(slot);
             }
         }
     }
@@ -112,10 +117,10 @@ impl Store {
     /// Evicts the least recently used values until the limits hold. Stops after the work of about
     /// `budget` entries. Returns whether the limits hold, as far as values can be evicted.
     pub fn evict(&mut self, budget: &mut Budget) -> bool {
-        while let Some(slot) = self.resident.surplus() {
-            let cell = &mut self.cells[slot];
-            budget.take(1 + cell.body.len() / HASHED_AS_EVENT);
-            cell.send_away();
+        while let Some(slot) = self.value_cache.pop_excess() {
+            let entry = &mut self.slots[slot];
+            budget.spend(1 + entry.value.len() / HASHED_BYTES_PER_UNIT);
+            entry.evict();
             self.evicted_count += 1;
             if budget.is_spent() {
                 return false;
@@ -126,12 +131,12 @@ impl Store {
 
     /// Returns the size of the values in memory, in bytes.
     pub fn resident_bytes(&self) -> u64 {
-        self.resident.bytes()
+        self.value_cache.bytes()
     }
 
     /// Returns the size of the values that cannot be evicted because the disk does not have them
     /// yet, in bytes.
     pub fn pinned_bytes(&self) -> u64 {
-        self.resident.pinned_bytes()
+        self.value_cache.pinned_bytes()
     }
 }

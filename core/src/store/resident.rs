@@ -14,15 +14,15 @@ use crate::{
 
 /// The memory that a value takes beyond its bytes: its reference counts, and its entry in the LRU
 /// list.
-const VALUE_BYTES: usize = 48;
+const VALUE_OVERHEAD: usize = 48;
 
 /// Returns how many bytes a value counts. Counters count nothing, nor do values that are not longer
 /// than the hash and length that would replace them. These always stay in memory, as a part of the
 /// index.
-fn weight(cell: &EntrySlot) -> u64 {
-    match &cell.body {
-        StoredValue::Loaded(value) if cell.kind == Kind::Value && cell.body.can_leave() => {
-            (value.len() + VALUE_BYTES) as u64
+fn weight(entry: &EntrySlot) -> u64 {
+    match &entry.value {
+        StoredValue::Loaded(value) if entry.kind == Kind::Value && entry.value.is_evictable() => {
+            (value.len() + VALUE_OVERHEAD) as u64
         }
         _ => 0,
     }
@@ -32,7 +32,7 @@ fn weight(cell: &EntrySlot) -> u64 {
 /// cannot.
 #[derive(Clone, Debug)]
 pub(super) struct ValueCache {
-    kept: LruCache<Slot, ()>,
+    evictable: LruCache<Slot, ()>,
     limits: Limits,
     pinned: usize,
     pinned_bytes: u64,
@@ -43,7 +43,7 @@ impl ValueCache {
         Self {
             // This cache must not evict by itself, because an evicted value has to be removed from
             // its entry, too.
-            kept: LruCache::new(Limits::NONE),
+            evictable: LruCache::new(Limits::NONE),
             limits,
             pinned: 0,
             pinned_bytes: 0,
@@ -51,11 +51,11 @@ impl ValueCache {
     }
 
     /// Adds the value of an entry, if it is in memory.
-    pub(super) fn add(&mut self, slot: Slot, cell: &EntrySlot) {
-        match weight(cell) {
+    pub(super) fn add(&mut self, slot: Slot, entry: &EntrySlot) {
+        match weight(entry) {
             0 => {}
-            bytes if cell.persisted => {
-                self.kept.insert(slot, (), bytes, |_, (), _| {});
+            bytes if entry.persisted => {
+                self.evictable.insert(slot, (), bytes, |_, (), _| {});
             }
             bytes => {
                 self.pinned += 1;
@@ -65,11 +65,11 @@ impl ValueCache {
     }
 
     /// Removes the value of an entry, if it is in memory.
-    pub(super) fn remove(&mut self, slot: Slot, cell: &EntrySlot) {
-        match weight(cell) {
+    pub(super) fn remove(&mut self, slot: Slot, entry: &EntrySlot) {
+        match weight(entry) {
             0 => {}
-            _ if cell.persisted => {
-                self.kept.remove(&slot);
+            _ if entry.persisted => {
+                self.evictable.remove(&slot);
             }
             bytes => {
                 self.pinned -= 1;
@@ -80,17 +80,18 @@ impl ValueCache {
 
     /// Marks a value as recently used.
     pub(super) fn touch(&mut self, slot: Slot) {
-        self.kept.get(&slot);
+        self.evictable.get(&slot);
     }
 
     /// Removes and returns the least recently used value that can be evicted, if the limits are
     /// exceeded.
-    pub(super) fn surplus(&mut self) -> Option<Slot> {
-        let is_full = self.kept.len() + self.pinned > self.limits.max_items() || self.bytes() > self.limits.max_bytes();
+    pub(super) fn pop_excess(&mut self) -> Option<Slot> {
+        let is_full =
+            self.evictable.len() + self.pinned > self.limits.max_items() || self.bytes() > self.limits.max_bytes();
         if !is_full {
             return None;
         }
-        self.kept.remove_oldest().map(|(slot, ())| slot)
+        self.evictable.remove_oldest().map(|(slot, ())| slot)
     }
 
     /// Returns the size of the values that cannot be evicted, in bytes.
@@ -100,14 +101,14 @@ impl ValueCache {
 
     /// Returns the size of all values in memory, in bytes.
     pub(super) fn bytes(&self) -> u64 {
-        self.kept.bytes() + self.pinned_bytes
+        self.evictable.bytes() + self.pinned_bytes
     }
 }
 
 impl EntrySlot {
     /// Evicts the value: replaces it by its hash and length.
-    pub(super) fn send_away(&mut self) {
-        let print = self.body.print();
-        drop(mem::replace(&mut self.body, StoredValue::Evicted(print.into())));
+    pub(super) fn evict(&mut self) {
+        let content_id = self.value.content_id();
+        drop(mem::replace(&mut self.value, StoredValue::Evicted(content_id.into())));
     }
 }

@@ -5,9 +5,9 @@ use core::{hash::BuildHasher, mem};
 use foldhash::fast::FixedState;
 
 use super::{
-    authors::Compact,
+    authors::CompactDot,
     index::Index,
-    pages::Pages,
+    pages::Slab,
     removals::{Removals, Removes},
 };
 
@@ -26,16 +26,16 @@ pub(super) struct Ring {
     capacity: usize,
     /// How many records were ever added.
     pushed: u64,
-    records: Pages<Record>,
+    records: Slab<Record>,
     /// The place of the oldest record. Once the ring is full, the next record replaces it.
     oldest: u32,
-    places: Index<INDEX_PARTS>,
+    index: Index<INDEX_PARTS>,
     removals: Removals,
 }
 
 #[derive(Clone, Debug)]
 struct Record {
-    dot: Compact,
+    dot: CompactDot,
     removes: Removes,
 }
 
@@ -44,39 +44,39 @@ impl Ring {
         Self {
             capacity,
             pushed: 0,
-            records: Pages::default(),
+            records: Slab::default(),
             oldest: 0,
-            places: Index::default(),
+            index: Index::default(),
             removals: Removals::default(),
         }
     }
 
     /// Adds the record of an event, unless the ring has one. If the ring is full, the oldest record
     /// is removed.
-    pub(super) fn push(&mut self, dot: Compact, removed: impl IntoIterator<Item = Compact>) {
+    pub(super) fn push(&mut self, dot: CompactDot, removed: impl IntoIterator<Item = CompactDot>) {
         if self.capacity == 0 || self.find(dot).is_some() {
             return;
         }
         self.pushed += 1;
-        let removes = self.removals.keep(dot, removed);
+        let removes = self.removals.insert(dot, removed);
         let record = Record { dot, removes };
-        let place = if self.records.len() < self.capacity {
+        let slot = if self.records.len() < self.capacity {
             self.records.insert(record)
         } else {
-            let (place, records) = (self.oldest, &self.records);
-            self.places
-                .remove(hash(records[place].dot), place, |place| hash(records[place].dot));
-            let oldest = mem::replace(&mut self.records[place], record);
-            self.removals.forget(oldest.dot, oldest.removes);
-            self.oldest = (place + 1) % self.capacity as u32;
-            place
+            let (slot, records) = (self.oldest, &self.records);
+            self.index
+                .remove(hash(records[slot].dot), slot, |slot| hash(records[slot].dot));
+            let oldest = mem::replace(&mut self.records[slot], record);
+            self.removals.remove(oldest.dot, oldest.removes);
+            self.oldest = (slot + 1) % self.capacity as u32;
+            slot
         };
         let records = &self.records;
-        self.places.insert(hash(dot), place, |place| hash(records[place].dot));
+        self.index.insert(hash(dot), slot, |slot| hash(records[slot].dot));
     }
 
     /// Returns the dots that a dead event removed, if its record is in the ring.
-    pub(super) fn get(&self, dot: Compact) -> Option<impl Iterator<Item = Compact>> {
+    pub(super) fn get(&self, dot: CompactDot) -> Option<impl Iterator<Item = CompactDot>> {
         let removes = self.records[self.find(dot)?].removes;
         Some(self.removals.dots(dot, removes))
     }
@@ -88,23 +88,23 @@ impl Ring {
 
     /// Iterates over the records that were added after the first `pushed`, the oldest first, as far
     /// as they are still in the ring.
-    pub(super) fn since(&self, pushed: u64) -> impl Iterator<Item = (Compact, impl Iterator<Item = Compact>)> {
-        let held = self.records.len();
-        let wanted = usize::try_from(self.pushed - pushed.min(self.pushed)).map_or(held, |new| new.min(held));
-        (held - wanted..held).map(move |at| {
-            let place = (self.oldest as usize + at) % held;
-            let record = &self.records[place as u32];
+    pub(super) fn since(&self, pushed: u64) -> impl Iterator<Item = (CompactDot, impl Iterator<Item = CompactDot>)> {
+        let len = self.records.len();
+        let count = usize::try_from(self.pushed - pushed.min(self.pushed)).map_or(len, |new| new.min(len));
+        (len - count..len).map(move |at| {
+            let slot = (self.oldest as usize + at) % len;
+            let record = &self.records[slot as u32];
             (record.dot, self.removals.dots(record.dot, record.removes))
         })
     }
 
     /// Returns the place of an event's record.
-    fn find(&self, dot: Compact) -> Option<u32> {
-        self.places.find(hash(dot), |place| self.records[place].dot == dot)
+    fn find(&self, dot: CompactDot) -> Option<u32> {
+        self.index.find(hash(dot), |slot| self.records[slot].dot == dot)
     }
 }
 
-fn hash(dot: Compact) -> u32 {
+fn hash(dot: CompactDot) -> u32 {
     // The hashed numbers are assigned by this replica, so nobody else can choose them to collide. A
     // fixed seed is safe.
     FixedState::default().hash_one((dot.author, dot.n)) as u32
@@ -119,7 +119,7 @@ mod tests {
     #[test]
     fn replaces_the_oldest_record_when_full() {
         let mut ring = Ring::new(3);
-        let dot = |n| Compact { author: 1, n };
+        let dot = |n| CompactDot { author: 1, n };
         for n in [5, 6, 2, 9, 9, 7] {
             ring.push(dot(n), [dot(1), dot(n - 1)]);
         }
@@ -129,7 +129,7 @@ mod tests {
             let removed: Vec<_> = ring.get(dot(n)).into_iter().flatten().collect();
             assert_eq!(removed, [dot(1), dot(n - 1)]);
         }
-        assert!(ring.get(Compact { author: 2, n: 9 }).is_none());
+        assert!(ring.get(CompactDot { author: 2, n: 9 }).is_none());
         let mut none = Ring::new(0);
         none.push(dot(1), [dot(2), dot(3)]);
         assert!(none.get(dot(1)).is_none());

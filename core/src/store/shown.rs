@@ -10,5 +10,5 @@ pub struct Winner {
     /// When the winner was written.
     pub time: Hlc,
     /// The value, or the sum of all counters.
-    pub body: StoredValue,
+    pub value: StoredValue,
 }

@@ -3,17 +3,17 @@
 use alloc::vec::Vec;
 use core::mem;
 
-/// The number of items in a piece: 4 KiB of 32-bit numbers. Pieces are small because glibc's
+/// The number of items in a chunk: 4 KiB of 32-bit numbers. Chunks are small because glibc's
 /// allocator consolidates everything that was freed lately when it gets back 64 KiB at once. That
 /// would take ten milliseconds at the end of a long step.
-const PIECE_ITEMS: usize = 1_024;
+const CHUNK_ITEMS: usize = 1_024;
 
-/// A stack of items in pieces. The first piece is never released, so a short step allocates
+/// A stack of items in chunks. The first chunk is never released, so a short step allocates
 /// nothing.
 #[derive(Clone, Debug)]
 pub(super) struct Stack<T> {
     top: Vec<T>,
-    /// The pieces below the top one, all full.
+    /// The chunks below the top one, all full.
     below: Vec<Vec<T>>,
 }
 
@@ -28,17 +28,17 @@ impl<T> Default for Stack<T> {
 
 impl<T> Stack<T> {
     pub(super) fn len(&self) -> usize {
-        self.below.len() * PIECE_ITEMS + self.top.len()
+        self.below.len() * CHUNK_ITEMS + self.top.len()
     }
 
     pub(super) fn get(&self, at: usize) -> Option<&T> {
-        let piece = self.below.get(at / PIECE_ITEMS).unwrap_or(&self.top);
-        (at < self.len()).then(|| &piece[at % PIECE_ITEMS])
+        let chunk = self.below.get(at / CHUNK_ITEMS).unwrap_or(&self.top);
+        (at < self.len()).then(|| &chunk[at % CHUNK_ITEMS])
     }
 
     pub(super) fn push(&mut self, item: T) {
-        if self.top.len() == PIECE_ITEMS {
-            let next = Vec::with_capacity(PIECE_ITEMS);
+        if self.top.len() == CHUNK_ITEMS {
+            let next = Vec::with_capacity(CHUNK_ITEMS);
             self.below.push(mem::replace(&mut self.top, next));
         }
         self.top.push(item);
@@ -66,14 +66,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn behaves_like_a_list_and_keeps_one_piece() {
+    fn behaves_like_a_list_and_keeps_one_chunk() {
         let (mut stack, mut model) = (Stack::default(), Vec::new());
         for round in 0..6_u32 {
-            for item in 0..PIECE_ITEMS as u32 * round {
+            for item in 0..CHUNK_ITEMS as u32 * round {
                 stack.push(item);
                 model.push(item);
             }
-            for _ in 0..PIECE_ITEMS * round as usize / 2 {
+            for _ in 0..CHUNK_ITEMS * round as usize / 2 {
                 assert_eq!(stack.pop(), model.pop());
             }
             assert_eq!(stack.len(), model.len());
@@ -83,7 +83,7 @@ mod tests {
                 stack.clear();
                 model.clear();
                 assert!(stack.below.is_empty() && stack.pop().is_none());
-                assert!(stack.top.capacity() <= PIECE_ITEMS);
+                assert!(stack.top.capacity() <= CHUNK_ITEMS);
             }
         }
     }

@@ -15,8 +15,8 @@ use crate::{
 /// The changes of the step under way. None of them is visible yet.
 #[derive(Clone, Debug, Default)]
 pub(super) struct StagedChanges {
-    pub(super) born: Stack<Slot>,
-    pub(super) dying: Stack<Slot>,
+    pub(super) added: Stack<Slot>,
+    pub(super) removed: Stack<Slot>,
     /// The keys that the step changes, each once.
     pub(super) touched: Stack<KeyNumber>,
     pub(super) batch: Batch,
@@ -29,18 +29,18 @@ pub(super) struct StagedChanges {
     /// first comparison.
     pub(super) compared: usize,
     /// The size of the keys and values that the store holds after the step and did not hold before.
-    pub(super) gained: Totals,
+    pub(super) totals_added: Totals,
     /// The size of the keys and values that the store held before the step and does not hold after
     /// it.
-    pub(super) lost: Totals,
+    pub(super) totals_removed: Totals,
     /// Whether readers see the state after the step.
-    pub(super) flipped: bool,
+    pub(super) is_published: bool,
 }
 
 impl StagedChanges {
     /// Returns whether no step is under way.
     pub(super) fn is_empty(&self) -> bool {
-        let entries = self.born.len() + self.dying.len() + self.touched.len();
-        entries == 0 && self.batch.records.is_empty() && !self.flipped
+        let entries = self.added.len() + self.removed.len() + self.touched.len();
+        entries == 0 && self.batch.records.is_empty() && !self.is_published
     }
 }

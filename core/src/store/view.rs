@@ -3,10 +3,10 @@
 use alloc::vec::Vec;
 
 use super::{
-    Bitmap, Candidate, Moment, Reading, SIBLINGS_COUNTED_MAX, Scan, Store, Winner,
-    authors::Compact,
+    Bitmap, Candidate, KeyView, Moment, SIBLINGS_COUNTED_MAX, Scan, Store, Winner,
+    authors::CompactDot,
     cell::{EntrySlot, KeyNumber, NO_SLOT, Slot},
-    is_same, scattered,
+    is_same_allocation, mix,
 };
 use crate::{
     causality::{
@@ -26,14 +26,17 @@ impl Store {
     pub fn winner(&self, key: &str) -> Option<(Dot, &StoredValue)> {
         let key = self.keys.find(key)?;
         let winner = self.chain(key).find(|slot| self.is_visible(*slot))?;
-        Some((self.authors.dot(self.cells[winner].dot()), self.shown(key, winner)))
+        Some((
+            self.authors.dot(self.slots[winner].dot()),
+            self.visible_value(key, winner),
+        ))
     }
 
     /// Returns the kind of the winner of `key`.
     pub fn kind(&self, key: &str) -> Option<Kind> {
         let mut slots = self.chain(self.keys.find(key)?);
         let winner = slots.find(|slot| self.is_visible(*slot))?;
-        Some(self.cells[winner].kind)
+        Some(self.slots[winner].kind)
     }
 
     /// Returns the dots of the author's live counters under a key, and their subtotal. An honest
@@ -44,7 +47,7 @@ impl Store {
             .siblings(key)
             .filter(|entry| entry.kind == Kind::Counter && entry.dot.author == *author);
         let dots = own.map(|entry| {
-            sum.add_body(entry.value);
+            sum.add_stored(entry.value);
             entry.dot
         });
         (dots.collect(), sum.get())
@@ -52,12 +55,15 @@ impl Store {
 
     /// Returns the sum of all live counters under a key, or `None` if there are none.
     pub fn sum(&self, key: &str) -> Option<StoredValue> {
-        self.sum_of(self.keys.find(key)?, self.step.flipped)
+        self.sum_of(self.keys.find(key)?, self.step.is_published)
     }
 
     /// Iterates over all live entries of a key, the winner first.
     pub fn siblings(&self, key: &str) -> impl Iterator<Item = EntryRef<'_>> {
-        self.keys.find(key).into_iter().flat_map(|key| self.visible(key))
+        self.keys
+            .find(key)
+            .into_iter()
+            .flat_map(|key| self.visible_entries(key))
     }
 
     /// Returns the context of a key: the dots of all its live entries.
@@ -70,22 +76,22 @@ impl Store {
         let slots = self.keys.find(key).into_iter().flat_map(|key| self.chain(key));
         slots
             .filter(|slot| self.is_visible(*slot))
-            .map(|slot| self.authors.dot(self.cells[slot].dot()))
+            .map(|slot| self.authors.dot(self.slots[slot].dot()))
     }
 
     /// Returns the dots of the live entries that a plain read of `key` shows: the winner and all
     /// siblings of equal value, or all counters of a sum.
-    pub fn shown_dots(&self, key: &str) -> Dots {
+    pub fn winning_dots(&self, key: &str) -> Dots {
         let key = self.keys.find(key);
         let candidates = key.into_iter().flat_map(|key| self.candidates(key));
-        let shown = candidates.filter(Candidate::is_shown);
-        shown.map(|candidate| candidate.dot()).collect()
+        let winning = candidates.filter(Candidate::is_winning);
+        winning.map(|candidate| candidate.dot()).collect()
     }
 
     /// Returns the current moment. A later [`Self::scan`] tells which keys got their values after
     /// it.
     pub fn moment(&self) -> Moment {
-        self.births.now()
+        self.key_ages.now()
     }
 
     /// Iterates over the keys of a range in key order. Each item is the key, the winner as
@@ -99,13 +105,13 @@ impl Store {
             let siblings = if slots.next().is_none() {
                 1
             } else {
-                self.distinct_values(key, self.step.flipped)
+                self.distinct_values(key, self.step.is_published)
             };
-            let dot = self.authors.dot(self.cells[winner].dot());
-            let since = self.births.of(key);
+            let dot = self.authors.dot(self.slots[winner].dot());
+            let since = self.key_ages.created_at(key);
             Some((
                 &self.keys.get(key).text,
-                (dot, self.shown(key, winner)),
+                (dot, self.visible_value(key, winner)),
                 siblings,
                 since,
             ))
@@ -115,31 +121,33 @@ impl Store {
     /// Iterates over the live entries among the author's events after `after` and up to `upto`, in
     /// order.
     pub fn live(&self, author: AuthorId, after: u64, upto: u64) -> impl Iterator<Item = EntryRef<'_>> {
-        let log = self
+        let live_index = self
             .authors
             .number(&author)
-            .and_then(|author| self.logs.get(author as usize));
-        let slots = log.into_iter().flat_map(move |log| log.range(after, upto));
+            .and_then(|author| self.live_indexes.get(author as usize));
+        let slots = live_index
+            .into_iter()
+            .flat_map(move |live_index| live_index.range(after, upto));
         slots.filter(|slot| self.is_visible(*slot)).map(|slot| self.entry(slot))
     }
 
     /// Returns the key of a live entry.
     pub fn key_of(&self, dot: &Dot) -> Option<&Key> {
         let slot = self.slot(dot).filter(|slot| self.is_visible(*slot))?;
-        Some(&self.keys.get(self.cells[slot].key).text)
+        Some(&self.keys.get(self.slots[slot].key).text)
     }
 
     /// Returns the dots that a dead event removed, or `None` if its record has left the ring.
     pub fn record(&self, dot: &Dot) -> Option<Dots> {
         let (author, n) = (self.authors.number(&dot.author)?, dot.n);
-        let removed = self.ring.get(Compact { author, n })?;
+        let removed = self.ring.get(CompactDot { author, n })?;
         Some(removed.map(|dot| self.authors.dot(dot)).collect())
     }
 
     /// Iterates over the live entries of a range of keys in key order, the winner of each key
     /// first.
     pub fn entries<'a>(&'a self, scan: &Scan<'_>) -> impl Iterator<Item = EntryRef<'a>> + use<'a> {
-        self.keys.scan(scan).flat_map(|key| self.visible(key))
+        self.keys.scan(scan).flat_map(|key| self.visible_entries(key))
     }
 
     /// Returns how many records of dead events were ever added to the ring.
@@ -156,22 +164,26 @@ impl Store {
         })
     }
 
-    /// Returns the digest of everything that is visible (`contents` in PROTOCOL.md, "Forks").
+    /// Returns the digest of everything that is visible (`content_digest` in PROTOCOL.md, "Forks").
     /// Replicas have the same digest if they have applied the same events and hold the same
     /// entries. Valid only while no step is under way. The lowest bit is 0, because HELLO and
     /// DIGEST use it as a flag (`wire::LACKS_VALUES`).
-    pub fn contents(&self) -> u64 {
+    pub fn content_digest(&self) -> u64 {
         if self.mutated.is(Mutation::ContentsIgnored) {
             return 0;
         }
         let mut hasher = blake3::Hasher::new_derive_key("gossipstore 1 contents");
         hasher.update(&self.frontier.digest().to_le_bytes());
-        let logs = (0..).zip(&self.logs).filter(|(_, log)| !log.is_empty());
-        let mut authors: Vec<_> = logs.map(|(author, log)| (self.authors.id(author), log)).collect();
+        let indexes = (0..)
+            .zip(&self.live_indexes)
+            .filter(|(_, live_index)| !live_index.is_empty());
+        let mut authors: Vec<_> = indexes
+            .map(|(author, live_index)| (self.authors.id(author), live_index))
+            .collect();
         ordered::sort_by(&mut authors, |(one, _), (other, _)| one < other);
-        for (author, log) in authors {
+        for (author, live_index) in authors {
             hasher.update(&author.0);
-            hasher.update(log.digest());
+            hasher.update(live_index.digest());
         }
         let digest = hasher.finalize();
         let first = digest.as_bytes().first_chunk().copied();
@@ -189,86 +201,95 @@ impl Store {
     pub fn blocks(&self, after: Option<(AuthorId, u64)>) -> impl Iterator<Item = (AuthorId, u64, Bitmap)> + '_ {
         let after = after.and_then(|(author, index)| Some((self.authors.number(&author)?, index + 1)));
         let (first, from) = after.unwrap_or_default();
-        let logs = (first..).zip(self.logs.iter().skip(first as usize));
-        logs.flat_map(move |(author, log)| {
-            let blocks = log.blocks(if author == first { from } else { 0 });
+        let indexes = (first..).zip(self.live_indexes.iter().skip(first as usize));
+        indexes.flat_map(move |(author, live_index)| {
+            let blocks = live_index.blocks(if author == first { from } else { 0 });
             blocks.map(move |(index, live)| (self.authors.id(author), index, live))
         })
     }
 
     /// Returns the value that a plain read of a key shows, given its winner.
-    pub(super) fn shown(&self, key: KeyNumber, winner: Slot) -> &StoredValue {
-        let cell = &self.cells[winner];
+    pub(super) fn visible_value(&self, key: KeyNumber, winner: Slot) -> &StoredValue {
+        let entry = &self.slots[winner];
         // A single counter is its own sum and is not in `sums`.
-        let sum = if cell.kind == Kind::Value {
+        let sum = if entry.kind == Kind::Value {
             None
-        } else if let Some(sum) = self.step.sums.get(&key).filter(|_| self.step.flipped) {
+        } else if let Some(sum) = self.step.sums.get(&key).filter(|_| self.step.is_published) {
             sum.as_ref()
         } else {
             self.sums.get(&key)
         };
-        sum.unwrap_or(&cell.body)
+        sum.unwrap_or(&entry.value)
     }
 
     /// Returns how a key reads before or after the step under way. If it shows the sum of several
     /// counters, also returns the sum.
-    pub(super) fn reading(&self, key: KeyNumber, after_step: bool) -> (Reading, Option<StoredValue>) {
+    pub(super) fn key_view(&self, key: KeyNumber, after_step: bool) -> (KeyView, Option<StoredValue>) {
         let (mut next, mut winner) = (self.keys.get(key).head, None);
         while next != NO_SLOT {
-            let cell = &self.cells[next];
-            next = cell.next;
-            if cell.visible(after_step) {
+            let entry = &self.slots[next];
+            next = entry.next;
+            if entry.is_visible(after_step) {
                 let Some(winner): Option<&EntrySlot> = winner else {
-                    winner = Some(cell);
+                    winner = Some(entry);
                     continue;
                 };
                 let siblings = self.distinct_values(key, after_step);
                 let sum = match winner.kind {
                     Kind::Value => None,
-                    Kind::Counter => self.sum_of(key, after_step).filter(|sum| !is_same(sum, &winner.body)),
+                    Kind::Counter => self
+                        .sum_of(key, after_step)
+                        .filter(|sum| !is_same_allocation(sum, &winner.value)),
                 };
-                let shown = self.shown_as(winner, sum.as_ref());
-                let slots = self.chain(key).filter(|slot| self.cells[*slot].visible(after_step));
-                let mark = match siblings {
+                let visible = self.to_winner(winner, sum.as_ref());
+                let slots = self.chain(key).filter(|slot| self.slots[*slot].is_visible(after_step));
+                let siblings_hash = match siblings {
                     0 | 1 => 0,
-                    _ => slots.fold(0_u64, |mark, slot| mark.wrapping_add(scattered(slot))),
+                    _ => slots.fold(0_u64, |siblings_hash, slot| siblings_hash.wrapping_add(mix(slot))),
                 };
-                let reading = Reading { shown, siblings, mark };
-                return (reading, sum);
+                let view = KeyView {
+                    winner: visible,
+                    siblings,
+                    siblings_hash,
+                };
+                return (view, sum);
             }
         }
         let siblings = usize::from(winner.is_some());
-        let shown = winner.and_then(|winner| self.shown_as(winner, None));
-        let reading = Reading {
-            shown,
+        let visible = winner.and_then(|winner| self.to_winner(winner, None));
+        let view = KeyView {
+            winner: visible,
             siblings,
-            mark: 0,
+            siblings_hash: 0,
         };
-        (reading, None)
+        (view, None)
     }
 
-    pub(super) fn shown_as(&self, winner: &EntrySlot, sum: Option<&StoredValue>) -> Option<Winner> {
-        let body = sum.unwrap_or(&winner.body).clone();
+    pub(super) fn to_winner(&self, winner: &EntrySlot, sum: Option<&StoredValue>) -> Option<Winner> {
+        let value = sum.unwrap_or(&winner.value).clone();
         let dot = self.authors.dot(winner.dot());
         Some(Winner {
             dot,
             time: winner.hlc,
-            body,
+            value,
         })
     }
 
     /// Returns the sum of a key's counters before or after the step under way. The sum of a single
     /// counter shares its bytes.
     pub(super) fn sum_of(&self, key: KeyNumber, after_step: bool) -> Option<StoredValue> {
-        let cells = self.chain(key).map(|slot| &self.cells[slot]);
-        let mut counters = cells.filter(|cell| cell.visible(after_step) && cell.kind == Kind::Counter);
-        let first = &counters.next()?.body;
+        let cells = self.chain(key).map(|slot| &self.slots[slot]);
+        let mut counters = cells.filter(|entry| entry.is_visible(after_step) && entry.kind == Kind::Counter);
+        let first = &counters.next()?.value;
         let Some(second) = counters.next() else {
             return Some(first.clone());
         };
         let mut sum = Sum::default();
-        for body in [first, &second.body].into_iter().chain(counters.map(|cell| &cell.body)) {
-            sum.add_body(body);
+        for value in [first, &second.value]
+            .into_iter()
+            .chain(counters.map(|entry| &entry.value))
+        {
+            sum.add_stored(value);
         }
         Some(counter::encode(sum.get()).into())
     }
@@ -276,10 +297,10 @@ impl Store {
     /// Returns the number of different values of a key before or after the step under way. All
     /// counters together count as one.
     pub(super) fn distinct_values(&self, key: KeyNumber, after_step: bool) -> usize {
-        let cells = self.chain(key).map(|slot| &self.cells[slot]);
-        let values = cells.filter(|cell| cell.visible(after_step) && cell.kind == Kind::Value);
+        let cells = self.chain(key).map(|slot| &self.slots[slot]);
+        let values = cells.filter(|entry| entry.is_visible(after_step) && entry.kind == Kind::Value);
         let sum = self.sum_of(key, after_step);
-        let bodies = values.take(SIBLINGS_COUNTED_MAX).map(|cell| &cell.body);
-        distinct(bodies.chain(&sum)).len()
+        let stored = values.take(SIBLINGS_COUNTED_MAX).map(|entry| &entry.value);
+        distinct(stored.chain(&sum)).len()
     }
 }

@@ -18,15 +18,15 @@ use crate::{
 #[derive(Clone, Debug)]
 pub(super) struct Comparison {
     /// The greatest share of blocks whose event fingerprints are compared.
-    share_max: SampleRate,
+    sample_rate_max: SampleRate,
     /// The salt and the share of the fingerprints, once JUDGE has begun the descent.
     salt: Option<(u64, SampleRate)>,
-    asker: Option<Requester<LiveItem>>,
+    requester: Option<Requester<LiveItem>>,
     /// For each author of whom the sender has fewer events than HELLO announced: the number that it
     /// has.
     pub(super) limits: OrderedMap<AuthorId, u64>,
     /// The sender's bitmaps of blocks whose live dots differ. `None` until the descent is complete.
-    pub(super) found: Option<LiveDots>,
+    pub(super) differences: Option<LiveDots>,
     /// Dots with different live events at the two ends.
     pub(super) conflicts: Vec<Equivocation>,
     /// For each author, the first dot that is live at one end and removed at the other.
@@ -35,13 +35,13 @@ pub(super) struct Comparison {
 
 impl Comparison {
     /// Creates a comparison that has not begun.
-    pub(super) fn new(share_max: SampleRate) -> Self {
+    pub(super) fn new(sample_rate_max: SampleRate) -> Self {
         Self {
-            share_max,
+            sample_rate_max,
             salt: None,
-            asker: None,
+            requester: None,
             limits: OrderedMap::new(),
-            found: None,
+            differences: None,
             conflicts: Vec::new(),
             removals: Vec::new(),
         }
@@ -51,23 +51,23 @@ impl Comparison {
     pub(super) fn begin(
         &mut self,
         salt: u64,
-        share: SampleRate,
+        sample_rate: SampleRate,
         limits: &[u8],
         authors: &AuthorTable,
     ) -> Result<(), SessionError> {
-        if self.asker.is_some() || self.found.is_some() {
-            return Err(SessionError::OutOfPlace("second descent in one session"));
+        if self.requester.is_some() || self.differences.is_some() {
+            return Err(SessionError::Protocol("second descent in one session"));
         }
         // Compare no more than this end intends to hash. If the sender sends no fingerprints, none
         // are compared.
-        let share = if share == SampleRate::default() {
-            share
+        let sample_rate = if sample_rate == SampleRate::default() {
+            sample_rate
         } else {
-            share.max(self.share_max)
+            sample_rate.max(self.sample_rate_max)
         };
-        self.salt = Some((salt, share));
-        for (place, n) in read_limits(limits)? {
-            let author = authors.author(place).ok_or(WireError::OutOfRange("author number"))?;
+        self.salt = Some((salt, sample_rate));
+        for (number, n) in read_limits(limits)? {
+            let author = authors.author(number).ok_or(WireError::OutOfRange("author number"))?;
             self.limits.insert(author, n);
         }
         Ok(())
@@ -75,33 +75,33 @@ impl Comparison {
 
     /// Returns whether the descent is neither complete nor still to begin.
     pub(super) fn is_running(&self) -> bool {
-        self.asker.is_some()
+        self.requester.is_some()
     }
 
     /// Processes nodes of the sender's live dots. Returns the payloads of the EXPAND frames that
     /// answer them.
-    pub(super) fn take(
+    pub(super) fn on_nodes(
         &mut self,
         nodes: &[u8],
         more: bool,
         source: &impl Source,
         authors: &AuthorTable,
-        asked: &VersionVector,
+        announced: &VersionVector,
     ) -> Result<Vec<Vec<u8>>, SessionError> {
-        if self.found.is_some() {
-            return Err(SessionError::OutOfPlace("node after a descent"));
+        if self.differences.is_some() {
+            return Err(SessionError::Protocol("node after a descent"));
         }
-        let asker = match &mut self.asker {
-            Some(asker) => asker,
+        let requester = match &mut self.requester {
+            Some(requester) => requester,
             None => {
-                let salt = self.salt.ok_or(SessionError::OutOfPlace("node outside a descent"))?;
-                let trie = Trie::of_leaves(salt, source, authors, asked, &self.limits);
+                let salt = self.salt.ok_or(SessionError::Protocol("node outside a descent"))?;
+                let trie = Trie::of_leaves(salt, source, authors, announced, &self.limits);
                 // Keys that are unknown here are not requested. So the local trie bounds the
                 // descent.
-                self.asker.insert(Requester::new(trie, false, usize::MAX))
+                self.requester.insert(Requester::new(trie, false, usize::MAX))
             }
         };
-        match asker.take(&mut NodeReader::new(nodes), more, Frame::PAYLOAD_BYTES_MAX)? {
+        match requester.on_nodes(&mut NodeReader::new(nodes), more, Frame::PAYLOAD_BYTES_MAX)? {
             Next::Await => Ok(Vec::new()),
             Next::Choose(payloads) => Ok(payloads),
             Next::Done => {
@@ -114,10 +114,12 @@ impl Comparison {
 
     /// Collects the differences that the descent has found.
     fn finish(&mut self, block_dots: u64, authors: &AuthorTable) {
-        let found = self.found.insert(LiveDots::default());
-        let Some(mut asker) = self.asker.take() else { return };
+        let differences = self.differences.insert(LiveDots::default());
+        let Some(mut requester) = self.requester.take() else {
+            return;
+        };
         // The bitmap of a block precedes its fingerprints.
-        for (key, item) in asker.found() {
+        for (key, item) in requester.take_differences() {
             let Some((author, block)) = block_of(key, authors) else {
                 continue;
             };
@@ -128,22 +130,22 @@ impl Comparison {
                 _ => None,
             };
             if let Some(theirs) = theirs {
-                found.insert(author, block, theirs, 0);
-                let ours = match asker.own(key) {
+                differences.insert(author, block, theirs, 0);
+                let ours = match requester.own(key) {
                     Some(LiveItem::Dots(live)) => *live,
                     _ => Bits::default(),
                 };
-                let is_noted = self.removals.last().is_some_and(|dot| dot.author == author);
-                if let Some(bit) = first_difference(&ours, &theirs).filter(|_| !is_noted) {
+                let is_recorded = self.removals.last().is_some_and(|dot| dot.author == author);
+                if let Some(bit) = first_difference(&ours, &theirs).filter(|_| !is_recorded) {
                     self.removals.push(Dot::new(author, first.n + bit));
                 }
-            } else if let Some(LiveItem::Prints(theirs)) = item
-                && let Some(LiveItem::Dots(ours)) = asker.own(key ^ 1)
-                && let Some(LiveItem::Prints(prints)) = asker.own(key)
+            } else if let Some(LiveItem::Fingerprints(theirs)) = item
+                && let Some(LiveItem::Dots(ours)) = requester.own(key ^ 1)
+                && let Some(LiveItem::Fingerprints(fingerprints)) = requester.own(key)
             {
-                let told = found.get(&author, block).unwrap_or(*ours);
+                let their_dots = differences.get(&author, block).unwrap_or(*ours);
                 self.conflicts
-                    .extend(conflicts(first, (ours, prints), (&told, &theirs)));
+                    .extend(conflicts(first, (ours, fingerprints), (&their_dots, &theirs)));
             }
         }
     }
@@ -160,7 +162,7 @@ fn first_difference(ours: &Bits, theirs: &Bits) -> Option<u64> {
 /// Finds the dots of a block under which the two ends hold different live events. `first` is the
 /// block's first dot. Each end is given by its bitmap of live dots and their fingerprints in order.
 fn conflicts(first: Dot, ours: (&Bits, &[u64]), theirs: (&Bits, &[u64])) -> Vec<Equivocation> {
-    let by_number = |(live, prints): (&Bits, &[u64])| {
+    let by_number = |(live, fingerprints): (&Bits, &[u64])| {
         let numbers = (0..).zip(live).flat_map(|(word, bits)| {
             let bits = *bits;
             (0..64)
@@ -169,12 +171,14 @@ fn conflicts(first: Dot, ours: (&Bits, &[u64]), theirs: (&Bits, &[u64])) -> Vec<
         });
         let numbers: Vec<u64> = numbers.collect();
         // If the numbers differ, the fingerprints cannot be assigned to dots.
-        let fits = numbers.len() == prints.len();
-        let pairs = numbers.into_iter().zip(prints.iter().copied());
+        let fits = numbers.len() == fingerprints.len();
+        let pairs = numbers.into_iter().zip(fingerprints.iter().copied());
         pairs.filter(|_| fits).collect::<OrderedMap<u64, u64>>()
     };
     let theirs = by_number(theirs);
     let ours = by_number(ours).into_iter();
-    ours.filter_map(|(n, print)| Equivocation::of_events(Dot::new(first.author, first.n + n), print, *theirs.get(&n)?))
-        .collect()
+    ours.filter_map(|(n, fingerprint)| {
+        Equivocation::of_events(Dot::new(first.author, first.n + n), fingerprint, *theirs.get(&n)?)
+    })
+    .collect()
 }

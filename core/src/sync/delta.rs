@@ -17,17 +17,17 @@ pub struct Delta {
     /// The sender's frontier.
     pub frontier: Frontier,
     /// The digest of all visible state of the sender.
-    pub contents: u64,
+    pub content_digest: u64,
     /// The events that the receiver's vector did not cover, grouped by the frame that brought them.
     /// They contain all large values except deferred ones.
     pub events: Vec<Vec<EventRecord>>,
     /// Events from interrupted sessions. The sender may not have all of them.
     pub resumed: Vec<Arc<Vec<EventRecord>>>,
     /// The numbers of events of each kind in `events`.
-    pub sizes: Sizes,
+    pub counts: EventCounts,
     /// The dots that were found deleted at the sender. Present if some dead events could not be
     /// described, or if an audit found differences.
-    pub judged: Option<Deletions>,
+    pub deletions: Option<Deletions>,
     /// The forks that the sender knows, and those found by an audit.
     pub forks: Vec<Equivocation>,
     /// The dots under which the two replicas hold different live events. They count as removed
@@ -35,7 +35,7 @@ pub struct Delta {
     /// removal from those that have compared both.
     pub conflicts: Vec<Dot>,
     /// Whether the live entries were compared while both replicas had the same events (an audit).
-    pub compared: bool,
+    pub is_audited: bool,
 }
 
 /// Decides which dots are deleted at the sender. See PROTOCOL.md, section 3, Deletions without a
@@ -48,7 +48,7 @@ pub enum Deletions {
     /// live is deleted.
     Announced {
         /// The vector of the HELLO.
-        asked: Arc<VersionVector>,
+        announced: Arc<VersionVector>,
         /// For authors of whom the sender had fewer events than HELLO announced: the number that it
         /// had. Dots beyond it are not judged. If they were deleted at the sender since, the event
         /// that removed them was described.
@@ -57,14 +57,14 @@ pub enum Deletions {
         leaves: LiveDots,
         /// Whether a block that is missing in `leaves` has no live dot. Otherwise nothing is known
         /// about such a block.
-        all: bool,
+        is_complete: bool,
     },
 }
 
 /// The numbers of events of each kind and of the dots that they remove, for allocating memory in
 /// advance.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Sizes {
+pub struct EventCounts {
     /// The number of live events.
     pub live: usize,
     /// The number of dead events with a record of the dots that they removed.
@@ -73,7 +73,7 @@ pub struct Sizes {
     pub removes: usize,
 }
 
-impl Sizes {
+impl EventCounts {
     /// Counts an event.
     pub fn add(&mut self, event: &EventRecord) {
         let removes = match event {

@@ -29,9 +29,9 @@ use crate::wire::{INNER_BYTES_MAX, Node, NodeReader, Prefix, RADIX, choices, wri
 pub(super) struct Responder<I> {
     trie: Trie<I>,
     /// The requested nodes of this level that are not sent yet.
-    asked: VecDeque<Prefix>,
+    requested: VecDeque<Prefix>,
     /// The inner nodes sent at this level, each with a bit for each child.
-    told: Vec<(Prefix, u16)>,
+    sent: Vec<(Prefix, u16)>,
     /// The number of those nodes for which choices have arrived.
     chosen: usize,
     /// The requested nodes of the next level.
@@ -43,8 +43,8 @@ impl<I: TrieItem> Responder<I> {
     pub(super) fn new(trie: Trie<I>) -> Self {
         Self {
             trie,
-            asked: [Prefix::default()].into(),
-            told: Vec::new(),
+            requested: [Prefix::default()].into(),
+            sent: Vec::new(),
             chosen: 0,
             next: VecDeque::new(),
         }
@@ -52,33 +52,33 @@ impl<I: TrieItem> Responder<I> {
 
     /// Appends requested nodes, up to about `bytes_max` bytes. Returns whether more follow, or
     /// `None` if no nodes are requested.
-    pub(super) fn tell(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> Option<bool> {
-        if self.asked.is_empty() {
+    pub(super) fn write_nodes(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> Option<bool> {
+        if self.requested.is_empty() {
             return None;
         }
         let node_bytes_max = INNER_BYTES_MAX.max(I::LEAF_BYTES_MAX).max(1 + I::ITEM_BYTES_MAX);
-        while let Some(asked) = self.asked.pop_front() {
-            self.told.extend(self.trie.tell(&asked, out));
+        while let Some(requested) = self.requested.pop_front() {
+            self.sent.extend(self.trie.write_node(&requested, out));
             if out.len() + node_bytes_max > bytes_max {
                 break;
             }
         }
-        Some(!self.asked.is_empty())
+        Some(!self.requested.is_empty())
     }
 
     /// Processes choices among the inner nodes that were sent. `more` says whether further choices
     /// follow. Returns whether the descent is over, because no child is requested.
-    pub(super) fn choose(&mut self, bytes: &[u8], more: bool) -> Result<bool, SessionError> {
-        if !self.asked.is_empty() {
-            return Err(SessionError::OutOfPlace("choice before all nodes were sent"));
+    pub(super) fn on_choices(&mut self, bytes: &[u8], more: bool) -> Result<bool, SessionError> {
+        if !self.requested.is_empty() {
+            return Err(SessionError::Protocol("choice before all nodes were sent"));
         }
         for choice in choices(bytes) {
             let (prefix, present) = self
-                .told
+                .sent
                 .get(self.chosen)
-                .ok_or(SessionError::OutOfPlace("choice without a node"))?;
+                .ok_or(SessionError::Protocol("choice without a node"))?;
             if choice & !present != 0 {
-                return Err(SessionError::OutOfPlace("choice of a child that does not exist"));
+                return Err(SessionError::Protocol("choice of a child that does not exist"));
             }
             let chosen = (0..RADIX).filter(|child| choice >> child & 1 == 1);
             self.next.extend(chosen.filter_map(|child| prefix.child(child)));
@@ -87,15 +87,15 @@ impl<I: TrieItem> Responder<I> {
         if more {
             return Ok(false);
         }
-        let over = self.next.is_empty();
+        let is_done = self.next.is_empty();
         // An empty list of choices means that no child of any node is requested.
-        if self.chosen != self.told.len() && !(over && self.chosen == 0) {
-            return Err(SessionError::OutOfPlace("missing choices"));
+        if self.chosen != self.sent.len() && !(is_done && self.chosen == 0) {
+            return Err(SessionError::Protocol("missing choices"));
         }
-        self.asked = core::mem::take(&mut self.next);
-        self.told.clear();
+        self.requested = core::mem::take(&mut self.next);
+        self.sent.clear();
         self.chosen = 0;
-        Ok(over)
+        Ok(is_done)
     }
 }
 
@@ -104,17 +104,17 @@ impl<I: TrieItem> Responder<I> {
 pub(super) struct Requester<I> {
     trie: Trie<I>,
     /// The requested nodes of this level that have not arrived yet.
-    asked: VecDeque<Prefix>,
+    requested: VecDeque<Prefix>,
     /// The nodes of the next level to request.
     next: VecDeque<Prefix>,
     choices: Vec<u16>,
     /// Whether keys that are missing here are requested too.
-    unknown: bool,
+    wants_unknown: bool,
     /// How many further nodes may be requested. This ends a descent through an endless trie that a
     /// hostile peer invents.
-    left: usize,
+    nodes_left: usize,
     /// The differences: the responder's item, or `None` if it has none under the key.
-    found: Vec<(u128, Option<I>)>,
+    differences: Vec<(u128, Option<I>)>,
 }
 
 /// The next action of a requester.
@@ -129,47 +129,47 @@ pub(super) enum Next {
 }
 
 impl<I: TrieItem> Requester<I> {
-    /// Begins a descent, in which the root is awaited first. With `unknown`, keys that are not in
-    /// `trie` are found too. At most `nodes_max` nodes are requested.
-    pub(super) fn new(trie: Trie<I>, unknown: bool, nodes_max: usize) -> Self {
+    /// Begins a descent, in which the root is awaited first. With `wants_unknown`, keys that are
+    /// not in `trie` are found too. At most `nodes_max` nodes are requested.
+    pub(super) fn new(trie: Trie<I>, wants_unknown: bool, nodes_max: usize) -> Self {
         Self {
             trie,
-            asked: [Prefix::default()].into(),
+            requested: [Prefix::default()].into(),
             next: VecDeque::new(),
             choices: Vec::new(),
-            unknown,
-            left: nodes_max,
-            found: Vec::new(),
+            wants_unknown,
+            nodes_left: nodes_max,
+            differences: Vec::new(),
         }
     }
 
     /// Processes nodes that were requested. `more` says whether further ones follow.
-    pub(super) fn take(
+    pub(super) fn on_nodes(
         &mut self,
         nodes: &mut NodeReader<'_>,
         more: bool,
         payload_bytes_max: usize,
     ) -> Result<Next, SessionError> {
         while !nodes.is_empty() {
-            let asked = self
-                .asked
+            let requested = self
+                .requested
                 .pop_front()
-                .ok_or(SessionError::OutOfPlace("node that was not requested"))?;
-            match nodes.node(&asked)? {
-                Node::Leaf(items) => self.leaf(&asked, &items)?,
-                Node::Inner { prefix, children } => self.inner(&asked, &prefix, &children)?,
+                .ok_or(SessionError::Protocol("node that was not requested"))?;
+            match nodes.node(&requested)? {
+                Node::Leaf(items) => self.compare_leaf(&requested, &items)?,
+                Node::Inner { prefix, children } => self.compare_inner(&requested, &prefix, &children)?,
             }
         }
         if more {
             return Ok(Next::Await);
         }
-        if !self.asked.is_empty() {
-            return Err(SessionError::OutOfPlace("missing nodes"));
+        if !self.requested.is_empty() {
+            return Err(SessionError::Protocol("missing nodes"));
         }
         if self.next.is_empty() {
             return Ok(Next::Done);
         }
-        self.asked = core::mem::take(&mut self.next);
+        self.requested = core::mem::take(&mut self.next);
         let chunks = self.choices.chunks(payload_bytes_max / 2).map(|chunk| {
             let mut payload = Vec::with_capacity(2 * chunk.len());
             chunk.iter().for_each(|choice| write_choice(*choice, &mut payload));
@@ -187,55 +187,60 @@ impl<I: TrieItem> Requester<I> {
     }
 
     /// Returns the differences. Complete once [`Next::Done`] was returned.
-    pub(super) fn found(&mut self) -> Vec<(u128, Option<I>)> {
-        core::mem::take(&mut self.found)
+    pub(super) fn take_differences(&mut self) -> Vec<(u128, Option<I>)> {
+        core::mem::take(&mut self.differences)
     }
 
-    fn leaf(&mut self, asked: &Prefix, theirs: &[(u128, I)]) -> Result<(), SessionError> {
-        let mut ours = below(&self.trie.items, asked).iter().peekable();
+    fn compare_leaf(&mut self, requested: &Prefix, theirs: &[(u128, I)]) -> Result<(), SessionError> {
+        let mut ours = below(&self.trie.items, requested).iter().peekable();
         for (key, item) in theirs {
             while let Some((absent, _)) = ours.next_if(|(our, _)| our < key) {
-                self.found.push((*absent, None));
+                self.differences.push((*absent, None));
             }
             match ours.next_if(|(our, _)| our == key) {
                 Some((_, our)) if our == item => {}
-                None if !self.unknown => {}
+                None if !self.wants_unknown => {}
                 _ => {
-                    self.left = self
-                        .left
+                    self.nodes_left = self
+                        .nodes_left
                         .checked_sub(1)
-                        .ok_or(SessionError::OutOfPlace("too many nodes in a descent"))?;
-                    self.found.push((*key, Some(item.clone())));
+                        .ok_or(SessionError::Protocol("too many nodes in a descent"))?;
+                    self.differences.push((*key, Some(item.clone())));
                 }
             }
         }
-        self.found.extend(ours.map(|(absent, _)| (*absent, None)));
+        self.differences.extend(ours.map(|(absent, _)| (*absent, None)));
         Ok(())
     }
 
-    fn inner(&mut self, asked: &Prefix, prefix: &Prefix, children: &[Option<u64>; RADIX]) -> Result<(), SessionError> {
-        let ours = below(&self.trie.items, asked);
-        let elsewhere = ours.iter().filter(|(key, _)| !prefix.keys().contains(key));
-        self.found.extend(elsewhere.map(|(absent, _)| (*absent, None)));
+    fn compare_inner(
+        &mut self,
+        requested: &Prefix,
+        prefix: &Prefix,
+        children: &[Option<u64>; RADIX],
+    ) -> Result<(), SessionError> {
+        let ours = below(&self.trie.items, requested);
+        let outside = ours.iter().filter(|(key, _)| !prefix.keys().contains(key));
+        self.differences.extend(outside.map(|(absent, _)| (*absent, None)));
         let mut choice = 0;
         for (child, theirs) in children.iter().enumerate() {
             let Some(prefix) = prefix.child(child) else { continue };
             let ours = below(ours, &prefix);
             let Some(theirs) = theirs else {
-                self.found.extend(ours.iter().map(|(absent, _)| (*absent, None)));
+                self.differences.extend(ours.iter().map(|(absent, _)| (*absent, None)));
                 continue;
             };
-            let ask = if ours.is_empty() {
-                self.unknown
+            let differs = if ours.is_empty() {
+                self.wants_unknown
             } else {
                 self.trie.fingerprint(ours) != *theirs
             };
-            if ask {
+            if differs {
                 choice |= 1 << child;
-                self.left = self
-                    .left
+                self.nodes_left = self
+                    .nodes_left
                     .checked_sub(1)
-                    .ok_or(SessionError::OutOfPlace("too many nodes in a descent"))?;
+                    .ok_or(SessionError::Protocol("too many nodes in a descent"))?;
                 self.next.push_back(prefix);
             }
         }
@@ -259,16 +264,25 @@ mod tests {
 
     /// Runs a descent between two tries. Returns the differences, the number of bytes sent and the
     /// number of round trips.
-    fn descend<I: TrieItem>(holder: Trie<I>, asker: Trie<I>, unknown: bool) -> (Vec<(u128, Option<I>)>, usize, usize) {
-        let (mut holder, mut asker) = (Responder::new(holder), Requester::new(asker, unknown, 1 << 20));
+    fn descend<I: TrieItem>(
+        responder: Trie<I>,
+        requester: Trie<I>,
+        wants_unknown: bool,
+    ) -> (Vec<(u128, Option<I>)>, usize, usize) {
+        let (mut responder, mut requester) = (
+            Responder::new(responder),
+            Requester::new(requester, wants_unknown, 1 << 20),
+        );
         let (mut bytes, mut rounds) = (0, 0);
         loop {
             rounds += 1;
             let next = loop {
                 let mut out = Vec::new();
-                let more = holder.tell(2_000, &mut out).expect("nodes were requested");
+                let more = responder.write_nodes(2_000, &mut out).expect("nodes were requested");
                 bytes += out.len();
-                let next = asker.take(&mut NodeReader::new(&out), more, 30).expect("well formed");
+                let next = requester
+                    .on_nodes(&mut NodeReader::new(&out), more, 30)
+                    .expect("well formed");
                 if !more {
                     break next;
                 }
@@ -276,19 +290,19 @@ mod tests {
             };
             match next {
                 Next::Await => panic!("all nodes were sent"),
-                Next::Done => return (asker.found(), bytes, rounds),
+                Next::Done => return (requester.take_differences(), bytes, rounds),
                 Next::Choose(payloads) => {
                     let last = payloads.len() - 1;
                     for (at, payload) in payloads.iter().enumerate() {
                         bytes += payload.len();
-                        assert_eq!(holder.choose(payload, at < last), Ok(false));
+                        assert_eq!(responder.on_choices(payload, at < last), Ok(false));
                     }
                 }
             }
         }
     }
 
-    fn walk(state: &mut u64) -> u64 {
+    fn next_random(state: &mut u64) -> u64 {
         *state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         *state >> 20
     }
@@ -297,13 +311,16 @@ mod tests {
     fn a_descent_finds_the_differences_of_two_vectors() {
         let mut state = 3;
         for (count, differing) in [(0, 0), (0, 1), (1, 0), (40, 3), (2_000, 0), (2_000, 5), (2_000, 900)] {
-            let author = |state: &mut u64| u128::from(walk(state)) << 64 | u128::from(walk(state));
+            let author = |state: &mut u64| u128::from(next_random(state)) << 64 | u128::from(next_random(state));
             let ours: BTreeMap<u128, u64> = (0..count).map(|n| (author(&mut state), n + 1)).collect();
             let mut theirs = ours.clone();
             for at in 0..differing {
                 match (
                     at % 3,
-                    theirs.keys().nth((walk(&mut state) % (count + 1)) as usize).copied(),
+                    theirs
+                        .keys()
+                        .nth((next_random(&mut state) % (count + 1)) as usize)
+                        .copied(),
                 ) {
                     (0, Some(key)) => drop(theirs.insert(key, 1 << 30)),
                     (1, Some(key)) => drop(theirs.remove(&key)),
@@ -334,17 +351,17 @@ mod tests {
     fn a_descent_finds_only_blocks_with_different_live_dots() {
         let mut state = 5;
         let blocks: Vec<(u128, Bits)> = (0..5_000_u128)
-            .map(|block| (block, core::array::from_fn(|_| walk(&mut state) | 1)))
+            .map(|block| (block, core::array::from_fn(|_| next_random(&mut state) | 1)))
             .collect();
-        let (mut holder, mut asker) = (blocks.clone(), blocks);
+        let (mut responder, mut requester) = (blocks.clone(), blocks);
         // Dots removed at the responder must be found. Dots removed at the requester, or unknown to
         // it, need not be.
         for at in [17, 1_800, 4_999] {
-            holder[at].1[2] &= !1;
+            responder[at].1[2] &= !1;
         }
-        let gone = holder.remove(2_500).0;
-        asker[77].1[0] &= !1;
-        asker.remove(3_000);
+        let gone = responder.remove(2_500).0;
+        requester[77].1[0] &= !1;
+        requester.remove(3_000);
         let trie = |items: &Vec<(u128, Bits)>| Trie {
             salt: SALT,
             items: items
@@ -352,15 +369,15 @@ mod tests {
                 .map(|(block, bits)| (block << 1, LiveItem::Dots(*bits)))
                 .collect(),
         };
-        let (found, bytes, rounds) = descend(trie(&holder), trie(&asker), false);
+        let (found, bytes, rounds) = descend(trie(&responder), trie(&requester), false);
         let found: Vec<_> = found.into_iter().map(|(key, item)| (key >> 1, item)).collect();
         let of = |key: u128, items: &[(u128, Bits)]| {
             let item = items.iter().find(|(other, _)| *other == key);
             item.map(|(_, bits)| LiveItem::Dots(*bits))
         };
         for (key, item) in &found {
-            assert_eq!(*item, of(*key, &holder));
-            assert!(of(*key, &asker).is_some());
+            assert_eq!(*item, of(*key, &responder));
+            assert!(of(*key, &requester).is_some());
         }
         let keys: Vec<u128> = found.iter().map(|(key, _)| *key).collect();
         assert!(
@@ -373,17 +390,17 @@ mod tests {
 
     #[test]
     fn a_descent_finds_blocks_with_different_event_fingerprints() {
-        let prints = |at: u64| (0..256).map(|n| at << 8 | n).collect::<Vec<u64>>();
+        let fingerprints = |at: u64| (0..256).map(|n| at << 8 | n).collect::<Vec<u64>>();
         let items = (0..300_u64).flat_map(|at| {
             let half = u128::from(at) << 1;
             [
                 (half << 1, LiveItem::Dots([u64::MAX; 4])),
-                (half << 1 | 1, LiveItem::Prints(prints(at))),
+                (half << 1 | 1, LiveItem::Fingerprints(fingerprints(at))),
             ]
         });
         let items: Vec<(u128, LiveItem)> = items.collect();
         let mut other = items.clone();
-        let LiveItem::Prints(forged) = &mut other[2 * 200 + 1].1 else {
+        let LiveItem::Fingerprints(forged) = &mut other[2 * 200 + 1].1 else {
             panic!("prints follow dots")
         };
         forged[9] ^= 1;
@@ -400,35 +417,37 @@ mod tests {
     fn rejects_choices_and_nodes_that_violate_the_protocol() {
         let vector: VersionVector = (0..200_u8).map(|at| (AuthorId([at; 16]), 1)).collect();
         let trie = || Trie::of_vector(SALT, &vector);
-        let mut holder = Responder::new(trie());
-        assert!(holder.choose(&[1, 0], false).is_err(), "no node was sent yet");
-        let mut told = Vec::new();
-        assert_eq!(holder.tell(10_000, &mut told), Some(false));
-        assert_eq!(holder.tell(10_000, &mut told), None);
+        let mut responder = Responder::new(trie());
+        assert!(responder.on_choices(&[1, 0], false).is_err(), "no node was sent yet");
+        let mut nodes = Vec::new();
+        assert_eq!(responder.write_nodes(10_000, &mut nodes), Some(false));
+        assert_eq!(responder.write_nodes(10_000, &mut nodes), None);
         assert!(
-            holder.clone().choose(&[1, 0, 1, 0], false).is_err(),
+            responder.clone().on_choices(&[1, 0, 1, 0], false).is_err(),
             "only one node was sent"
         );
         assert!(
-            holder.clone().choose(&[0, 0x80], false).is_err(),
+            responder.clone().on_choices(&[0, 0x80], false).is_err(),
             "no author has this prefix"
         );
-        assert_eq!(holder.clone().choose(&[], false), Ok(true));
-        assert_eq!(holder.choose(&[0, 0], false), Ok(true));
+        assert_eq!(responder.clone().on_choices(&[], false), Ok(true));
+        assert_eq!(responder.on_choices(&[0, 0], false), Ok(true));
 
-        let asker = |trie| Requester::new(trie, true, 3);
+        let requester = |trie| Requester::new(trie, true, 3);
         let empty = Trie::of_vector(SALT, &VersionVector::new());
-        let read = |asker: &mut Requester<u64>, bytes: &[u8], more| asker.take(&mut NodeReader::new(bytes), more, 100);
+        let read = |requester: &mut Requester<u64>, bytes: &[u8], more| {
+            requester.on_nodes(&mut NodeReader::new(bytes), more, 100)
+        };
         assert!(
-            read(&mut asker(empty.clone()), &told, false).is_err(),
+            read(&mut requester(empty.clone()), &nodes, false).is_err(),
             "more nodes than allowed"
         );
-        assert!(read(&mut asker(trie()), &[], false).is_err(), "the root is missing");
+        assert!(read(&mut requester(trie()), &[], false).is_err(), "the root is missing");
         assert!(
-            read(&mut asker(trie()), &[told.clone(), told.clone()].concat(), true).is_err(),
+            read(&mut requester(trie()), &[nodes.clone(), nodes.clone()].concat(), true).is_err(),
             "sent twice"
         );
-        assert_eq!(read(&mut asker(trie()), &told, false), Ok(Next::Done));
+        assert_eq!(read(&mut requester(trie()), &nodes, false), Ok(Next::Done));
     }
 
     #[test]

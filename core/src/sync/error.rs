@@ -36,7 +36,7 @@ pub enum SessionError {
         events: u64,
     },
     /// A frame that is not valid at this point of the session. The text names the violation.
-    OutOfPlace(&'static str),
+    Protocol(&'static str),
     /// The staged events would exceed the limit of [`STAGE_BYTES_MAX`](super::STAGE_BYTES_MAX) (1
     /// GiB).
     StageFull {
@@ -50,7 +50,7 @@ pub enum SessionError {
     /// within seconds, and the next session succeeds.
     TooManyTips,
     /// No frame arrived for [`crate::replica::Config::session_timeout`].
-    Silent,
+    Timeout,
 }
 
 impl From<WireError> for SessionError {
@@ -76,14 +76,14 @@ impl fmt::Display for SessionError {
             Self::UnexpectedBody => write!(f, "a large value is unexpected or incomplete"),
             Self::WrongHash => write!(f, "a large value does not match its hash"),
             Self::NotDescribed { events } => write!(f, "the peer did not describe {events} events that it has"),
-            Self::OutOfPlace(what) => write!(f, "the peer violated the protocol: {what}"),
+            Self::Protocol(violation) => write!(f, "the peer violated the protocol: {violation}"),
             Self::StageFull { bytes } => write!(f, "the session brought {bytes} bytes, more than the stage can hold"),
             Self::TooManyAuthors => write!(f, "the peer brings more new authors than one peer may in an hour"),
             Self::TooManyTips => write!(
                 f,
                 "too many transactions are concurrent; they are joined within seconds, and a later session succeeds"
             ),
-            Self::Silent => write!(f, "the peer did not respond in time"),
+            Self::Timeout => write!(f, "the peer did not respond in time"),
         }
     }
 }

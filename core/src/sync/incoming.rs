@@ -15,7 +15,8 @@ use crate::{
     limits::{AUTHORS_MAX, FORKS_MAX, FRONTIER_MAX},
     ordered::{OrderedMap, OrderedSet},
     wire::{
-        AuthorTable, End, EventReader, Frame, LiveDots, STAMP_ORIGIN, SampleRate, Tag, WireError, paged, read_leaves,
+        AuthorTable, End, EventReader, Frame, LiveDots, STAMP_ORIGIN, SampleRate, Tag, WireError, read_leaves,
+        with_more_flag,
     },
 };
 
@@ -32,10 +33,10 @@ pub struct Progress {
 #[derive(Clone, Debug)]
 pub struct Incoming {
     tag: Tag,
-    asked: Arc<VersionVector>,
-    contents: u64,
+    announced: Arc<VersionVector>,
+    content_digest: u64,
     /// Sends the vector, if the sender cannot derive it from HELLO.
-    told: Option<Responder<u64>>,
+    responder: Option<Responder<u64>>,
     reader: EventReader,
     sequence: u64,
     stage: Stage,
@@ -48,30 +49,30 @@ pub struct Incoming {
 }
 
 impl Incoming {
-    /// Begins a session. `tag` is that of its HELLO, which announced the vector `asked` and the
-    /// digest `contents`.
+    /// Begins a session. `tag` is that of its HELLO, which announced the vector `announced` and the
+    /// digest `content_digest`.
     ///
-    /// `staged` contains the events that an interrupted session has left. `lacking` names the live
+    /// `staged` contains the events that an interrupted session has left. `missing` names the live
     /// entries whose values are requested. Of other values, up to `value_bytes_max` bytes are
     /// accepted, and the rest are deferred.
     pub fn new(
         tag: Tag,
-        (asked, contents): (Arc<VersionVector>, u64),
-        (staged, lacking): (Staged, OrderedSet<Dot>),
+        (announced, content_digest): (Arc<VersionVector>, u64),
+        (staged, missing): (Staged, OrderedSet<Dot>),
         value_bytes_max: usize,
-        share: SampleRate,
+        sample_rate: SampleRate,
     ) -> Self {
         Self {
             tag,
-            told: None,
-            reader: EventReader::new(AuthorTable::new(&asked), STAMP_ORIGIN),
+            responder: None,
+            reader: EventReader::new(AuthorTable::new(&announced), STAMP_ORIGIN),
             sequence: 0,
-            stage: Stage::new(Arc::clone(&asked), staged, lacking, value_bytes_max),
-            asked,
-            contents,
+            stage: Stage::new(Arc::clone(&announced), staged, missing, value_bytes_max),
+            announced,
+            content_digest,
             remaining: 0,
             leaves: None,
-            comparison: Comparison::new(share),
+            comparison: Comparison::new(sample_rate),
             end: End::default(),
         }
     }
@@ -82,13 +83,13 @@ impl Incoming {
     }
 
     /// Returns the vector that the HELLO announced.
-    pub fn asked(&self) -> &Arc<VersionVector> {
-        &self.asked
+    pub fn announced(&self) -> &Arc<VersionVector> {
+        &self.announced
     }
 
     /// Returns the digest of the contents that the HELLO announced.
-    pub fn contents(&self) -> u64 {
-        self.contents
+    pub fn content_digest(&self) -> u64 {
+        self.content_digest
     }
 
     /// Returns the progress of the session.
@@ -106,12 +107,12 @@ impl Incoming {
 
     /// Whether the session only fetches missing values, as far as is known, and brings no events.
     pub fn fetches_only(&self) -> bool {
-        self.stage.received() == 0 && self.remaining == 0 && !self.stage.lacking().is_empty()
+        self.stage.received() == 0 && self.remaining == 0 && !self.stage.missing().is_empty()
     }
 
     /// Returns the dots of the entries whose missing values are still awaited.
-    pub fn lacking(&self) -> &OrderedSet<Dot> {
-        self.stage.lacking()
+    pub fn missing(&self) -> &OrderedSet<Dot> {
+        self.stage.missing()
     }
 
     /// Processes the next frame of the answer and appends responses to `replies`. Returns the
@@ -136,15 +137,17 @@ impl Incoming {
         | Frame::End { sequence, .. }) = frame
         else {
             match frame {
-                Frame::Ask { salt, .. } => self.told = Some(Responder::new(Trie::of_vector(salt, &self.asked))),
+                Frame::Ask { salt, .. } => {
+                    self.responder = Some(Responder::new(Trie::of_vector(salt, &self.announced)))
+                }
                 Frame::Choose { choices, more, .. } => {
-                    let told = self.told.as_mut();
-                    let holder = told.ok_or(SessionError::OutOfPlace("choice outside a descent"))?;
-                    holder.choose(choices, more)?;
+                    let responder = self.responder.as_mut();
+                    let responder = responder.ok_or(SessionError::Protocol("choice outside a descent"))?;
+                    responder.on_choices(choices, more)?;
                 }
                 _ => return Ok(None),
             }
-            self.tell(replies);
+            self.send_nodes(replies);
             return Ok(None);
         };
         if sequence != self.sequence {
@@ -164,7 +167,7 @@ impl Incoming {
                 self.reader
                     .read(events, key_of, |event| stage.push(event, tag, replies))?;
             }
-            Frame::Body { which, bytes, .. } => self.stage.body(which, bytes)?,
+            Frame::Body { index, bytes, .. } => self.stage.on_body(index, bytes)?,
             Frame::Leaves { leaves: bytes, .. } => {
                 let leaves = self.leaves.get_or_insert_default();
                 let stage = &mut self.stage;
@@ -173,20 +176,26 @@ impl Incoming {
                 })?;
             }
             Frame::Judge {
-                salt, share, limits, ..
+                salt,
+                sample_rate,
+                limits,
+                ..
             } => {
-                self.comparison.begin(salt, share, limits, self.reader.authors())?;
+                self.comparison
+                    .begin(salt, sample_rate, limits, self.reader.authors())?;
             }
             Frame::Nodes { nodes, more, .. } => {
                 // The table of authors begins with those of the announced vector, which the keys of
                 // the trie refer to.
                 let authors = self.reader.authors();
-                let choices = self.comparison.take(nodes, more, source, authors, &self.asked)?;
+                let choices = self
+                    .comparison
+                    .on_nodes(nodes, more, source, authors, &self.announced)?;
                 let tag = self.tag;
                 let frame = |(more, choices)| Frame::Expand { tag, more, choices }.encode();
-                replies.extend(paged(&choices).map(frame));
+                replies.extend(with_more_flag(&choices).map(frame));
             }
-            Frame::End { end, .. } => return self.end(end, source),
+            Frame::End { end, .. } => return self.on_end(end, source),
             _ => {}
         }
         Ok(None)
@@ -200,22 +209,22 @@ impl Incoming {
     /// Returns the events received so far, as if the session were complete.
     pub(crate) fn staged(&self) -> Delta {
         Delta {
-            vector: self.stage.seen(),
+            vector: self.stage.vector(),
             events: self.stage.events().to_vec(),
             ..Delta::default()
         }
     }
 
     /// Ends the session and returns the staged data that the next session can use.
-    pub fn keep(self) -> Staged {
-        self.stage.keep()
+    pub fn into_staged(self) -> Staged {
+        self.stage.into_staged()
     }
 
     /// Sends the requested nodes of the announced vector.
-    fn tell(&mut self, replies: &mut Vec<Vec<u8>>) {
+    fn send_nodes(&mut self, replies: &mut Vec<Vec<u8>>) {
         let mut payload = Vec::new();
-        while let Some(holder) = &mut self.told
-            && let Some(more) = holder.tell(Frame::PAYLOAD_BYTES_MAX, &mut payload)
+        while let Some(responder) = &mut self.responder
+            && let Some(more) = responder.write_nodes(Frame::PAYLOAD_BYTES_MAX, &mut payload)
         {
             let (tag, nodes) = (self.tag, &payload[..]);
             replies.push(Frame::Vector { tag, more, nodes }.encode());
@@ -223,10 +232,10 @@ impl Incoming {
         }
     }
 
-    fn end(&mut self, bytes: &[u8], source: &impl Source) -> Result<Option<Delta>, SessionError> {
+    fn on_end(&mut self, bytes: &[u8], source: &impl Source) -> Result<Option<Delta>, SessionError> {
         let part = End::decode(bytes, self.reader.authors())?;
         (self.end.judged, self.end.named, self.end.last) = (part.judged, part.named, part.last);
-        self.end.contents = part.contents;
+        self.end.content_digest = part.content_digest;
         self.end.vector.extend(part.vector);
         self.end.frontier.extend(part.frontier);
         self.end.forks.extend(part.forks);
@@ -247,18 +256,18 @@ impl Incoming {
         if part.more {
             return Ok(None);
         }
-        if self.stage.awaits() {
+        if self.stage.awaits_values() {
             return Err(SessionError::UnexpectedBody);
         }
         if self.comparison.is_running() && !part.named {
-            return Err(SessionError::OutOfPlace("END before the descent is complete"));
+            return Err(SessionError::Protocol("END before the descent is complete"));
         }
         self.complete(source).map(Some)
     }
 
     fn complete(&mut self, source: &impl Source) -> Result<Delta, SessionError> {
-        let (here, forked) = (source.vector(), source.forks().next().is_some());
-        let mut vector = self.stage.seen();
+        let (ours, has_forks) = (source.vector(), source.forks().next().is_some());
+        let mut vector = self.stage.vector();
         for (author, n) in self.end.vector.drain(..) {
             vector.set(author, n);
         }
@@ -273,10 +282,13 @@ impl Incoming {
         }
         // A sender that omits no dead event describes every event that its vector covers beyond
         // HELLO.
-        let (told, beyond) = (self.stage.told(&self.asked, &vector), vector.events_beyond(&self.asked));
-        if !self.end.judged && !self.end.named && told != beyond {
+        let (described, beyond) = (
+            self.stage.described_between(&self.announced, &vector),
+            vector.events_beyond(&self.announced),
+        );
+        if !self.end.judged && !self.end.named && described != beyond {
             return Err(SessionError::NotDescribed {
-                events: beyond.saturating_sub(told),
+                events: beyond.saturating_sub(described),
             });
         }
         if let Some(tip) = self.end.frontier.iter().find(|tip| !vector.covers(&tip.dot)) {
@@ -285,11 +297,11 @@ impl Incoming {
         let last = self.stage.last().zip(self.end.last);
         let last = last.map(|(dot, hash)| Tip { dot, hash });
         let frontier = Frontier::new(self.end.frontier.drain(..).chain(last));
-        let (leaves, found) = (self.leaves.take(), self.comparison.found.take());
+        let (leaves, found) = (self.leaves.take(), self.comparison.differences.take());
         let has_descended = found.is_some();
         // In an audit, both replicas had the same events from HELLO to END, so their live entries
         // must be equal. See PROTOCOL.md, section 3, Descents.
-        let is_audit = !self.end.judged && !self.end.named && vector == *self.asked && vector == *here;
+        let is_audit = !self.end.judged && !self.end.named && vector == *self.announced && vector == *ours;
         let mut forks = core::mem::take(&mut self.end.forks);
         let mut conflicts = Vec::new();
         if is_audit {
@@ -300,18 +312,18 @@ impl Incoming {
             forks.append(found);
         }
         // Ignore claims about dots that neither end has.
-        forks.retain(|fork| vector.covers(&fork.dot) || here.covers(&fork.dot));
-        let judged = if self.end.named {
+        forks.retain(|fork| vector.covers(&fork.dot) || ours.covers(&fork.dot));
+        let deletions = if self.end.named {
             Some(Deletions::Named(leaves.unwrap_or_default()))
         } else if self.end.judged {
             Some(Deletions::Announced {
-                asked: Arc::clone(&self.asked),
+                announced: Arc::clone(&self.announced),
                 limits: core::mem::take(&mut self.comparison.limits),
-                all: leaves.is_some(),
+                is_complete: leaves.is_some(),
                 leaves: leaves.or(found).unwrap_or_default(),
             })
         } else if let Some(found) = found.filter(|found| is_audit && !found.is_empty()) {
-            if !forked && forks.is_empty() {
+            if !has_forks && forks.is_empty() {
                 // A member has told one of the two replicas of a removal without an event, or a
                 // disk has lost an entry. Record it as a fork, so that callers and all other
                 // replicas learn of it.
@@ -321,27 +333,27 @@ impl Incoming {
             // An entry that is removed on one replica must be removed on both. See PROTOCOL.md,
             // section 3, Forks.
             Some(Deletions::Announced {
-                asked: Arc::clone(&self.asked),
+                announced: Arc::clone(&self.announced),
                 limits: OrderedMap::new(),
-                all: false,
+                is_complete: false,
                 leaves: found,
             })
         } else {
             None
         };
-        let sizes = self.stage.sizes();
+        let counts = self.stage.counts();
         let (resumed, events) = self.stage.take();
         Ok(Delta {
             vector,
             frontier,
-            contents: self.end.contents,
+            content_digest: self.end.content_digest,
             events,
             resumed,
-            sizes,
-            judged,
+            counts,
+            deletions,
             forks,
             conflicts,
-            compared: is_audit && has_descended,
+            is_audited: is_audit && has_descended,
         })
     }
 }

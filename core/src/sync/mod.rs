@@ -30,7 +30,7 @@ mod staged;
 mod trie;
 mod vector;
 
-pub use delta::{Deletions, Delta, Sizes};
+pub use delta::{Deletions, Delta, EventCounts};
 pub use error::SessionError;
 pub use incoming::{Incoming, Progress};
 pub use outgoing::{AnswerOptions, Outgoing};

@@ -12,7 +12,7 @@ use crate::{
 #[derive(Clone, Debug)]
 pub(super) struct VectorOverlay {
     base: Arc<VersionVector>,
-    above: VersionVector,
+    overlay: VersionVector,
     /// The author used last and its count. Events of one author arrive in a row, so this avoids
     /// lookups.
     last: (AuthorId, u64),
@@ -23,7 +23,7 @@ impl VectorOverlay {
         let author = AuthorId::default();
         Self {
             last: (author, base.get(&author)),
-            above: VersionVector::new(),
+            overlay: VersionVector::new(),
             base,
         }
     }
@@ -32,7 +32,7 @@ impl VectorOverlay {
         if self.last.0 == *author {
             return self.last.1;
         }
-        self.base.get(author).max(self.above.get(author))
+        self.base.get(author).max(self.overlay.get(author))
     }
 
     pub(super) fn covers(&self, dot: &Dot) -> bool {
@@ -42,16 +42,16 @@ impl VectorOverlay {
     pub(super) fn advance(&mut self, author: AuthorId, n: u64) {
         let n = n.max(self.get(&author));
         if author != self.last.0 {
-            self.above.advance(self.last.0, self.last.1);
+            self.overlay.advance(self.last.0, self.last.1);
         }
         self.last = (author, n);
     }
 
     /// Returns the base with the changes merged into it.
-    pub(super) fn whole(&self) -> VersionVector {
-        let mut whole = (*self.base).clone();
-        whole.merge(&self.above);
-        whole.advance(self.last.0, self.last.1);
-        whole
+    pub(super) fn to_vector(&self) -> VersionVector {
+        let mut vector = (*self.base).clone();
+        vector.merge(&self.overlay);
+        vector.advance(self.last.0, self.last.1);
+        vector
     }
 }

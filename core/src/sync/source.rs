@@ -14,8 +14,8 @@ pub trait Source {
     /// Returns the frontier: the transactions that no other visible one depends on.
     fn frontier(&self) -> &Frontier;
     /// Returns the digest of all visible state: see
-    /// [`Store::contents`](crate::store::Store::contents).
-    fn contents(&self) -> u64;
+    /// [`Store::content_digest`](crate::store::Store::content_digest).
+    fn content_digest(&self) -> u64;
     /// Iterates over the known forks, ordered by author.
     fn forks(&self) -> impl Iterator<Item = &Equivocation>;
     /// Iterates over the live events of an author with numbers above `after` and up to `upto`, in

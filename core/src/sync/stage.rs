@@ -3,9 +3,9 @@
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
 
 use super::{
-    SessionError, Sizes,
+    EventCounts, SessionError,
     raised::VectorOverlay,
-    staged::{Blocks, Staged, mark},
+    staged::{Blocks, Staged, insert_dot},
     trie::masked,
 };
 use crate::{
@@ -27,14 +27,14 @@ pub(super) const STAGED_EVENT_BYTES: usize = 128;
 #[derive(Clone, Debug)]
 pub(super) struct Stage {
     /// The announced vector, raised by the events received. Each event must be beyond it.
-    seen: VectorOverlay,
+    vector: VectorOverlay,
     /// Per author, the highest number of any event that was received or removed. The sender's
     /// vector must cover it.
     pub(super) mentioned: VersionVector,
     /// The staged events of interrupted sessions.
     resumed: Staged,
     /// The live entries whose missing values were requested. Each may be described again.
-    lacking: OrderedSet<Dot>,
+    missing: OrderedSet<Dot>,
     /// The requested missing values that have arrived.
     fetched: Vec<(Dot, Value)>,
     /// The bytes of other values that were accepted.
@@ -43,33 +43,31 @@ pub(super) struct Stage {
     value_bytes_max: usize,
     /// The number of events whose values were deferred.
     deferred: u64,
-    /// Whether ENOUGH was sent.
-    is_enough: bool,
+    has_sent_enough: bool,
     /// The events, grouped by frame, so that a large stage grows without being copied.
     events: Vec<Vec<EventRecord>>,
     /// The live events whose values are complete.
     live: Blocks,
     /// The numbers of events in `events`.
-    sizes: Sizes,
+    counts: EventCounts,
     bytes: usize,
     /// The number of events described in this session.
     described: u64,
     /// How many of these were already staged as live.
-    again: u64,
+    redescribed: u64,
     /// The number of events received, including dead ones that the sender skipped.
-    done: u64,
+    received: u64,
     /// The large values that are awaited, by their index in the session.
-    awaited: OrderedMap<u64, Awaited>,
-    /// The number of large values that were named.
-    names: u64,
+    awaited: OrderedMap<u64, PartialValue>,
+    offered_count: u64,
 }
 
 #[derive(Clone, Debug)]
-struct Awaited {
+struct PartialValue {
     dot: Dot,
     /// The position of the staged event: frame, and index within it. `None` for a missing value of
     /// a visible entry.
-    place: Option<(usize, usize)>,
+    position: Option<(usize, usize)>,
     hash: ContentHash,
     length: usize,
     bytes: Vec<u8>,
@@ -81,31 +79,31 @@ struct Awaited {
 
 impl Stage {
     pub(super) fn new(
-        asked: Arc<VersionVector>,
+        announced: Arc<VersionVector>,
         resumed: Staged,
-        lacking: OrderedSet<Dot>,
+        missing: OrderedSet<Dot>,
         value_bytes_max: usize,
     ) -> Self {
         let live = resumed.live.values().flatten().map(|word| u64::from(word.count_ones()));
         Self {
-            seen: VectorOverlay::new(asked),
+            vector: VectorOverlay::new(announced),
             mentioned: VersionVector::new(),
-            done: live.sum(),
+            received: live.sum(),
             bytes: resumed.bytes,
             described: 0,
-            again: 0,
+            redescribed: 0,
             value_bytes: resumed.value_bytes,
             value_bytes_max,
             resumed,
-            lacking,
+            missing,
             fetched: Vec::new(),
             deferred: 0,
-            is_enough: false,
+            has_sent_enough: false,
             events: Vec::new(),
             live: Blocks::new(),
-            sizes: Sizes::default(),
+            counts: EventCounts::default(),
             awaited: OrderedMap::new(),
-            names: 0,
+            offered_count: 0,
         }
     }
 
@@ -124,17 +122,17 @@ impl Stage {
     ) -> Result<(), SessionError> {
         let dot = event.dot();
         if let EventRecord::Live(entry) = &event
-            && self.lacking.remove(&dot)
+            && self.missing.remove(&dot)
         {
             // The event is visible already, and only its value was missing.
             match &entry.value {
                 StoredValue::Loaded(value) => self.fetched.push((dot, Value::clone(value))),
                 StoredValue::Evicted(_) if entry.deferred => {}
-                StoredValue::Evicted(print) => replies.push(self.want(dot, None, **print, tag)),
+                StoredValue::Evicted(content_id) => replies.push(self.request_value(dot, None, **content_id, tag)),
             }
             return Ok(());
         }
-        self.describe(&event)?;
+        self.track(&event)?;
         let mut bytes = STAGED_EVENT_BYTES;
         if let EventRecord::Live(Entry { removes, .. }) | EventRecord::Dead { removes, .. } = &event {
             bytes += size_of_val(&**removes);
@@ -144,39 +142,39 @@ impl Stage {
         }) = &mut event
         {
             bytes += key.len();
-            let has_room = !value.can_leave() || self.value_bytes + value.len() <= self.value_bytes_max;
+            let has_room = !value.is_evictable() || self.value_bytes + value.len() <= self.value_bytes_max;
             if !*deferred && !has_room {
-                if let StoredValue::Evicted(print) = value {
+                if let StoredValue::Evicted(content_id) = value {
                     // The value's length as the offset declines the value.
-                    let (which, offset) = (self.next_name(), u64::from(print.length));
-                    replies.push(Frame::Want { tag, which, offset }.encode());
+                    let (index, offset) = (self.next_value_index(), u64::from(content_id.length));
+                    replies.push(Frame::Want { tag, index, offset }.encode());
                 }
-                *value = StoredValue::Evicted(value.print().into());
+                *value = StoredValue::Evicted(value.content_id().into());
                 *deferred = true;
-                if !self.is_enough {
-                    self.is_enough = true;
+                if !self.has_sent_enough {
+                    self.has_sent_enough = true;
                     replies.push(Frame::Enough(tag).encode());
                 }
             }
             self.deferred += u64::from(*deferred);
-            if !*deferred && value.can_leave() {
+            if !*deferred && value.is_evictable() {
                 self.value_bytes += value.len();
             }
             match value {
-                StoredValue::Evicted(print) if !*deferred => {
+                StoredValue::Evicted(content_id) if !*deferred => {
                     let frame = self.events.len().saturating_sub(1);
-                    let place = (frame, self.events.last().map_or(0, Vec::len));
-                    let print = **print;
-                    replies.push(self.want(dot, Some(place), print, tag));
+                    let position = (frame, self.events.last().map_or(0, Vec::len));
+                    let content_id = **content_id;
+                    replies.push(self.request_value(dot, Some(position), content_id, tag));
                 }
-                StoredValue::Evicted(_) => mark(&mut self.live, dot),
+                StoredValue::Evicted(_) => insert_dot(&mut self.live, dot),
                 StoredValue::Loaded(value) => {
                     bytes += value.len();
-                    mark(&mut self.live, dot);
+                    insert_dot(&mut self.live, dot);
                 }
             }
         }
-        self.sizes.add(&event);
+        self.counts.add(&event);
         if let Some(frame) = self.events.last_mut() {
             frame.push(event);
         }
@@ -190,16 +188,16 @@ impl Stage {
     }
 
     /// Checks that an event is new and records its dots.
-    fn describe(&mut self, event: &EventRecord) -> Result<(), SessionError> {
+    fn track(&mut self, event: &EventRecord) -> Result<(), SessionError> {
         let dot = event.dot();
-        if self.seen.covers(&dot) {
+        if self.vector.covers(&dot) {
             return Err(SessionError::UnexpectedEvent(dot));
         }
-        self.done = self.done.saturating_add(dot.n - self.seen.get(&dot.author));
-        self.seen.advance(dot.author, dot.n);
+        self.received = self.received.saturating_add(dot.n - self.vector.get(&dot.author));
+        self.vector.advance(dot.author, dot.n);
         self.mentioned.advance(dot.author, dot.n);
         self.described += 1;
-        self.again += u64::from(self.resumed.holds(&dot));
+        self.redescribed += u64::from(self.resumed.contains(&dot));
         if let EventRecord::Live(Entry { removes, .. }) | EventRecord::Dead { removes, .. } = event {
             for removed in removes {
                 self.mentioned.advance(removed.author, removed.n);
@@ -210,10 +208,16 @@ impl Stage {
 
     /// Registers a large value that an event has named, and returns the WANT frame that requests
     /// its missing bytes.
-    fn want(&mut self, dot: Dot, place: Option<(usize, usize)>, print: ContentId, tag: Tag) -> Vec<u8> {
-        let ContentId { hash, length } = print;
+    fn request_value(
+        &mut self,
+        dot: Dot,
+        position: Option<(usize, usize)>,
+        content_id: ContentId,
+        tag: Tag,
+    ) -> Vec<u8> {
+        let ContentId { hash, length } = content_id;
         let length = length as usize;
-        let which = self.next_name();
+        let index = self.next_value_index();
         let mut bytes = self
             .resumed
             .bodies
@@ -222,28 +226,28 @@ impl Stage {
         // Request at least one byte, so that the whole value is checked when it arrives.
         bytes.truncate(length - 1);
         let offset = bytes.len() as u64;
-        let awaited = Awaited {
+        let awaited = PartialValue {
             dot,
-            place,
+            position,
             hash,
             length,
             hasher: bytes.is_empty().then(Box::default),
             bytes,
         };
-        self.awaited.insert(which, awaited);
-        Frame::Want { tag, which, offset }.encode()
+        self.awaited.insert(index, awaited);
+        Frame::Want { tag, index, offset }.encode()
     }
 
-    fn next_name(&mut self) -> u64 {
-        self.names += 1;
-        self.names - 1
+    fn next_value_index(&mut self) -> u64 {
+        self.offered_count += 1;
+        self.offered_count - 1
     }
 
     /// Adds the next bytes of a large value. Stages the value when it is complete and its hash is
     /// right.
-    pub(super) fn body(&mut self, which: u64, bytes: &[u8]) -> Result<(), SessionError> {
+    pub(super) fn on_body(&mut self, index: u64, bytes: &[u8]) -> Result<(), SessionError> {
         self.charge(bytes.len())?;
-        let awaited = self.awaited.get_mut(&which).ok_or(SessionError::UnexpectedBody)?;
+        let awaited = self.awaited.get_mut(&index).ok_or(SessionError::UnexpectedBody)?;
         if bytes.is_empty() || awaited.bytes.len() + bytes.len() > awaited.length {
             return Err(SessionError::UnexpectedBody);
         }
@@ -261,23 +265,23 @@ impl Stage {
         if hash != awaited.hash {
             return Err(SessionError::WrongHash);
         }
-        let whole = Value::from(core::mem::take(&mut awaited.bytes));
-        let (dot, place) = (awaited.dot, awaited.place);
-        self.awaited.remove(&which);
-        let Some((frame, at)) = place else {
-            self.fetched.push((dot, whole));
+        let value = Value::from(core::mem::take(&mut awaited.bytes));
+        let (dot, position) = (awaited.dot, awaited.position);
+        self.awaited.remove(&index);
+        let Some((frame, at)) = position else {
+            self.fetched.push((dot, value));
             return Ok(());
         };
         let event = self.events.get_mut(frame).and_then(|frame| frame.get_mut(at));
         if let Some(EventRecord::Live(entry)) = event {
-            entry.value = StoredValue::Loaded(whole);
-            mark(&mut self.live, dot);
+            entry.value = StoredValue::Loaded(value);
+            insert_dot(&mut self.live, dot);
         }
         Ok(())
     }
 
     /// Whether large values are still awaited.
-    pub(super) fn awaits(&self) -> bool {
+    pub(super) fn awaits_values(&self) -> bool {
         !self.awaited.is_empty()
     }
 
@@ -288,28 +292,28 @@ impl Stage {
 
     /// Returns the number of events received.
     pub(super) fn received(&self) -> u64 {
-        self.done
+        self.received
     }
 
     /// Returns the number of events received, without those whose values were deferred.
     pub(super) fn done(&self) -> u64 {
-        self.done.saturating_sub(self.deferred)
+        self.received.saturating_sub(self.deferred)
     }
 
     /// Returns the dots of the entries whose missing values are still awaited.
-    pub(super) fn lacking(&self) -> &OrderedSet<Dot> {
-        &self.lacking
+    pub(super) fn missing(&self) -> &OrderedSet<Dot> {
+        &self.missing
     }
 
     /// Returns how many events between two vectors were described, in this session or in
     /// interrupted ones.
-    pub(super) fn told(&self, from: &VersionVector, to: &VersionVector) -> u64 {
+    pub(super) fn described_between(&self, from: &VersionVector, to: &VersionVector) -> u64 {
         let ones = |bits: Bits| bits.iter().map(|word| u64::from(word.count_ones())).sum::<u64>();
         let resumed = self.resumed.live.iter().map(|((author, block), bits)| {
             let upto = |vector: &VersionVector| ones(masked(bits, *block, 256, vector.get(author)));
             upto(to).saturating_sub(upto(from))
         });
-        self.described + resumed.sum::<u64>() - self.again
+        self.described + resumed.sum::<u64>() - self.redescribed
     }
 
     /// Finds a dot that a resumed event removes, although `vector` covers the event and not the
@@ -328,8 +332,8 @@ impl Stage {
     }
 
     /// Returns the announced vector, raised by the events received.
-    pub(super) fn seen(&self) -> VersionVector {
-        self.seen.whole()
+    pub(super) fn vector(&self) -> VersionVector {
+        self.vector.to_vector()
     }
 
     /// Returns the dot of the last event received.
@@ -347,8 +351,8 @@ impl Stage {
     }
 
     /// Returns the numbers of events received, by kind.
-    pub(super) fn sizes(&self) -> Sizes {
-        self.sizes
+    pub(super) fn counts(&self) -> EventCounts {
+        self.counts
     }
 
     /// Returns the events of interrupted sessions and those of this session, both grouped by frame.
@@ -360,24 +364,24 @@ impl Stage {
     }
 
     /// Ends an interrupted session and returns the staged data that the next session can use.
-    pub(super) fn keep(self) -> Staged {
-        let mut kept = self.resumed;
-        kept.events.extend(self.events.into_iter().map(Arc::new));
-        if kept.live.is_empty() {
-            kept.live = self.live;
+    pub(super) fn into_staged(self) -> Staged {
+        let mut staged = self.resumed;
+        staged.events.extend(self.events.into_iter().map(Arc::new));
+        if staged.live.is_empty() {
+            staged.live = self.live;
         } else {
-            for (place, bits) in self.live {
-                let into = kept.live.entry(place).or_default();
+            for (block, bits) in self.live {
+                let into = staged.live.entry(block).or_default();
                 into.iter_mut().zip(bits).for_each(|(into, bits)| *into |= bits);
             }
         }
         for awaited in self.awaited.into_values().filter(|awaited| !awaited.bytes.is_empty()) {
-            kept.bodies.insert(awaited.hash, awaited.bytes.into());
+            staged.bodies.insert(awaited.hash, awaited.bytes.into());
         }
-        kept.mentioned.merge(&self.mentioned);
-        kept.bytes = self.bytes;
-        kept.value_bytes = self.value_bytes;
-        kept
+        staged.mentioned.merge(&self.mentioned);
+        staged.bytes = self.bytes;
+        staged.value_bytes = self.value_bytes;
+        staged
     }
 
     pub(super) fn charge(&mut self, bytes: usize) -> Result<(), SessionError> {

@@ -6,7 +6,7 @@ use crate::{
     causality::{Value, VersionVector},
     id::{AuthorId, ContentHash, Dot},
     ordered::{OrderedMap, OrderedSet},
-    wire::{AuthorTable, Bits, EventRecord, Frame, LeafWriter, LiveBlock, Tag, bit_of, paged},
+    wire::{AuthorTable, Bits, EventRecord, Frame, LeafWriter, LiveBlock, Tag, bit_of, with_more_flag},
 };
 
 /// The staged events of an interrupted session. The description of an event is a fact, regardless
@@ -29,7 +29,7 @@ pub struct Staged {
 /// A growing set of dots, as bitmaps of blocks.
 pub(super) type Blocks = OrderedMap<(AuthorId, u64), Bits>;
 
-pub(super) fn mark(blocks: &mut Blocks, dot: Dot) {
+pub(super) fn insert_dot(blocks: &mut Blocks, dot: Dot) {
     if let Some((block, word, bit)) = bit_of(dot.n) {
         blocks.entry((dot.author, block)).or_default()[word] |= bit;
     }
@@ -60,7 +60,7 @@ impl Staged {
 
     /// Encodes HAVE frames that name the staged live events, and the live entries `lost` whose
     /// values are missing.
-    pub fn frames(&self, tag: Tag, lost: &OrderedSet<Dot>) -> Vec<Vec<u8>> {
+    pub fn have_frames(&self, tag: Tag, lost: &OrderedSet<Dot>) -> Vec<Vec<u8>> {
         let mut authors = AuthorTable::default();
         let mut payloads = |blocks: &Blocks| {
             let mut writer = LeafWriter::default();
@@ -71,7 +71,7 @@ impl Staged {
             writer.finish(&mut authors)
         };
         let mut blocks = Blocks::new();
-        lost.iter().for_each(|dot| mark(&mut blocks, *dot));
+        lost.iter().for_each(|dot| insert_dot(&mut blocks, *dot));
         let mut all = payloads(&self.live);
         let staged = all.len();
         if !blocks.is_empty() {
@@ -87,10 +87,10 @@ impl Staged {
             }
             .encode()
         };
-        paged(&all).enumerate().map(frame).collect()
+        with_more_flag(&all).enumerate().map(frame).collect()
     }
 
-    pub(super) fn holds(&self, dot: &Dot) -> bool {
+    pub(super) fn contains(&self, dot: &Dot) -> bool {
         bit_of(dot.n).is_some_and(|(block, word, bit)| {
             let bits = self.live.get(&(dot.author, block));
             bits.is_some_and(|bits| bits[word] & bit != 0)

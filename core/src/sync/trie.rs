@@ -21,7 +21,7 @@ pub(super) trait TrieItem: Item + Clone + PartialEq {
     /// The longest item in bytes. A single item is always sent in full.
     const ITEM_BYTES_MAX: usize;
     /// Appends the bytes of the item that are hashed.
-    fn hashed(&self, out: &mut Vec<u8>);
+    fn write_hash_input(&self, out: &mut Vec<u8>);
 }
 
 impl TrieItem for u64 {
@@ -29,7 +29,7 @@ impl TrieItem for u64 {
     const LEAF_BYTES_MAX: usize = 1_024;
     const ITEM_BYTES_MAX: usize = 26;
 
-    fn hashed(&self, out: &mut Vec<u8>) {
+    fn write_hash_input(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.to_le_bytes());
     }
 }
@@ -38,10 +38,10 @@ impl TrieItem for LiveItem {
     const LEAF_BYTES_MAX: usize = 128;
     const ITEM_BYTES_MAX: usize = Self::BYTES_MAX;
 
-    fn hashed(&self, out: &mut Vec<u8>) {
+    fn write_hash_input(&self, out: &mut Vec<u8>) {
         let words = match self {
             Self::Dots(bits) => &bits[..],
-            Self::Prints(prints) => prints,
+            Self::Fingerprints(fingerprints) => fingerprints,
         };
         words.iter().for_each(|word| out.extend_from_slice(&word.to_le_bytes()));
     }
@@ -66,7 +66,7 @@ impl Trie<u64> {
 }
 
 /// How many bytes are hashed at once. BLAKE3 is several times as fast with many bytes as with few.
-const HASHED_BYTES: usize = 4_096;
+const HASH_BUFFER_BYTES: usize = 4_096;
 
 /// Returns the author of a key in the trie of a vector.
 pub(super) fn author_of(key: u128) -> AuthorId {
@@ -78,48 +78,48 @@ pub(super) fn author_of(key: u128) -> AuthorId {
 const BLOCK_BITS: u32 = 44;
 
 impl Trie<LiveItem> {
-    /// Returns the trie of the live dots that `seen` covers, for each author only up to the limit
+    /// Returns the trie of the live dots that `vector` covers, for each author only up to the limit
     /// in `limits`, if there is one. It contains event fingerprints for a share of the blocks.
-    /// `authors` must begin with the authors of `seen` in order.
+    /// `authors` must begin with the authors of `vector` in order.
     pub(super) fn of_leaves(
-        (salt, share): (u64, SampleRate),
+        (salt, sample_rate): (u64, SampleRate),
         source: &impl Source,
         authors: &AuthorTable,
-        seen: &VersionVector,
+        vector: &VersionVector,
         limits: &OrderedMap<AuthorId, u64>,
     ) -> Self {
         let mut items = Vec::new();
         let mut last = None;
         // Events of authors with known forks are compared in addition to the share.
         let forked: OrderedSet<AuthorId> = source.forks().map(|fork| fork.dot.author).collect();
-        let mut left = if share == SampleRate::default() {
+        let mut forked_budget = if sample_rate == SampleRate::default() {
             0
         } else {
-            FORKED_PRINTS_MAX
+            FORKED_FINGERPRINTS_MAX
         };
         for leaf in source.leaves() {
             // The blocks of one author come in a row.
             let (number, upto) = match last {
-                Some((author, place)) if author == leaf.author => place,
+                Some((author, bound)) if author == leaf.author => bound,
                 _ => {
-                    let upto = seen.get(&leaf.author);
+                    let upto = vector.get(&leaf.author);
                     let upto = limits.get(&leaf.author).map_or(upto, |limit| upto.min(*limit));
-                    let place = (authors.number(&leaf.author).unwrap_or(0), upto);
-                    last = Some((leaf.author, place));
-                    place
+                    let bound = (authors.number(&leaf.author).unwrap_or(0), upto);
+                    last = Some((leaf.author, bound));
+                    bound
                 }
             };
             let live = masked(&leaf.live, leaf.block, source.block_dots(), upto);
             if live != Bits::default() {
                 let half = u128::from(number) << BLOCK_BITS | u128::from(leaf.block);
                 items.push((half << 1, LiveItem::Dots(live)));
-                let is_suspect = left > 0 && forked.contains(&leaf.author);
-                if is_suspect || is_chosen(share, salt, half) {
+                let is_suspect = forked_budget > 0 && forked.contains(&leaf.author);
+                if is_suspect || is_sampled(sample_rate, salt, half) {
                     let first = leaf.block * source.block_dots();
                     let events = source.live(leaf.author, first, upto.min(first + source.block_dots()));
-                    let prints: Vec<u64> = events.map(|event| event_fingerprint(salt, &event)).collect();
-                    left = left.saturating_sub(if is_suspect { prints.len() } else { 0 });
-                    items.push((half << 1 | 1, LiveItem::Prints(prints)));
+                    let fingerprints: Vec<u64> = events.map(|event| event_fingerprint(salt, &event)).collect();
+                    forked_budget = forked_budget.saturating_sub(if is_suspect { fingerprints.len() } else { 0 });
+                    items.push((half << 1 | 1, LiveItem::Fingerprints(fingerprints)));
                 }
             }
         }
@@ -130,7 +130,7 @@ impl Trie<LiveItem> {
 
 /// The most live events of authors with forks whose fingerprints are compared, in addition to those
 /// of the share.
-const FORKED_PRINTS_MAX: usize = 4 * 1024;
+const FORKED_FINGERPRINTS_MAX: usize = 4 * 1024;
 
 /// Returns the author and the block of a key in the trie of live dots.
 pub(super) fn block_of(key: u128, authors: &AuthorTable) -> Option<(AuthorId, u64)> {
@@ -141,17 +141,17 @@ pub(super) fn block_of(key: u128, authors: &AuthorTable) -> Option<(AuthorId, u6
 
 /// Whether the event fingerprints of a block are compared. Each salt selects other blocks, so that
 /// over time all are compared.
-pub(super) fn is_chosen(share: SampleRate, salt: u64, half_key: u128) -> bool {
-    match share.0 {
+pub(super) fn is_sampled(sample_rate: SampleRate, salt: u64, half_key: u128) -> bool {
+    match sample_rate.0 {
         0 => false,
         1 => true,
-        share => {
+        sample_rate => {
             let mut bytes = [0; 24];
             bytes[..8].copy_from_slice(&salt.to_le_bytes());
             bytes[8..].copy_from_slice(&half_key.to_le_bytes());
             let hash = blake3::hash(&bytes);
-            let drawn = hash.as_bytes().first_chunk().copied().map_or(0, u64::from_le_bytes);
-            drawn.trailing_zeros() >= u32::from(share - 1)
+            let random = hash.as_bytes().first_chunk().copied().map_or(0, u64::from_le_bytes);
+            random.trailing_zeros() >= u32::from(sample_rate - 1)
         }
     }
 }
@@ -176,15 +176,15 @@ impl<I: TrieItem> Trie<I> {
 
     pub(super) fn fingerprint(&self, items: &[(u128, I)]) -> u64 {
         let mut hasher = blake3::Hasher::new();
-        let mut bytes = Vec::with_capacity(HASHED_BYTES.min(8 + size_of_val(items)));
+        let mut bytes = Vec::with_capacity(HASH_BUFFER_BYTES.min(8 + size_of_val(items)));
         bytes.extend_from_slice(&self.salt.to_le_bytes());
         for (key, item) in items {
-            if bytes.len() + size_of::<u128>() + I::ITEM_BYTES_MAX > HASHED_BYTES {
+            if bytes.len() + size_of::<u128>() + I::ITEM_BYTES_MAX > HASH_BUFFER_BYTES {
                 hasher.update(&bytes);
                 bytes.clear();
             }
             bytes.extend_from_slice(&key.to_le_bytes());
-            item.hashed(&mut bytes);
+            item.write_hash_input(&mut bytes);
         }
         hasher.update(&bytes);
         let mut first = [0; 8];
@@ -194,8 +194,8 @@ impl<I: TrieItem> Trie<I> {
 
     /// Appends the node below a prefix. For an inner node, returns its own prefix and a bit for
     /// each child.
-    pub(super) fn tell(&self, asked: &Prefix, out: &mut Vec<u8>) -> Option<(Prefix, u16)> {
-        let items = self.below(asked);
+    pub(super) fn write_node(&self, requested: &Prefix, out: &mut Vec<u8>) -> Option<(Prefix, u16)> {
+        let items = self.below(requested);
         let [(first, _), .., (last, _)] = items else {
             write_leaf(items, out);
             return None;
@@ -211,17 +211,17 @@ impl<I: TrieItem> Trie<I> {
         }
         let prefix = Prefix::common(*first, *last);
         let (mut children, mut present) = ([None; RADIX], 0);
-        for (child, place) in children.iter_mut().enumerate() {
+        for (child, fingerprint) in children.iter_mut().enumerate() {
             let below = prefix
                 .child(child)
                 .map(|child| below(items, &child))
                 .unwrap_or_default();
             if !below.is_empty() {
-                *place = Some(self.fingerprint(below));
+                *fingerprint = Some(self.fingerprint(below));
                 present |= 1 << child;
             }
         }
-        write_inner(asked, &prefix, &children, out);
+        write_inner(requested, &prefix, &children, out);
         Some((prefix, present))
     }
 }

@@ -14,7 +14,7 @@ use crate::{
     causality::VersionVector,
     id::StoreId,
     limits::AUTHORS_MAX,
-    wire::{Frame, NodeReader, Tag, paged},
+    wire::{Frame, NodeReader, Tag, with_more_flag},
 };
 
 /// Finds a peer's vector by its differences from the local one.
@@ -22,15 +22,15 @@ use crate::{
 pub struct VectorDescent {
     tag: Tag,
     ours: Arc<VersionVector>,
-    asker: Requester<u64>,
+    requester: Requester<u64>,
 }
 
 impl VectorDescent {
     /// Begins a descent and returns the ASK frame that requests the root. `tag` is that of the
     /// HELLO, and `salt` must be random.
     pub fn new(tag: Tag, store: StoreId, salt: u64, ours: Arc<VersionVector>) -> (Self, Vec<u8>) {
-        let asker = Requester::new(Trie::of_vector(salt, &ours), true, 2 * AUTHORS_MAX);
-        (Self { tag, ours, asker }, Frame::Ask { tag, store, salt }.encode())
+        let requester = Requester::new(Trie::of_vector(salt, &ours), true, 2 * AUTHORS_MAX);
+        (Self { tag, ours, requester }, Frame::Ask { tag, store, salt }.encode())
     }
 
     /// Returns the tag of the HELLO whose vector is requested.
@@ -50,17 +50,17 @@ impl VectorDescent {
         replies: &mut Vec<Vec<u8>>,
     ) -> Result<Option<VersionVector>, SessionError> {
         let mut nodes = NodeReader::new(nodes);
-        match self.asker.take(&mut nodes, more, Frame::PAYLOAD_BYTES_MAX)? {
+        match self.requester.on_nodes(&mut nodes, more, Frame::PAYLOAD_BYTES_MAX)? {
             Next::Await => Ok(None),
             Next::Choose(payloads) => {
                 let tag = self.tag;
                 let frame = |(more, choices)| Frame::Choose { tag, more, choices }.encode();
-                replies.extend(paged(&payloads).map(frame));
+                replies.extend(with_more_flag(&payloads).map(frame));
                 Ok(None)
             }
             Next::Done => {
                 let mut vector = (*self.ours).clone();
-                for (key, count) in self.asker.found() {
+                for (key, count) in self.requester.take_differences() {
                     vector.set(author_of(key), count.unwrap_or(0));
                 }
                 Ok(Some(vector))

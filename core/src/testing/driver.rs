@@ -47,13 +47,13 @@ pub struct Driver {
     /// The batches that it has handed to storage.
     pub batches: Vec<Batch>,
     /// Whether batches become durable at once, or wait for [`Self::persist`].
-    pub durable: bool,
+    pub auto_persist: bool,
     /// The values to read from the disk, each with the peer whose session needs them.
     pub loads: Vec<(Peer, Vec<ValueRef>)>,
     /// A subscriber to the reported changes.
     pub subscriber: Subscriber,
     /// The batches that are not durable yet. They are the last ones.
-    waiting: Vec<BatchId>,
+    unpersisted: Vec<BatchId>,
     next_command: CommandId,
 }
 
@@ -83,9 +83,9 @@ impl Driver {
             replies: Vec::new(),
             unanswered: Vec::new(),
             batches: Vec::new(),
-            durable: true,
+            auto_persist: true,
             loads: Vec::new(),
-            waiting: Vec::new(),
+            unpersisted: Vec::new(),
             next_command: CommandId(0),
         }
     }
@@ -115,17 +115,17 @@ impl Driver {
     /// Feeds an input and continues while the replica has work left.
     pub fn feed(&mut self, input: Input) {
         self.turn(input);
-        self.work();
+        self.run_until_idle();
     }
 
     /// Feeds an input and runs a single turn.
     pub fn turn(&mut self, input: Input) {
-        if let Input::Command { id, .. } | Input::Call { id, .. } = &input {
+        if let Input::Command { id, .. } | Input::Request { id, .. } = &input {
             self.unanswered.push(*id);
         }
         self.replica.handle(input, self.now);
         while let Some(output) = self.replica.poll_output() {
-            self.take(output);
+            self.on_output(output);
         }
     }
 
@@ -133,7 +133,7 @@ impl Driver {
     ///
     /// # Panics
     /// If the work does not end.
-    pub fn work(&mut self) {
+    pub fn run_until_idle(&mut self) {
         for _ in 0..TICKS_MAX {
             if !self.replica.has_work() {
                 return;
@@ -147,7 +147,7 @@ impl Driver {
     ///
     /// # Panics
     /// If the replica asks for too many ticks.
-    pub fn pass(&mut self, time: Duration) {
+    pub fn advance_time(&mut self, time: Duration) {
         let end = self.now + time;
         for _ in 0..TICKS_MAX {
             let Some(due) = self.replica.poll_timeout().filter(|due| *due <= end) else {
@@ -162,14 +162,14 @@ impl Driver {
 
     /// Makes all batches durable.
     pub fn persist(&mut self) {
-        if let Some(id) = mem::take(&mut self.waiting).pop() {
+        if let Some(id) = mem::take(&mut self.unpersisted).pop() {
             self.turn(Input::Persisted { id });
         }
     }
 
     /// Returns the durable batches.
     pub fn disk(&self) -> &[Batch] {
-        &self.batches[..self.batches.len() - self.waiting.len()]
+        &self.batches[..self.batches.len() - self.unpersisted.len()]
     }
 
     /// Feeds a command and runs a single turn.
@@ -188,7 +188,7 @@ impl Driver {
     /// If the batch of the command does not become durable.
     pub fn command(&mut self, command: Command) -> Result<(), CommandError> {
         self.begin(command);
-        self.work();
+        self.run_until_idle();
         self.replies
             .pop()
             .expect("a command is answered when its batch is durable")
@@ -208,9 +208,9 @@ impl Driver {
     }
 
     /// Writes a key without waiting for the write to become durable.
-    pub fn set_soon(&mut self, key: &str) {
+    pub fn set_unawaited(&mut self, key: &str) {
         self.begin(Command::Transact([put(key, "soon")].into()));
-        self.work();
+        self.run_until_idle();
     }
 
     /// Deletes a key.
@@ -222,7 +222,7 @@ impl Driver {
 
     /// Returns the value of a key, if it is in memory.
     pub fn get(&self, key: &str) -> Option<String> {
-        self.replica.get(key).and_then(StoredValue::here).map(text)
+        self.replica.get(key).and_then(StoredValue::loaded).map(text)
     }
 
     /// Returns the values of a key, sorted by value.
@@ -230,7 +230,7 @@ impl Driver {
         let siblings = self.replica.siblings(key).values;
         let mut values: Vec<_> = siblings
             .iter()
-            .filter_map(|sibling| sibling.body.here())
+            .filter_map(|sibling| sibling.value.loaded())
             .map(text)
             .collect();
         values.sort();
@@ -247,7 +247,7 @@ impl Driver {
         changed.collect()
     }
 
-    fn take(&mut self, output: Output) {
+    fn on_output(&mut self, output: Output) {
         match output {
             Output::Send { peer, frame } => {
                 assert!(frame.len() <= FRAME_BYTES_MAX && Frame::parse(&frame).is_ok());
@@ -259,13 +259,13 @@ impl Driver {
             }
             Output::Persist { id, batch } => {
                 self.batches.push(batch);
-                if self.durable {
+                if self.auto_persist {
                     self.replica.handle(Input::Persisted { id }, self.now);
                 } else {
-                    self.waiting.push(id);
+                    self.unpersisted.push(id);
                 }
             }
-            Output::Load { peer, absent } => self.loads.push((peer, absent)),
+            Output::Load { peer, evicted } => self.loads.push((peer, evicted)),
             Output::Emit(event) => {
                 if let Event::Changed(changes) = &event {
                     assert_eq!(

@@ -1,9 +1,9 @@
 //! Opening a replica from the batches that it has handed to storage.
 
 use crate::{
-    disk::{Maintenance, Reading, Sizes, StoragePlanner},
+    disk::{DiskReader, Maintenance, Sizes, StoragePlanner},
     ordered::OrderedMap,
-    replica::{BatchId, Config, Opening, OpeningError, Replica},
+    replica::{BatchId, Config, Opener, OpeningError, Replica},
     store::Batch,
     time::Timestamp,
 };
@@ -25,14 +25,14 @@ pub fn reopen(
     };
     let mut planner = StoragePlanner::new(config.store, sizes);
     for (id, batch) in (0..).zip(batches) {
-        planner.take(BatchId(id), batch);
+        planner.push(BatchId(id), batch);
     }
     while !planner.prepare() {}
     let mut records = OrderedMap::new();
-    if let Some((_, transaction)) = planner.next(empty.store(), Maintenance::None) {
-        transaction.carry_out(&mut records);
+    if let Some((_, transaction)) = planner.next_transaction(empty.store(), Maintenance::None) {
+        transaction.apply(&mut records);
     }
-    let reading = Reading::new(config.store, sizes);
-    let opened = Opening::new(config, now, reading).of(records)?;
+    let reader = DiskReader::new(config.store, sizes);
+    let opened = Opener::new(config, now, reader).open_all(records)?;
     Ok(opened.map_or(empty, |opened| opened.replica))
 }

@@ -8,16 +8,16 @@ use crate::replica::{Change, Key, Replica, Scan, StoredValue};
 #[derive(Debug)]
 pub struct Subscriber {
     /// Per key, the winner and the number of siblings.
-    shown: BTreeMap<Key, (StoredValue, usize)>,
+    state: BTreeMap<Key, (StoredValue, usize)>,
 }
 
 impl Subscriber {
     /// Subscribes to a replica, beginning with its present state.
     pub fn new(replica: &Replica) -> Self {
         let all = Scan::default();
-        let shown = replica.scan(&all);
-        let shown = shown.map(|item| (item.key.clone(), (item.body.clone(), item.siblings)));
-        Self { shown: shown.collect() }
+        let items = replica.scan(&all);
+        let items = items.map(|item| (item.key.clone(), (item.value.clone(), item.siblings)));
+        Self { state: items.collect() }
     }
 
     /// Applies changes. Returns the key of a change that does not follow from the changes before
@@ -25,19 +25,22 @@ impl Subscriber {
     pub fn apply(&mut self, changes: &[Change]) -> Option<Key> {
         let mut wrong = None;
         for change in changes {
-            let now = change.value.as_ref().map(|shown| (shown.body.clone(), change.siblings));
-            let before = match now.clone() {
-                Some(now) => self.shown.insert(change.key.clone(), now),
-                None => self.shown.remove(&change.key),
+            let after = change
+                .current
+                .as_ref()
+                .map(|winner| (winner.value.clone(), change.siblings));
+            let before = match after.clone() {
+                Some(after) => self.state.insert(change.key.clone(), after),
+                None => self.state.remove(&change.key),
             };
-            let previous = change.previous.as_ref().map(|shown| &shown.body);
+            let previous = change.previous.as_ref().map(|winner| &winner.value);
             // The arrival of a missing value is reported like a change, and so is that of a sibling
             // that replaces another one.
-            let has_arrived = previous.is_some_and(|body| body.here().is_none());
-            let is_right = before.as_ref().map(|(body, _)| body) == previous
-                && (before != now || has_arrived || change.siblings > 1)
-                && now.is_some() == (change.siblings > 0);
-            if !is_right {
+            let has_arrived = previous.is_some_and(|value| value.loaded().is_none());
+            let is_consistent = before.as_ref().map(|(value, _)| value) == previous
+                && (before != after || has_arrived || change.siblings > 1)
+                && after.is_some() == (change.siblings > 0);
+            if !is_consistent {
                 wrong = Some(change.key.clone());
             }
         }
@@ -46,9 +49,12 @@ impl Subscriber {
 
     /// Returns whether the replica shows the sum of the changes.
     pub fn agrees_with(&self, replica: &Replica) -> bool {
-        let told = self.shown.iter().map(|(key, (body, siblings))| (key, body, *siblings));
+        let reported = self
+            .state
+            .iter()
+            .map(|(key, (value, siblings))| (key, value, *siblings));
         let all = Scan::default();
-        let shown = replica.scan(&all);
-        told.eq(shown.map(|item| (item.key, item.body, item.siblings)))
+        let items = replica.scan(&all);
+        reported.eq(items.map(|item| (item.key, item.value, item.siblings)))
     }
 }

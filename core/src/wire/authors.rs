@@ -31,7 +31,7 @@ pub struct AuthorTable {
 }
 
 /// Up to this many added authors, a linear search is faster than the index.
-const LISTED_MAX: usize = 16;
+const LINEAR_SEARCH_MAX: usize = 16;
 
 impl AuthorTable {
     /// Returns a table that begins with the authors of `vector`.
@@ -50,13 +50,13 @@ impl AuthorTable {
     }
 
     fn add(&mut self, author: AuthorId) {
-        if self.added.len() == LISTED_MAX {
+        if self.added.len() == LINEAR_SEARCH_MAX {
             self.numbers = (0..)
                 .zip(&self.added)
                 .map(|(number, author)| (*author, number))
                 .collect();
         }
-        if self.added.len() >= LISTED_MAX {
+        if self.added.len() >= LINEAR_SEARCH_MAX {
             self.numbers.insert(author, self.added.len() as u64);
         }
         self.added.push(author);
@@ -66,9 +66,9 @@ impl AuthorTable {
         if let Ok(number) = self.known.binary_search(author) {
             return Some(number as u64);
         }
-        let number = if self.added.len() <= LISTED_MAX {
-            let place = self.added.iter().position(|other| other == author);
-            place.map(|number| number as u64)
+        let number = if self.added.len() <= LINEAR_SEARCH_MAX {
+            let position = self.added.iter().position(|other| other == author);
+            position.map(|number| number as u64)
         } else {
             self.numbers.get(author).copied()
         };
@@ -95,8 +95,8 @@ impl AuthorTable {
         }
     }
 
-    pub(super) fn read(&mut self, from: &mut Reader<'_>) -> Result<AuthorId, WireError> {
-        let reference = from.varint()?;
+    pub(super) fn read(&mut self, reader: &mut Reader<'_>) -> Result<AuthorId, WireError> {
+        let reference = reader.varint()?;
         if reference > 0 {
             return self.author(reference - 1).ok_or(WireError::OutOfRange("author number"));
         }
@@ -108,7 +108,7 @@ impl AuthorTable {
                 max: AUTHORS_MAX as u64,
             });
         }
-        let author = AuthorId(from.array()?);
+        let author = AuthorId(reader.array()?);
         if self.number(&author).is_some() {
             return Err(WireError::OutOfRange("author named twice"));
         }
@@ -123,8 +123,8 @@ impl AuthorTable {
     }
 
     /// Reads a dot that [`Self::write_dot`] wrote.
-    pub(super) fn read_dot(&mut self, from: &mut Reader<'_>) -> Result<Dot, WireError> {
-        checked_dot(self.read(from)?, from.varint()?)
+    pub(super) fn read_dot(&mut self, reader: &mut Reader<'_>) -> Result<Dot, WireError> {
+        checked_dot(self.read(reader)?, reader.varint()?)
     }
 
     /// Appends a tip: its dot and the hash of its transaction.
@@ -134,10 +134,10 @@ impl AuthorTable {
     }
 
     /// Reads a tip that [`Self::write_tip`] wrote.
-    pub(super) fn read_tip(&mut self, from: &mut Reader<'_>) -> Result<Tip, WireError> {
+    pub(super) fn read_tip(&mut self, reader: &mut Reader<'_>) -> Result<Tip, WireError> {
         Ok(Tip {
-            dot: self.read_dot(from)?,
-            hash: TxnHash(from.array()?),
+            dot: self.read_dot(reader)?,
+            hash: TxnHash(reader.array()?),
         })
     }
 }

@@ -41,8 +41,8 @@ pub struct End {
     /// the receiver removes all other dots that the sender's vector covers.
     pub named: bool,
     /// The digest of all visible state of the sender: see
-    /// [`Store::contents`](crate::store::Store::contents).
-    pub contents: u64,
+    /// [`Store::content_digest`](crate::store::Store::content_digest).
+    pub content_digest: u64,
     /// The hash of the only tip of the frontier, if that is the last event described. The frontier
     /// itself is then omitted.
     pub last: Option<TxnHash>,
@@ -62,10 +62,10 @@ const LAST: u8 = 8;
 const FORKS: u8 = 16;
 
 const HASH_BYTES: usize = size_of::<TxnHash>();
-const CONTENTS_BYTES: usize = size_of::<u64>();
+const CONTENT_DIGEST_BYTES: usize = size_of::<u64>();
 
 /// The most counts and tips in one END frame.
-const ITEMS_MAX: usize = (FRAME_BYTES_MAX - HEAD_BYTES_MAX - 1 - CONTENTS_BYTES - HASH_BYTES - VARINT_BYTES_MAX)
+const ITEMS_MAX: usize = (FRAME_BYTES_MAX - HEAD_BYTES_MAX - 1 - CONTENT_DIGEST_BYTES - HASH_BYTES - VARINT_BYTES_MAX)
     / (ITEM_BYTES_MAX + HASH_BYTES);
 
 /// All forks fit one frame.
@@ -91,7 +91,7 @@ impl End {
                     | flag(self.last.is_some(), LAST)
                     | flag(!forks.is_empty(), FORKS),
             );
-            out.put(&self.contents.to_le_bytes());
+            out.put(&self.content_digest.to_le_bytes());
             if let Some(hash) = self.last {
                 out.put(&hash.0);
             }
@@ -125,8 +125,8 @@ impl End {
     /// # Errors
     /// If the bytes are malformed.
     pub fn decode(bytes: &[u8], authors: &mut AuthorTable) -> Result<Self, WireError> {
-        let mut from = Reader::new(bytes);
-        let flags = from.byte()?;
+        let mut reader = Reader::new(bytes);
+        let flags = reader.byte()?;
         if flags & !(MORE | JUDGED | NAMED | LAST | FORKS) != 0 {
             return Err(WireError::OutOfRange("flags of END"));
         }
@@ -134,32 +134,32 @@ impl End {
             more: flags & MORE != 0,
             judged: flags & JUDGED != 0,
             named: flags & NAMED != 0,
-            contents: from.array().map(u64::from_le_bytes)?,
+            content_digest: reader.array().map(u64::from_le_bytes)?,
             ..Self::default()
         };
         if flags & LAST != 0 {
-            end.last = Some(TxnHash(from.array()?));
+            end.last = Some(TxnHash(reader.array()?));
         }
         if flags & FORKS != 0 {
-            for _ in 0..from.length("forks", FORKS_MAX)? {
-                end.forks.push(read_fork(authors, &mut from)?);
+            for _ in 0..reader.length("forks", FORKS_MAX)? {
+                end.forks.push(read_fork(authors, &mut reader)?);
             }
         }
-        let count = if from.is_empty() {
+        let count = if reader.is_empty() {
             0
         } else {
-            from.length("counts", ITEMS_MAX)?
+            reader.length("counts", ITEMS_MAX)?
         };
         for _ in 0..count {
-            let author = authors.read(&mut from)?;
-            let n = from.varint()?;
+            let author = authors.read(&mut reader)?;
+            let n = reader.varint()?;
             if n > DOT_NUMBER_MAX {
                 return Err(WireError::OutOfRange("count in a vector"));
             }
             end.vector.push((author, n));
         }
-        while !from.is_empty() {
-            end.frontier.push(authors.read_tip(&mut from)?);
+        while !reader.is_empty() {
+            end.frontier.push(authors.read_tip(&mut reader)?);
         }
         Ok(end)
     }
@@ -167,17 +167,17 @@ impl End {
 
 fn write_fork(authors: &mut AuthorTable, fork: &Equivocation, out: &mut Vec<u8>) {
     authors.write_dot(fork.dot, out);
-    write_found(fork.found, out);
+    write_evidence(fork.evidence, out);
 }
 
-fn read_fork(authors: &mut AuthorTable, from: &mut Reader<'_>) -> Result<Equivocation, WireError> {
-    let dot = authors.read_dot(from)?;
-    read_found(dot, from)
+fn read_fork(authors: &mut AuthorTable, reader: &mut Reader<'_>) -> Result<Equivocation, WireError> {
+    let dot = authors.read_dot(reader)?;
+    read_evidence(dot, reader)
 }
 
 /// Appends the evidence of a fork. The caller writes the dot before it.
-pub(crate) fn write_found(found: Evidence, out: &mut Vec<u8>) {
-    match found {
+pub(crate) fn write_evidence(evidence: Evidence, out: &mut Vec<u8>) {
+    match evidence {
         Evidence::Transactions(one, other) => {
             out.byte(0);
             out.put(&one.0);
@@ -192,13 +192,13 @@ pub(crate) fn write_found(found: Evidence, out: &mut Vec<u8>) {
     }
 }
 
-/// Reads the evidence that [`write_found`] wrote.
-pub(crate) fn read_found(dot: Dot, from: &mut Reader<'_>) -> Result<Equivocation, WireError> {
-    let fork = match from.byte()? {
-        0 => Equivocation::of_transactions(dot, TxnHash(from.array()?), TxnHash(from.array()?)),
+/// Reads the evidence that [`write_evidence`] wrote.
+pub(crate) fn read_evidence(dot: Dot, reader: &mut Reader<'_>) -> Result<Equivocation, WireError> {
+    let fork = match reader.byte()? {
+        0 => Equivocation::of_transactions(dot, TxnHash(reader.array()?), TxnHash(reader.array()?)),
         1 => {
-            let mut print = || from.array().map(u64::from_le_bytes);
-            Equivocation::of_events(dot, print()?, print()?)
+            let mut fingerprint = || reader.array().map(u64::from_le_bytes);
+            Equivocation::of_events(dot, fingerprint()?, fingerprint()?)
         }
         2 => Some(Equivocation::of_removal(dot)),
         _ => None,

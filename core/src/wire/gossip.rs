@@ -45,7 +45,7 @@ impl Gossip {
     pub fn encode(txn: &Txn, bytes_max: usize) -> Vec<u8> {
         let mut writer = TxnWriter::default();
         writer.begin(Dot::new(txn.author, txn.first), txn.hlc, &txn.deps, bytes_max);
-        for (dot, Event { op, removes }) in txn.dotted() {
+        for (dot, Event { op, removes }) in txn.events_with_dots() {
             match op {
                 Op::Put { key, value, kind } => writer.put(&Entry {
                     dot,
@@ -63,7 +63,7 @@ impl Gossip {
     }
 
     /// Encodes presences as messages of up to about `bytes_max` bytes.
-    pub fn present(presences: impl IntoIterator<Item = Presence>, bytes_max: usize) -> Vec<Vec<u8>> {
+    pub fn encode_presences(presences: impl IntoIterator<Item = Presence>, bytes_max: usize) -> Vec<Vec<u8>> {
         let payloads = presence::payloads(presences, bytes_max).into_iter();
         payloads
             .map(|payload| [&[PRESENCE, VERSION], &payload[..]].concat())
@@ -71,7 +71,7 @@ impl Gossip {
     }
 
     /// Whether the message contains presences. Looks only at its kind.
-    pub fn is_present(message: &[u8]) -> bool {
+    pub fn is_presence(message: &[u8]) -> bool {
         message.first() == Some(&PRESENCE)
     }
 
@@ -80,30 +80,30 @@ impl Gossip {
     /// # Errors
     /// If the bytes are not a valid message.
     pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
-        let mut from = Reader::new(bytes);
-        let kind = from.byte()?;
+        let mut reader = Reader::new(bytes);
+        let kind = reader.byte()?;
         if !matches!(kind, TXN | ANNOUNCE | PRESENCE) {
             return Err(WireError::UnknownFrame(kind));
         }
-        match from.byte()? {
+        match reader.byte()? {
             VERSION => {}
             other => return Err(WireError::Version(other)),
         }
         if kind == PRESENCE {
-            return presence::read_all(from.rest()).map(Self::Present);
+            return presence::read_all(reader.rest()).map(Self::Present);
         }
-        match from.varint()? {
+        match reader.varint()? {
             EPOCH => {}
             other => return Err(WireError::Epoch(other)),
         }
-        let author = AuthorId(from.array()?);
-        let n = from.varint()?;
+        let author = AuthorId(reader.array()?);
+        let n = reader.varint()?;
         let dot = checked_dot(author, n)?;
         if kind == ANNOUNCE {
-            from.finish()?;
+            reader.finish()?;
             return Ok(Self::Announce(dot));
         }
-        decode_txn(dot, from).map(Self::Txn)
+        decode_txn(dot, reader).map(Self::Txn)
     }
 
     /// Returns the size of the message in memory, in bytes. It can be much greater than that of its
@@ -182,14 +182,14 @@ impl TxnWriter {
     }
 
     /// Whether the message contains the transaction itself, and not only an announcement.
-    pub fn is_whole(&self) -> bool {
+    pub fn fits(&self) -> bool {
         !self.too_long && self.out.len() <= self.bytes_max
     }
 
     /// Returns the message. It is an announcement if the transaction would take more than
     /// `bytes_max` bytes or has a value that is too long to be sent inside its event.
     pub fn finish(&mut self) -> Vec<u8> {
-        if !self.is_whole() {
+        if !self.fits() {
             self.out.clear();
             self.out.put(&[ANNOUNCE, VERSION]);
             self.out.varint(EPOCH);
@@ -200,16 +200,16 @@ impl TxnWriter {
     }
 }
 
-fn decode_txn(first: Dot, mut from: Reader<'_>) -> Result<Txn, WireError> {
-    let hlc = Hlc(from.varint()?);
-    let count = from.length("dependencies", FRONTIER_MAX)?;
+fn decode_txn(first: Dot, mut reader: Reader<'_>) -> Result<Txn, WireError> {
+    let hlc = Hlc(reader.varint()?);
+    let count = reader.length("dependencies", FRONTIER_MAX)?;
     let mut authors = AuthorTable::default();
     let deps = (0..count)
-        .map(|_| authors.read_tip(&mut from))
+        .map(|_| authors.read_tip(&mut reader))
         .collect::<Result<_, _>>()?;
     let mut events = Vec::new();
     EventReader::new(authors, hlc).read(
-        from.rest(),
+        reader.rest(),
         |_| None,
         |described| {
             let at = first.n + events.len() as u64;

@@ -12,7 +12,7 @@
 //!              the session of that HELLO
 //!         64 = audit: if no events are missing, compare the live dots anyway
 //!        128 = the epoch follows; without this flag it is 0
-//!   contents = digest of all visible state: see `Store::contents`
+//!   contents = digest of all visible state: see `Store::content_digest`
 //!   counts   = to the end: author reference, varint number, for each author whose count differs
 //!              from the base; 0 = unknown here. The table of references begins with the authors
 //!              of the base. Without a base, the base is empty.
@@ -23,7 +23,7 @@ use alloc::vec::Vec;
 use super::{
     AuthorTable, FRAME_BYTES_MAX, Tag, VERSION, WireError,
     bytes::{Reader, Writer},
-    frame::{HELLO, ITEM_BYTES_MAX, flag, paged},
+    frame::{HELLO, ITEM_BYTES_MAX, flag, with_more_flag},
 };
 use crate::{
     id::{AuthorId, Digest, StoreId},
@@ -54,7 +54,7 @@ pub enum Base {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct HelloFlags {
     /// Every key must be spelled out, because this replica did not know one that was omitted.
-    pub spell: bool,
+    pub full_keys: bool,
     /// HAVE frames follow.
     pub have: bool,
     /// This HELLO also answers the one that it replies to: this replica holds nothing that the peer
@@ -72,19 +72,19 @@ pub struct Hello<'a> {
     /// Whether further frames with more of the vector follow.
     pub more: bool,
     /// The options of the session.
-    pub wishes: HelloFlags,
+    pub flags: HelloFlags,
     /// The id of the store. Omitted if there is a base.
     pub store: Option<StoreId>,
     /// The vector that the counts are relative to.
     pub base: Base,
     /// The digest of all visible state. Two peers with equal vectors compare it.
-    pub contents: u64,
+    pub content_digest: u64,
     /// The encoded counts, read by [`Hello::counts`].
     pub counts: &'a [u8],
 }
 
 const MORE: u8 = 1;
-const SPELL: u8 = 2;
+const FULL_KEYS: u8 = 2;
 const HAVE: u8 = 4;
 const BY_DIGEST: u8 = 8;
 const REPLY: u8 = 16;
@@ -102,8 +102,8 @@ impl<'a> Hello<'a> {
     pub fn frames(
         store: StoreId,
         tag: Tag,
-        wishes: HelloFlags,
-        (base, contents): (Base, u64),
+        flags: HelloFlags,
+        (base, content_digest): (Base, u64),
         mut authors: AuthorTable,
         counts: impl IntoIterator<Item = (AuthorId, u64)>,
     ) -> Vec<Vec<u8>> {
@@ -121,15 +121,15 @@ impl<'a> Hello<'a> {
             Hello {
                 tag,
                 more,
-                wishes,
+                flags,
                 store: (base == Base::Empty).then_some(store),
                 base,
-                contents,
+                content_digest,
                 counts,
             }
             .encode()
         };
-        paged(&payloads).map(frame).collect()
+        with_more_flag(&payloads).map(frame).collect()
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
@@ -138,12 +138,12 @@ impl<'a> Hello<'a> {
         self.tag.write(&mut out);
         out.byte(
             flag(self.more, MORE)
-                | flag(self.wishes.spell, SPELL)
-                | flag(self.wishes.have, HAVE)
+                | flag(self.flags.full_keys, FULL_KEYS)
+                | flag(self.flags.have, HAVE)
                 | flag(matches!(self.base, Base::Digest(_)), BY_DIGEST)
                 | flag(matches!(self.base, Base::Hello(_)), REPLY)
-                | flag(self.wishes.nothing, NOTHING)
-                | flag(self.wishes.audit, AUDIT),
+                | flag(self.flags.nothing, NOTHING)
+                | flag(self.flags.audit, AUDIT),
         );
         if let Some(store) = self.store {
             out.put(&store.0);
@@ -153,51 +153,51 @@ impl<'a> Hello<'a> {
             Base::Digest(digest) => out.put(&digest.0),
             Base::Hello(tag) => tag.write(&mut out),
         }
-        out.put(&self.contents.to_le_bytes());
+        out.put(&self.content_digest.to_le_bytes());
         out.put(self.counts);
         out
     }
 
-    pub(super) fn decode(mut from: Reader<'a>) -> Result<Self, WireError> {
-        match from.byte()? {
+    pub(super) fn decode(mut reader: Reader<'a>) -> Result<Self, WireError> {
+        match reader.byte()? {
             VERSION => {}
             other => return Err(WireError::Version(other)),
         }
-        let tag = Tag::read(&mut from)?;
-        let flags = from.byte()?;
-        let is = |flag| flags & flag != 0;
-        if is(EPOCH_FOLLOWS) {
-            return Err(WireError::Epoch(from.varint()?));
+        let tag = Tag::read(&mut reader)?;
+        let flags = reader.byte()?;
+        let has = |flag| flags & flag != 0;
+        if has(EPOCH_FOLLOWS) {
+            return Err(WireError::Epoch(reader.varint()?));
         }
-        let (by_digest, reply) = (is(BY_DIGEST), is(REPLY));
-        if by_digest && reply || is(NOTHING) && !reply {
+        let (by_digest, reply) = (has(BY_DIGEST), has(REPLY));
+        if by_digest && reply || has(NOTHING) && !reply {
             return Err(WireError::OutOfRange("flags of HELLO"));
         }
         let store = if by_digest || reply {
             None
         } else {
-            Some(StoreId(from.array()?))
+            Some(StoreId(reader.array()?))
         };
         let base = if by_digest {
-            Base::Digest(Digest(from.array()?))
+            Base::Digest(Digest(reader.array()?))
         } else if reply {
-            Base::Hello(Tag::read(&mut from)?)
+            Base::Hello(Tag::read(&mut reader)?)
         } else {
             Base::Empty
         };
         Ok(Self {
             tag,
-            more: is(MORE),
-            wishes: HelloFlags {
-                spell: is(SPELL),
-                have: is(HAVE),
-                nothing: is(NOTHING),
-                audit: is(AUDIT),
+            more: has(MORE),
+            flags: HelloFlags {
+                full_keys: has(FULL_KEYS),
+                have: has(HAVE),
+                nothing: has(NOTHING),
+                audit: has(AUDIT),
             },
             store,
             base,
-            contents: from.array().map(u64::from_le_bytes)?,
-            counts: from.rest(),
+            content_digest: reader.array().map(u64::from_le_bytes)?,
+            counts: reader.rest(),
         })
     }
 
@@ -206,11 +206,11 @@ impl<'a> Hello<'a> {
     /// # Errors
     /// If the bytes are malformed.
     pub fn counts(&self, authors: &mut AuthorTable) -> Result<Vec<(AuthorId, u64)>, WireError> {
-        let mut from = Reader::new(self.counts);
+        let mut reader = Reader::new(self.counts);
         let mut counts = Vec::new();
-        while !from.is_empty() {
-            let author = authors.read(&mut from)?;
-            let n = from.varint()?;
+        while !reader.is_empty() {
+            let author = authors.read(&mut reader)?;
+            let n = reader.varint()?;
             if n > DOT_NUMBER_MAX {
                 return Err(WireError::OutOfRange("count in a vector"));
             }

@@ -58,8 +58,8 @@ impl LiveDots {
 
     /// Returns the dots of a block that are in the set.
     pub fn get(&self, author: &AuthorId, block: u64) -> Option<Bits> {
-        let (place, (bits, more)) = self.runs.range(..=(*author, block)).next_back()?;
-        (place.0 == *author && block - place.1 <= *more).then_some(*bits)
+        let (key, (bits, more)) = self.runs.range(..=(*author, block)).next_back()?;
+        (key.0 == *author && block - key.1 <= *more).then_some(*bits)
     }
 
     /// Whether the dot is in the set.
@@ -74,15 +74,15 @@ impl LiveDots {
     /// in a set that was read from a frame: each of its runs contains at least one dot, so one of
     /// the next three runs contains the result.
     pub fn next_after(&self, author: &AuthorId, after: u64) -> Option<u64> {
-        let from = (*author, after / 256);
-        let run_before = self.runs.range((*author, 0)..from).next_back();
+        let reader = (*author, after / 256);
+        let run_before = self.runs.range((*author, 0)..reader).next_back();
         let mut runs = run_before
             .into_iter()
-            .chain(self.runs.range(from..=(*author, u64::MAX)));
+            .chain(self.runs.range(reader..=(*author, u64::MAX)));
         runs.find_map(|((_, first), (bits, more))| {
             // All blocks of a run have the same bitmap. So the dot is in the first block that
             // reaches beyond `after`, or in the next one.
-            let block = from.1.max(*first);
+            let block = reader.1.max(*first);
             let last = first.saturating_add(*more);
             let mut blocks = block..=last.min(block.saturating_add(1));
             blocks.find_map(|block| next_in_block(bits, after.saturating_sub(block * 256)).map(|n| block * 256 + n))
@@ -93,14 +93,14 @@ impl LiveDots {
     /// first.
     pub fn next(&self, after: Option<Dot>) -> Option<Dot> {
         let in_run = |author: AuthorId, n: u64| Some(Dot::new(author, self.next_after(&author, n)?));
-        let from = match after {
+        let reader = match after {
             None => Bound::Unbounded,
             Some(dot) => match in_run(dot.author, dot.n) {
                 None => Bound::Excluded((dot.author, u64::MAX)),
                 next => return next,
             },
         };
-        let mut others = self.runs.range((from, Bound::Unbounded));
+        let mut others = self.runs.range((reader, Bound::Unbounded));
         others.find_map(|((author, _), _)| in_run(*author, 0))
     }
 
@@ -118,8 +118,8 @@ impl LiveDots {
 /// Returns the first dot after number `after` within a block, counted from 1.
 fn next_in_block(bits: &Bits, after: u64) -> Option<u64> {
     (0..).zip(bits).find_map(|(word, bits)| {
-        let passed = after.saturating_sub(64 * word);
-        let left = if passed < 64 { bits >> passed << passed } else { 0 };
+        let skipped = after.saturating_sub(64 * word);
+        let left = if skipped < 64 { bits >> skipped << skipped } else { 0 };
         (left != 0).then(|| 64 * word + u64::from(left.trailing_zeros()) + 1)
     })
 }
@@ -173,7 +173,7 @@ impl LeafWriter {
             return;
         }
         self.flush(authors);
-        self.place(leaf.author, leaf.block, authors);
+        self.write_position(leaf.author, leaf.block, authors);
         write_bits(&leaf.live, &mut self.out);
         self.previous = Some((leaf.author, leaf.block + 1));
     }
@@ -199,14 +199,14 @@ impl LeafWriter {
 
     fn flush(&mut self, authors: &mut AuthorTable) {
         if let Some((author, block, more)) = self.run.take() {
-            self.place(author, block, authors);
+            self.write_position(author, block, authors);
             self.out.byte(FULL_RUN);
             self.out.varint(more);
             self.previous = Some((author, block + more + 1));
         }
     }
 
-    fn place(&mut self, author: AuthorId, block: u64, authors: &mut AuthorTable) {
+    fn write_position(&mut self, author: AuthorId, block: u64, authors: &mut AuthorTable) {
         authors.write(author, &mut self.out);
         let next = self.previous.filter(|(previous, _)| *previous == author);
         self.out.varint(block - next.map_or(0, |(_, next)| next));
@@ -227,14 +227,14 @@ pub fn read_leaves<E: From<WireError>>(
     into: &mut LiveDots,
     mut charge: impl FnMut() -> Result<(), E>,
 ) -> Result<(), E> {
-    let mut from = Reader::new(bytes);
+    let mut reader = Reader::new(bytes);
     let mut previous: Option<(AuthorId, u64)> = None;
-    while !from.is_empty() {
-        let author = authors.read(&mut from)?;
+    while !reader.is_empty() {
+        let author = authors.read(&mut reader)?;
         let next = previous.filter(|(previous, _)| *previous == author);
-        let skipped = from.varint()?;
+        let skipped = reader.varint()?;
         let block = checked_block(next.map_or(0, |(_, next)| next), skipped)?;
-        let (bits, more) = read_bits(&mut from)?;
+        let (bits, more) = read_bits(&mut reader)?;
         if bits == Bits::default() {
             // An empty leaf carries no information, and `next_after` relies on each run having a
             // dot.
@@ -266,8 +266,8 @@ pub(super) fn write_bits(bits: &Bits, out: &mut Vec<u8>) {
         return;
     }
     let mut bytes = [0; 32];
-    for (word, place) in bits.iter().zip(bytes.as_chunks_mut().0) {
-        *place = word.to_le_bytes();
+    for (word, chunk) in bits.iter().zip(bytes.as_chunks_mut().0) {
+        *chunk = word.to_le_bytes();
     }
     let length = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
     let (dots, holes) = (ones as usize, 256 - ones as usize);
@@ -284,24 +284,24 @@ pub(super) fn write_bits(bits: &Bits, out: &mut Vec<u8>) {
 }
 
 fn numbers(bits: &Bits, set: bool) -> impl Iterator<Item = u8> {
-    let is = move |number: &u8| bits[usize::from(number / 64)] >> (number % 64) & 1 == u64::from(set);
-    (0..=u8::MAX).filter(is)
+    let matches = move |number: &u8| bits[usize::from(number / 64)] >> (number % 64) & 1 == u64::from(set);
+    (0..=u8::MAX).filter(matches)
 }
 
 /// Reads a bitmap, and the number of further blocks that have the same one.
-pub(super) fn read_bits(from: &mut Reader<'_>) -> Result<(Bits, u64), WireError> {
+pub(super) fn read_bits(reader: &mut Reader<'_>) -> Result<(Bits, u64), WireError> {
     let mut bits = Bits::default();
-    let head = from.byte()?;
+    let head = reader.byte()?;
     match head {
         0..=BYTES_MAX => {
             let mut bytes = [0; 32];
             let length = usize::from(head);
-            bytes[..length].copy_from_slice(from.take(length)?);
+            bytes[..length].copy_from_slice(reader.take(length)?);
             for (word, bytes) in bits.iter_mut().zip(bytes.as_chunks().0) {
                 *word = u64::from_le_bytes(*bytes);
             }
         }
-        FULL_RUN => return Ok((FULL, from.varint()?)),
+        FULL_RUN => return Ok((FULL, reader.varint()?)),
         head if head < FULL_RUN => {
             let (count, set) = if head > DOTS {
                 (head - DOTS, true)
@@ -311,7 +311,7 @@ pub(super) fn read_bits(from: &mut Reader<'_>) -> Result<(Bits, u64), WireError>
             bits = if set { Bits::default() } else { FULL };
             let mut above = None;
             for _ in 0..count {
-                let number = from.byte()?;
+                let number = reader.byte()?;
                 if above.is_some_and(|above| number <= above) {
                     return Err(WireError::OutOfRange("number within a bitmap"));
                 }

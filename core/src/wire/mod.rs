@@ -20,10 +20,10 @@ mod trie;
 
 pub use authors::AuthorTable;
 pub use end::End;
-pub(crate) use end::{read_found, write_found};
+pub(crate) use end::{read_evidence, write_evidence};
 pub use error::WireError;
 pub use events::{EventReader, EventRecord, EventWriter};
-pub use frame::{Frame, SampleRate, Tag, choices, paged, write_choice};
+pub use frame::{Frame, SampleRate, Tag, choices, with_more_flag, write_choice};
 pub use gossip::{Gossip, TxnWriter};
 pub use hello::{Base, EPOCH, Hello, HelloFlags, LACKS_VALUES};
 pub use leaves::{Bits, LeafWriter, LiveBlock, LiveDots, bit_of, read_leaves};

@@ -58,7 +58,7 @@ impl Prefix {
     }
 
     /// Whether `other` begins with this prefix.
-    pub fn holds(&self, other: &Self) -> bool {
+    pub fn contains(&self, other: &Self) -> bool {
         self.digits <= other.digits && self.keys().contains(&other.bits)
     }
 }
@@ -106,11 +106,11 @@ pub fn write_leaf<I: Item>(items: &[(u128, I)], out: &mut Vec<u8>) {
     }
 }
 
-/// Appends an inner node that answers the request for `asked`.
-pub fn write_inner(asked: &Prefix, prefix: &Prefix, children: &[Option<u64>; RADIX], out: &mut Vec<u8>) {
-    let more = prefix.digits - asked.digits;
+/// Appends an inner node that answers the request for `requested`.
+pub fn write_inner(requested: &Prefix, prefix: &Prefix, children: &[Option<u64>; RADIX], out: &mut Vec<u8>) {
+    let more = prefix.digits - requested.digits;
     out.varint(1 + u64::from(more));
-    let digits = prefix.bits.checked_shl(4 * u32::from(asked.digits)).unwrap_or(0);
+    let digits = prefix.bits.checked_shl(4 * u32::from(requested.digits)).unwrap_or(0);
     out.put(&digits.to_be_bytes()[..usize::from(more).div_ceil(2)]);
     let mut present = 0_u16;
     for (child, fingerprint) in children.iter().enumerate() {
@@ -128,8 +128,8 @@ pub fn write_inner(asked: &Prefix, prefix: &Prefix, children: &[Option<u64>; RAD
 /// ```text
 /// limit = varint index, varint number
 /// ```
-pub fn write_limit(place: u64, n: u64, out: &mut Vec<u8>) {
-    out.varint(place);
+pub fn write_limit(author: u64, n: u64, out: &mut Vec<u8>) {
+    out.varint(author);
     out.varint(n);
 }
 
@@ -141,10 +141,10 @@ pub const LIMIT_BYTES_MAX: usize = 20;
 /// # Errors
 /// If the bytes are malformed.
 pub fn read_limits(bytes: &[u8]) -> Result<Vec<(u64, u64)>, WireError> {
-    let mut from = Reader::new(bytes);
+    let mut reader = Reader::new(bytes);
     let mut limits = Vec::new();
-    while !from.is_empty() {
-        limits.push((from.varint()?, from.varint()?));
+    while !reader.is_empty() {
+        limits.push((reader.varint()?, reader.varint()?));
     }
     Ok(limits)
 }
@@ -155,68 +155,68 @@ pub const INNER_BYTES_MAX: usize = 1 + 16 + 2 + 8 * RADIX;
 /// Reads nodes, one for each requested prefix.
 #[derive(Clone, Debug)]
 pub struct NodeReader<'a> {
-    pub(super) from: Reader<'a>,
+    pub(super) reader: Reader<'a>,
 }
 
 impl<'a> NodeReader<'a> {
     /// Begins to read a payload.
     pub fn new(nodes: &'a [u8]) -> Self {
         Self {
-            from: Reader::new(nodes),
+            reader: Reader::new(nodes),
         }
     }
 
     /// Whether all nodes were read.
     pub fn is_empty(&self) -> bool {
-        self.from.is_empty()
+        self.reader.is_empty()
     }
 
-    /// Reads the node that answers the request for `asked`.
+    /// Reads the node that answers the request for `requested`.
     ///
     /// # Errors
     /// If the bytes are malformed, or the node belongs to another prefix.
-    pub fn node<I: Item>(&mut self, asked: &Prefix) -> Result<Node<I>, WireError> {
-        let head = self.from.varint()?;
+    pub fn node<I: Item>(&mut self, requested: &Prefix) -> Result<Node<I>, WireError> {
+        let head = self.reader.varint()?;
         if head == 0 {
-            return self.leaf(asked).map(Node::Leaf);
+            return self.leaf(requested).map(Node::Leaf);
         }
         let more = u8::try_from(head - 1).ok();
         let digits = more
-            .and_then(|more| asked.digits.checked_add(more))
+            .and_then(|more| requested.digits.checked_add(more))
             .filter(|digits| *digits < DIGITS_MAX)
             .ok_or(WireError::OutOfRange("digits of a node"))?;
         let mut longer = [0; 16];
-        let length = usize::from(digits - asked.digits).div_ceil(2);
-        longer[..length].copy_from_slice(self.from.take(length)?);
+        let length = usize::from(digits - requested.digits).div_ceil(2);
+        longer[..length].copy_from_slice(self.reader.take(length)?);
         let longer = u128::from_be_bytes(longer)
-            .checked_shr(4 * u32::from(asked.digits))
+            .checked_shr(4 * u32::from(requested.digits))
             .unwrap_or(0);
         if longer & !mask(digits) != 0 {
             return Err(WireError::OutOfRange("digits of a node"));
         }
         let prefix = Prefix {
-            bits: asked.bits | longer,
+            bits: requested.bits | longer,
             digits,
         };
-        let present = u16::from_le_bytes(self.from.array()?);
+        let present = u16::from_le_bytes(self.reader.array()?);
         let mut children = [None; RADIX];
-        for (child, place) in children.iter_mut().enumerate() {
+        for (child, fingerprint) in children.iter_mut().enumerate() {
             if present >> child & 1 == 1 {
-                *place = Some(u64::from_le_bytes(self.from.array()?));
+                *fingerprint = Some(u64::from_le_bytes(self.reader.array()?));
             }
         }
         Ok(Node::Inner { prefix, children })
     }
 
-    fn leaf<I: Item>(&mut self, asked: &Prefix) -> Result<Vec<(u128, I)>, WireError> {
-        let count = self.from.varint()?;
+    fn leaf<I: Item>(&mut self, requested: &Prefix) -> Result<Vec<(u128, I)>, WireError> {
+        let count = self.reader.varint()?;
         // Collected one by one, without allocating for `count` in advance: each item takes at least
         // two bytes, so the length of the frame bounds them.
         let mut items: Vec<(u128, I)> = Vec::new();
         for _ in 0..count {
             let previous = items.last().map(|(key, _)| *key);
             let (key, item) = I::read(self, previous)?;
-            if !asked.keys().contains(&key) || previous.is_some_and(|previous| key <= previous) {
+            if !requested.keys().contains(&key) || previous.is_some_and(|previous| key <= previous) {
                 return Err(WireError::OutOfRange("key of a node"));
             }
             items.push((key, item));
@@ -237,8 +237,8 @@ impl Item for u64 {
     }
 
     fn read(bytes: &mut NodeReader<'_>, _previous: Option<u128>) -> Result<(u128, Self), WireError> {
-        let key = u128::from_be_bytes(bytes.from.array()?);
-        let count = bytes.from.varint()?;
+        let key = u128::from_be_bytes(bytes.reader.array()?);
+        let count = bytes.reader.varint()?;
         if (1..=DOT_NUMBER_MAX).contains(&count) {
             Ok((key, count))
         } else {
@@ -259,11 +259,11 @@ pub enum LiveItem {
     /// A bitmap of the live dots of a block.
     Dots(Bits),
     /// The fingerprints of the live events of a block, in order.
-    Prints(Vec<u64>),
+    Fingerprints(Vec<u64>),
 }
 
 /// Marks fingerprints. Stands in the place of the first byte of a bitmap, which is at most 97.
-const PRINTS: u8 = 98;
+const FINGERPRINTS: u8 = 98;
 
 impl LiveItem {
     /// The longest item in bytes: the fingerprints of a block of 256 dots.
@@ -276,28 +276,33 @@ impl Item for LiveItem {
         out.varint(((key >> 1) - previous.map_or(0, |previous| previous >> 1)) as u64);
         match self {
             Self::Dots(bits) => write_bits(bits, out),
-            Self::Prints(prints) => {
-                out.byte(PRINTS);
-                out.varint(prints.len() as u64);
-                prints.iter().for_each(|print| out.put(&print.to_le_bytes()));
+            Self::Fingerprints(fingerprints) => {
+                out.byte(FINGERPRINTS);
+                out.varint(fingerprints.len() as u64);
+                fingerprints
+                    .iter()
+                    .for_each(|fingerprint| out.put(&fingerprint.to_le_bytes()));
             }
         }
     }
 
     fn read(bytes: &mut NodeReader<'_>, previous: Option<u128>) -> Result<(u128, Self), WireError> {
-        let skipped = u128::from(bytes.from.varint()?);
+        let skipped = u128::from(bytes.reader.varint()?);
         let half = previous.map_or(0, |previous| previous >> 1) + skipped;
-        if bytes.from.clone().byte()? != PRINTS {
-            let (bits, more) = read_bits(&mut bytes.from)?;
+        if bytes.reader.clone().byte()? != FINGERPRINTS {
+            let (bits, more) = read_bits(&mut bytes.reader)?;
             if more > 0 {
                 return Err(WireError::OutOfRange("run in a node"));
             }
             return Ok((half << 1, Self::Dots(bits)));
         }
-        bytes.from.byte()?;
-        let count = bytes.from.length("prints", 256)?;
-        let prints = (0..count).map(|_| bytes.from.array().map(u64::from_le_bytes));
-        Ok((half << 1 | 1, Self::Prints(prints.collect::<Result<_, _>>()?)))
+        bytes.reader.byte()?;
+        let count = bytes.reader.length("prints", 256)?;
+        let fingerprints = (0..count).map(|_| bytes.reader.array().map(u64::from_le_bytes));
+        Ok((
+            half << 1 | 1,
+            Self::Fingerprints(fingerprints.collect::<Result<_, _>>()?),
+        ))
     }
 }
 
@@ -311,7 +316,7 @@ mod tests {
         assert_eq!(root.keys(), 0..=u128::MAX);
         let child = root.child(0xa).and_then(|prefix| prefix.child(1)).expect("not whole");
         assert_eq!(child.keys(), 0xa1 << 120..=(0xa2 << 120) - 1);
-        assert!(root.holds(&child) && !child.holds(&root) && child.holds(&child));
+        assert!(root.contains(&child) && !child.contains(&root) && child.contains(&child));
         let whole = Prefix::common(5, 5);
         assert_eq!((whole.keys(), whole.child(0)), (5..=5, None));
         assert_eq!(Prefix::common(0xa1 << 120, (0xa2 << 120) - 1), child);
@@ -319,19 +324,19 @@ mod tests {
 
     #[test]
     fn inner_nodes_round_trip_for_prefixes_of_any_length() {
-        for (asked, digits) in [(0, 0), (0, 1), (0, 31), (1, 3), (7, 24), (31, 31)] {
+        for (requested, digits) in [(0, 0), (0, 1), (0, 31), (1, 3), (7, 24), (31, 31)] {
             let key = 0x0123_4567_89ab_cdef_0123_4567_89ab_cdef_u128;
             let prefix = |digits: u8| Prefix {
                 bits: key & mask(digits),
                 digits,
             };
-            let (asked, prefix) = (prefix(asked), prefix(digits));
+            let (requested, prefix) = (prefix(requested), prefix(digits));
             let mut children = [None; RADIX];
             (children[0], children[15]) = (Some(7), Some(u64::MAX));
             let mut out = Vec::new();
-            write_inner(&asked, &prefix, &children, &mut out);
+            write_inner(&requested, &prefix, &children, &mut out);
             let mut reader = NodeReader::new(&out);
-            let node = reader.node::<u64>(&asked);
+            let node = reader.node::<u64>(&requested);
             assert_eq!(node, Ok(Node::Inner { prefix, children }));
             assert!(reader.is_empty());
         }

@@ -14,7 +14,7 @@ use std::{collections::BTreeMap, env, fs, path::Path};
 
 use support::{
     case::{CHANGES, Case, Kind, Ring},
-    node::{Cost, Node, meet},
+    node::{Cost, Node, sync},
     workload::{KEY_BYTES, VALUE_BYTES, delete, key, put, value},
 };
 
@@ -84,18 +84,18 @@ fn name(case: &Case) -> String {
 #[test]
 fn a_new_replica_receives_nothing_about_removed_entries() {
     const KEYS: usize = 500;
-    let fresh = |from: &mut Node| meet(from, &mut Node::new(2)).bytes;
+    let fresh = |from: &mut Node| sync(from, &mut Node::new(2)).bytes;
     let write = |node: &mut Node, round: usize| {
         (0..KEYS).for_each(|at| node.transact(vec![put(key(at), value(round * KEYS + at))]));
     };
-    let (mut once, mut worn) = (Node::new(1), Node::new(1));
+    let (mut once, mut churned) = (Node::new(1), Node::new(1));
     write(&mut once, 0);
-    (0..=100).for_each(|round| write(&mut worn, round));
-    (0..KEYS).for_each(|at| worn.transact(vec![delete(key(at))]));
-    write(&mut worn, 0);
-    let (once, worn) = (fresh(&mut once), fresh(&mut worn));
+    (0..=100).for_each(|round| write(&mut churned, round));
+    (0..KEYS).for_each(|at| churned.transact(vec![delete(key(at))]));
+    write(&mut churned, 0);
+    let (once, churned) = (fresh(&mut once), fresh(&mut churned));
     assert!(
-        worn <= once + once / 20,
-        "{worn} bytes, of {once} for keys written once"
+        churned <= once + once / 20,
+        "{churned} bytes, of {once} for keys written once"
     );
 }

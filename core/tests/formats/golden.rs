@@ -9,16 +9,16 @@ use std::{collections::BTreeMap, env, fs, path::Path};
 /// Texts by name.
 pub(crate) type Vectors = BTreeMap<String, String>;
 
-/// Returns the recorded vectors. If `GOSSIPSTORE_WRITE_VECTORS` is set, records `made` first.
+/// Returns the recorded vectors. If `GOSSIPSTORE_WRITE_VECTORS` is set, records `actual` first.
 ///
 /// # Panics
 /// Panics if the file cannot be read or written.
-pub(crate) fn recorded(file: &str, made: Option<&Vectors>) -> Vectors {
+pub(crate) fn recorded(file: &str, actual: Option<&Vectors>) -> Vectors {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/vectors/{file}.json"));
-    if let Some(made) = made
+    if let Some(actual) = actual
         && env::var_os("GOSSIPSTORE_WRITE_VECTORS").is_some()
     {
-        let text = serde_json::to_string_pretty(made).expect("strings can be written as JSON");
+        let text = serde_json::to_string_pretty(actual).expect("strings can be written as JSON");
         fs::write(&path, text + "\n").expect("the vectors directory is writable");
     }
     let text = fs::read_to_string(&path).expect("the vectors are in the repository");

@@ -9,7 +9,7 @@ use gossipstore_core::membership::{Invitation, Secret, Side};
 use crate::golden::{Vectors, hex, recorded};
 
 /// Returns everything that is derived from one secret. All inputs are constants in this function.
-fn made() -> Vectors {
+fn derived_values() -> Vectors {
     let mut bytes = [0; 32];
     (0..).zip(&mut bytes).for_each(|(n, byte)| *byte = n);
     let secret = Secret::new(bytes);
@@ -27,24 +27,27 @@ fn made() -> Vectors {
         relays: ["/dns4/relay.example.org/tcp/443/wss/p2p/12D3KooWExample".into()].into(),
         expires: Some(1_800_000_000),
     };
-    let topics = secret.topics();
+    let key = secret.namespace_key();
     let today = 1_750_000_000;
-    let made = [
-        ("secret of an open store", hex(Secret::of_name("shopping list").bytes())),
+    let actual = [
+        (
+            "secret of an open store",
+            hex(Secret::from_name("shopping list").bytes()),
+        ),
         ("store", hex(&secret.store().0)),
-        ("name of 2025-06-15", topics.at(today)),
-        ("name of 2025-06-14", topics.at(today - 24 * 60 * 60)),
+        ("name of 2025-06-15", key.namespace_at(today)),
+        ("name of 2025-06-14", key.namespace_at(today - 24 * 60 * 60)),
         ("proof of ann to ben", hex(&secret.prover().prove(ann, ben))),
         ("mailbox key", hex(&*secret.mailbox_key())),
         ("access key at ann", hex(&secret.mailbox_access(b"ann").0)),
         ("locator", hex(&secret.locator().0)),
         ("invitation", invitation.encode().unwrap()),
     ];
-    made.map(|(name, value)| (name.to_owned(), value)).into()
+    actual.map(|(name, value)| (name.to_owned(), value)).into()
 }
 
 #[test]
 fn derived_values_match_the_golden_vectors() {
-    let made = made();
-    assert_eq!(made, recorded("membership", Some(&made)));
+    let actual = derived_values();
+    assert_eq!(actual, recorded("membership", Some(&actual)));
 }

@@ -34,8 +34,8 @@ fn hmac_sha256_passes_wycheproof() {
             let mac = Hmac::<Sha256>::new_from_slice(&test.key)
                 .unwrap()
                 .chain_update(&test.msg);
-            let is_right = mac.verify_slice(&test.tag).is_ok();
-            assert_eq!(is_right, test.result != TestResult::Invalid, "test {}", test.tc_id);
+            let is_valid = mac.verify_slice(&test.tag).is_ok();
+            assert_eq!(is_valid, test.result != TestResult::Invalid, "test {}", test.tc_id);
             tested += 1;
         }
     }

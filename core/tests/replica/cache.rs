@@ -35,8 +35,8 @@ enum Reason {
 }
 
 impl From<Eviction> for Reason {
-    fn from(why: Eviction) -> Self {
-        match why {
+    fn from(reason: Eviction) -> Self {
+        match reason {
             Eviction::Items => Self::MaxItems,
             Eviction::Bytes => Self::MaxMemory,
             Eviction::TooLarge => Self::TooLarge,
@@ -107,8 +107,8 @@ fn apply<S: BuildHasher>(cache: &mut Subject<S>, operation: &Operation) -> Outco
                 id: value.clone(),
                 size: Rc::new(Cell::new(*size)),
             };
-            let returned = cache.insert(key.clone(), value, *size, |key, value, why| {
-                evicted.push((value.id, key, why.into()));
+            let returned = cache.insert(key.clone(), value, *size, |key, value, reason| {
+                evicted.push((value.id, key, reason.into()));
             });
             assert_eq!(returned.map(|old| old.id), replaced, "insert returns what it replaced");
             None
@@ -174,12 +174,12 @@ impl Model {
     }
 
     fn take(&mut self, key: &str) -> Option<(String, String, u64)> {
-        let index = self.list.iter().position(|(held, _, _)| held == key)?;
+        let index = self.list.iter().position(|(other, _, _)| other == key)?;
         self.list.remove(index)
     }
 
     fn find(&self, key: &str) -> Option<Returned> {
-        let found = self.list.iter().find(|(held, _, _)| held == key)?;
+        let found = self.list.iter().find(|(other, _, _)| other == key)?;
         Some(Returned::Value(found.1.clone()))
     }
 
@@ -194,13 +194,13 @@ impl Model {
                     self.list.push_front((key.clone(), value.clone(), *size));
                 }
                 while self.list.len() > self.max_items || self.bytes() > self.max_bytes {
-                    let why = if self.list.len() > self.max_items {
+                    let reason = if self.list.len() > self.max_items {
                         Reason::MaxItems
                     } else {
                         Reason::MaxMemory
                     };
                     let (key, value, _) = self.list.pop_back().unwrap();
-                    evicted.push((value, key, why));
+                    evicted.push((value, key, reason));
                 }
                 None
             }
@@ -317,7 +317,7 @@ fn sizes_near_the_maximum_of_u64_do_not_overflow() {
     let mut cache = LruCache::new(Limits::new(Some(10), None).unwrap());
     let mut evicted = Vec::new();
     for key in ["a", "b", "c"] {
-        cache.insert(key, (), u64::MAX - 1, |key, (), why| evicted.push((key, why)));
+        cache.insert(key, (), u64::MAX - 1, |key, (), reason| evicted.push((key, reason)));
     }
     assert_eq!(evicted, [("a", Eviction::Bytes), ("b", Eviction::Bytes)]);
     cache.insert("d", (), 1, |_, (), _| panic!("one more byte fits"));

@@ -12,7 +12,7 @@ use gossipstore_core::{
     wire::{Gossip, WireError},
 };
 
-use crate::support::{Driver, PEER, config, cut, gossip, join, put, put_in, settle};
+use crate::support::{Driver, PEER, config, connect, disconnect, gossip, put, put_with_context, settle};
 
 const KEY: &str = "likes";
 
@@ -38,12 +38,12 @@ fn count(driver: &mut Driver, amount: i64) {
 fn read(driver: &Driver) -> Option<i64> {
     let value = driver.replica.get(KEY);
     let scanned = driver.replica.scan(&Scan::default()).find(|item| &**item.key == KEY);
-    assert_eq!(scanned.map(|item| item.body), value);
+    assert_eq!(scanned.map(|item| item.value), value);
     let siblings = driver.replica.siblings(KEY).values;
-    assert_eq!(siblings.first().map(|sibling| &sibling.body), value);
+    assert_eq!(siblings.first().map(|sibling| &sibling.value), value);
     assert_eq!(scanned.map_or(0, |item| item.siblings), siblings.len());
     value.map(|value| {
-        counter::decode(value.here().expect("a counter stays in memory")).expect("a counter reads as an integer")
+        counter::decode(value.loaded().expect("a counter stays in memory")).expect("a counter reads as an integer")
     })
 }
 
@@ -52,13 +52,13 @@ fn entries(driver: &Driver) -> usize {
 }
 
 fn sync(a: &mut Driver, b: &mut Driver) {
-    join(a, b);
+    connect(a, b);
     settle(a, b);
-    cut(a, b);
+    disconnect(a, b);
 }
 
 /// Returns two replicas that added while disconnected and then synchronised.
-fn met(first: i64, second: i64) -> (Driver, Driver) {
+fn synced(first: i64, second: i64) -> (Driver, Driver) {
     let (mut a, mut b) = (Driver::new(1), Driver::new(2));
     count(&mut a, first);
     count(&mut b, second);
@@ -68,7 +68,7 @@ fn met(first: i64, second: i64) -> (Driver, Driver) {
 
 #[test]
 fn a_session_sums_concurrent_additions() {
-    let (a, b) = met(3, -5);
+    let (a, b) = synced(3, -5);
     for driver in [&a, &b] {
         assert_eq!((read(driver), entries(driver)), (Some(-2), 2));
         assert_eq!(driver.replica.siblings(KEY).values.len(), 1, "no conflict");
@@ -78,7 +78,7 @@ fn a_session_sums_concurrent_additions() {
 #[test]
 fn gossip_sums_concurrent_additions() {
     let (mut a, mut b) = (Driver::new(1), Driver::new(2));
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
     for amount in 1..=10 {
         count(&mut a, amount);
@@ -92,14 +92,17 @@ fn gossip_sums_concurrent_additions() {
 
 #[test]
 fn an_author_overwrites_only_its_own_subtotal() {
-    let (mut a, mut b) = met(3, 5);
+    let (mut a, mut b) = synced(3, 5);
     count(&mut a, 10);
     assert_eq!((read(&a), entries(&a)), (Some(18), 2));
     let [entry] = &a.batches.last().expect("stored").entries[..] else {
         panic!("one event");
     };
     assert_eq!(
-        (entry.kind, entry.value.here().and_then(|value| counter::decode(value))),
+        (
+            entry.kind,
+            entry.value.loaded().and_then(|value| counter::decode(value))
+        ),
         (Kind::Counter, Some(13))
     );
     let [removed] = &entry.removes[..] else {
@@ -125,7 +128,7 @@ fn the_additions_of_a_transaction_become_one_event() {
 
 #[test]
 fn a_restart_creates_a_new_author_and_keeps_the_sum() {
-    let (mut a, mut b) = met(3, 5);
+    let (mut a, mut b) = synced(3, 5);
     a = Driver::open(config(3), a.now, a.batches).expect("an undamaged disk");
     assert_eq!(read(&a), Some(8), "the sum is readable before the first write");
     count(&mut a, 1);
@@ -136,7 +139,7 @@ fn a_restart_creates_a_new_author_and_keeps_the_sum() {
 
 #[test]
 fn a_put_supersedes_only_the_subtotals_it_has_seen() {
-    let (mut a, mut b) = met(3, 5);
+    let (mut a, mut b) = synced(3, 5);
     a.set(KEY, "closed");
     assert_eq!((a.get(KEY), entries(&a)), (Some("closed".into()), 1));
     b.now.0 += 1;
@@ -150,14 +153,15 @@ fn a_put_supersedes_only_the_subtotals_it_has_seen() {
     }
     b.now.0 += 1;
     let context = b.replica.siblings(KEY).context;
-    b.transact([put_in(KEY, "merged", Some(context))]).expect("valid");
+    b.transact([put_with_context(KEY, "merged", Some(context))])
+        .expect("valid");
     sync(&mut a, &mut b);
     assert_eq!((a.get(KEY), entries(&a)), (Some("merged".into()), 1));
 }
 
 #[test]
 fn several_counters_are_one_sibling_beside_a_plain_value() {
-    let (mut a, mut b) = met(3, 5);
+    let (mut a, mut b) = synced(3, 5);
     let mut c = Driver::new(3);
     c.now.0 += 1;
     c.set(KEY, "other");
@@ -167,7 +171,7 @@ fn several_counters_are_one_sibling_beside_a_plain_value() {
         let siblings = driver.replica.siblings(KEY).values;
         let values: Vec<_> = siblings
             .iter()
-            .map(|sibling| &**sibling.body.here().expect("it is in memory"))
+            .map(|sibling| &**sibling.value.loaded().expect("it is in memory"))
             .collect();
         assert_eq!(values, [&b"other"[..], &[8]]);
         assert_eq!(driver.get(KEY), Some("other".into()));
@@ -178,7 +182,7 @@ fn several_counters_are_one_sibling_beside_a_plain_value() {
 
 #[test]
 fn a_delete_keeps_concurrent_additions() {
-    let (mut a, mut b) = met(3, 5);
+    let (mut a, mut b) = synced(3, 5);
     a.transact([delete(KEY)]).expect("valid");
     assert_eq!(read(&a), None);
     count(&mut b, 2);
@@ -193,28 +197,28 @@ fn a_delete_keeps_concurrent_additions() {
 
 #[test]
 fn changes_carry_the_sum_of_a_counter() {
-    let (mut a, mut b) = met(3, 5);
+    let (mut a, mut b) = synced(3, 5);
     let number = |number| Some(counter::encode(number));
-    let read = |shown: Option<Winner>| shown.and_then(|shown| shown.body.here().cloned());
-    let told = |changes: Vec<Vec<Change>>| {
+    let read = |winner: Option<Winner>| winner.and_then(|winner| winner.value.loaded().cloned());
+    let summary = |changes: Vec<Vec<Change>>| {
         let changes = changes.concat().into_iter();
         changes
-            .map(|change| (read(change.previous), read(change.value), change.siblings))
+            .map(|change| (read(change.previous), read(change.current), change.siblings))
             .collect::<Vec<_>>()
     };
-    assert_eq!(told(a.changes()), [(None, number(3), 1), (number(3), number(8), 1)]);
+    assert_eq!(summary(a.changes()), [(None, number(3), 1), (number(3), number(8), 1)]);
     count(&mut a, 1);
-    assert_eq!(told(a.changes()), [(number(8), number(9), 1)]);
+    assert_eq!(summary(a.changes()), [(number(8), number(9), 1)]);
     b.changes();
     gossip(&mut a, &mut b);
-    assert_eq!(told(b.changes()), [(number(8), number(9), 1)]);
+    assert_eq!(summary(b.changes()), [(number(8), number(9), 1)]);
     b.transact([delete(KEY)]).expect("valid");
-    assert_eq!(told(b.changes()), [(number(9), None, 0)]);
+    assert_eq!(summary(b.changes()), [(number(9), None, 0)]);
 }
 
 #[test]
 fn a_sum_is_clamped_to_the_range_of_i64() {
-    let (mut a, mut b) = met(i64::MAX, i64::MAX);
+    let (mut a, mut b) = synced(i64::MAX, i64::MAX);
     assert_eq!(read(&a), Some(i64::MAX));
     count(&mut b, -i64::MAX);
     sync(&mut a, &mut b);
@@ -234,7 +238,7 @@ fn a_counter_shows_its_old_sum_until_the_session_is_applied() {
     count(&mut b, 10);
     count(&mut c, 100);
     sync(&mut b, &mut c);
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     let mut sums = Vec::new();
     while !a.sent.is_empty() || !b.sent.is_empty() {
         crate::support::deliver(&mut a, &mut b);
@@ -254,7 +258,7 @@ fn a_counter_shows_its_old_sum_until_the_session_is_applied() {
 
 #[test]
 fn clear_removes_counters() {
-    let (mut a, _) = met(3, 5);
+    let (mut a, _) = synced(3, 5);
     a.command(Command::Clear).expect("clear");
     assert_eq!((read(&a), entries(&a), a.replica.len()), (None, 0, 0));
 }

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use gossipstore_core::{
-    causality::{Dots, Event as Written, Kind, Op, Tips, Txn},
+    causality::{Dots, Event as TxnEvent, Kind, Op, Tips, Txn},
     id::{AuthorId, Peer},
     replica::{Event, Input, Key, Scan, Value},
     store::SIBLINGS_COUNTED_MAX,
@@ -13,7 +13,7 @@ use gossipstore_core::{
     wire::Gossip,
 };
 
-use crate::support::{Driver, gossip, join, put, settle};
+use crate::support::{Driver, connect, gossip, put, settle};
 
 /// Returns a replica that has received this many concurrent writes of one key.
 fn crowded(writers: u8, value: impl Fn(u8) -> String) -> Driver {
@@ -40,16 +40,16 @@ fn a_merge_drops_the_values_of_lowest_rank_and_reports_them() {
     let mut reader = crowded(40, |number| format!("value {number:02}"));
     let winner = reader.get("k");
     assert_eq!(reader.values("k").len(), 40, "nothing is dropped at once");
-    reader.pass(Duration::from_secs(11));
+    reader.advance_time(Duration::from_secs(11));
     let expected: Vec<_> = (24..40).map(|number| format!("value {number:02}")).collect();
     assert_eq!((reader.values("k"), reader.get("k")), (expected, winner));
     assert_eq!(dropped(&reader), [24]);
 
     let mut other = Driver::new(201);
-    join(&mut reader, &mut other);
+    connect(&mut reader, &mut other);
     settle(&mut reader, &mut other);
     assert_eq!(other.values("k"), reader.values("k"));
-    other.pass(Duration::from_secs(30));
+    other.advance_time(Duration::from_secs(30));
     assert_eq!(
         other.replica.digest(),
         reader.replica.digest(),
@@ -60,7 +60,7 @@ fn a_merge_drops_the_values_of_lowest_rank_and_reports_them() {
 #[test]
 fn keeps_as_many_siblings_as_the_limit_allows() {
     let mut reader = crowded(16, |number| format!("value {number:02}"));
-    reader.pass(Duration::from_secs(60));
+    reader.advance_time(Duration::from_secs(60));
     assert_eq!((reader.values("k").len(), dropped(&reader)), (16, vec![]));
     assert_eq!(
         reader.replica.author(),
@@ -73,7 +73,7 @@ fn keeps_as_many_siblings_as_the_limit_allows() {
 fn a_merge_removes_duplicate_values_first_and_does_not_report_them() {
     let mut reader = crowded(40, |number| format!("value {:02}", number % 10));
     assert_eq!(reader.values("k").len(), 10);
-    reader.pass(Duration::from_secs(11));
+    reader.advance_time(Duration::from_secs(11));
     assert_eq!((reader.values("k").len(), dropped(&reader)), (10, vec![]));
     assert_eq!(reader.replica.live_dots().count(), 10);
 }
@@ -82,11 +82,11 @@ fn a_merge_removes_duplicate_values_first_and_does_not_report_them() {
 fn a_replica_that_receives_a_merge_in_time_writes_none() {
     let mut reader = crowded(40, |number| format!("value {number:02}"));
     let mut other = Driver::new(201);
-    join(&mut reader, &mut other);
+    connect(&mut reader, &mut other);
     settle(&mut reader, &mut other);
-    reader.pass(Duration::from_secs(11));
+    reader.advance_time(Duration::from_secs(11));
     gossip(&mut reader, &mut other);
-    other.pass(Duration::from_secs(30));
+    other.advance_time(Duration::from_secs(30));
     assert_eq!((dropped(&reader).len(), dropped(&other).len()), (1, 0));
     assert_eq!(other.values("k"), reader.values("k"));
 }
@@ -95,9 +95,9 @@ fn a_replica_that_receives_a_merge_in_time_writes_none() {
 fn a_write_that_supersedes_all_siblings_prevents_the_merge() {
     let mut reader = crowded(40, |number| format!("value {number:02}"));
     let context = Some(reader.replica.siblings("k").context);
-    let write = crate::support::put_in("k", "one for all", context);
+    let write = crate::support::put_with_context("k", "one for all", context);
     reader.transact([write]).expect("a valid write");
-    reader.pass(Duration::from_secs(60));
+    reader.advance_time(Duration::from_secs(60));
     assert_eq!(
         (reader.values("k"), dropped(&reader)),
         (vec!["one for all".to_owned()], vec![])
@@ -122,7 +122,7 @@ fn sorts_thousands_of_siblings_and_reduces_them_with_one_merge() {
             first: n,
             hlc: stamp(n),
             deps: Tips::default(),
-            events: [Written {
+            events: [TxnEvent {
                 op,
                 removes: Dots::default(),
             }]
@@ -132,15 +132,15 @@ fn sorts_thousands_of_siblings_and_reduces_them_with_one_merge() {
         reader.feed(Input::Gossiped { peer: None, message });
     }
     let siblings = reader.replica.siblings("k");
-    let shown: Vec<Hlc> = siblings.values.iter().map(|sibling| sibling.time).collect();
+    let actual: Vec<Hlc> = siblings.values.iter().map(|sibling| sibling.time).collect();
     let mut expected: Vec<Hlc> = (1..=VALUES).map(stamp).collect();
     expected.sort_by(|one, other| other.cmp(one));
-    assert_eq!(shown, expected);
+    assert_eq!(actual, expected);
     let all = Scan::default();
     let counted: Vec<usize> = reader.replica.scan(&all).map(|item| item.siblings).collect();
     assert_eq!(counted, [SIBLINGS_COUNTED_MAX]);
 
-    reader.pass(Duration::from_secs(11));
+    reader.advance_time(Duration::from_secs(11));
     let siblings = reader.replica.siblings("k");
     let left: Vec<Hlc> = siblings.values.iter().map(|sibling| sibling.time).collect();
     assert_eq!(

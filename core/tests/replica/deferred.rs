@@ -12,18 +12,18 @@ use gossipstore_core::{
 };
 
 use crate::support::{
-    Driver, PEER, config, cut, deliver, join, settle,
+    Driver, PEER, config, connect, deliver, disconnect, settle,
     stored::{SMALL, StoredReplica, opened},
 };
 
 const KEYS: usize = 300;
 const VALUE_BYTES: usize = 1_000;
-const TAKEN: usize = 20_000;
+const SESSION_VALUE_BYTES: usize = 20_000;
 
 /// Returns a configuration with a small budget of values per session, and with small frames.
-fn little(seed: u8) -> Config {
+fn small_config(seed: u8) -> Config {
     Config {
-        value_bytes_max: TAKEN,
+        value_bytes_max: SESSION_VALUE_BYTES,
         event_bytes_max: 2_000,
         frames_per_turn: 1,
         ..config(seed)
@@ -40,17 +40,17 @@ fn value(at: usize) -> String {
 }
 
 fn filled(seed: u8) -> Driver {
-    let mut driver = Driver::with(little(seed));
+    let mut driver = Driver::with(small_config(seed));
     (0..KEYS).for_each(|at| driver.set(&key(at), &value(at)));
     driver.gossip.clear();
     driver
 }
 
 fn deferred(driver: &Driver) -> usize {
-    driver.replica.store().deferred()
+    driver.replica.store().deferred_count()
 }
 
-fn assert_whole(driver: &Driver) {
+fn assert_complete(driver: &Driver) {
     assert_eq!((driver.replica.len(), deferred(driver)), (KEYS, 0));
     for at in 0..KEYS {
         assert_eq!(driver.get(&key(at)), Some(value(at)));
@@ -70,15 +70,18 @@ fn until_keys(from: &mut Driver, newcomer: &mut Driver) -> usize {
 
 #[test]
 fn all_keys_arrive_before_most_values_and_each_value_is_sent_once() {
-    let (mut a, mut b) = (filled(1), Driver::with(little(2)));
-    join(&mut a, &mut b);
+    let (mut a, mut b) = (filled(1), Driver::with(small_config(2)));
+    connect(&mut a, &mut b);
     let first = until_keys(&mut a, &mut b);
     assert_eq!(b.replica.len(), KEYS);
     let left = deferred(&b);
     assert!((KEYS * 8 / 10..KEYS).contains(&left), "{left} values are deferred");
-    assert!(first < 3 * TAKEN, "{first} bytes until all keys had arrived");
+    assert!(
+        first < 3 * SESSION_VALUE_BYTES,
+        "{first} bytes until all keys had arrived"
+    );
     let rest = settle(&mut a, &mut b);
-    assert_whole(&b);
+    assert_complete(&b);
     let all = first + rest;
     assert!(all < KEYS * VALUE_BYTES * 11 / 10, "{all} bytes crossed");
     assert_eq!(a.replica.digest(), b.replica.digest());
@@ -86,8 +89,8 @@ fn all_keys_arrive_before_most_values_and_each_value_is_sent_once() {
 
 #[test]
 fn reports_progress_and_a_change_for_each_fetched_value() {
-    let (mut a, mut b) = (filled(1), Driver::with(little(2)));
-    join(&mut a, &mut b);
+    let (mut a, mut b) = (filled(1), Driver::with(small_config(2)));
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
     let progress = b.events.iter().filter_map(|event| match event {
         Event::Progress { done, expected, .. } => Some((*done, *expected)),
@@ -100,15 +103,17 @@ fn reports_progress_and_a_change_for_each_fetched_value() {
         "{progress:?}"
     );
     assert_eq!(progress.last(), Some(&(KEYS as u64, KEYS as u64)));
-    let shown = b.changes().concat();
-    let here = shown.iter().filter_map(|change| change.value.as_ref()?.body.here());
-    assert_eq!(here.count(), KEYS);
+    let changes = b.changes().concat();
+    let loaded = changes
+        .iter()
+        .filter_map(|change| change.current.as_ref()?.value.loaded());
+    assert_eq!(loaded.count(), KEYS);
 }
 
 #[test]
 fn no_replica_counts_as_in_sync_while_values_are_missing() {
-    let (mut a, mut b) = (filled(1), Driver::with(little(2)));
-    join(&mut a, &mut b);
+    let (mut a, mut b) = (filled(1), Driver::with(small_config(2)));
+    connect(&mut a, &mut b);
     until_keys(&mut a, &mut b);
     while deferred(&b) > 0 {
         assert_ne!(b.replica.in_sync(PEER), Some(true));
@@ -118,7 +123,7 @@ fn no_replica_counts_as_in_sync_while_values_are_missing() {
     }
     settle(&mut a, &mut b);
     for driver in [&mut a, &mut b] {
-        driver.pass(Duration::from_secs(1));
+        driver.advance_time(Duration::from_secs(1));
     }
     settle(&mut a, &mut b);
     assert_eq!(
@@ -129,14 +134,14 @@ fn no_replica_counts_as_in_sync_while_values_are_missing() {
 
 #[test]
 fn a_session_resumes_after_repeated_cuts() {
-    let (mut a, mut b) = (filled(1), Driver::with(little(2)));
+    let (mut a, mut b) = (filled(1), Driver::with(small_config(2)));
     let (mut bytes, mut cuts) = (0, 0);
     while b.replica.len() < KEYS || deferred(&b) > 0 {
-        join(&mut a, &mut b);
+        connect(&mut a, &mut b);
         for _ in 0..10 {
             bytes += deliver(&mut b, &mut a) + deliver(&mut a, &mut b);
         }
-        cut(&mut a, &mut b);
+        disconnect(&mut a, &mut b);
         cuts += 1;
         assert!(cuts < 100, "{} values are missing after {cuts} cuts", deferred(&b));
     }
@@ -145,7 +150,7 @@ fn a_session_resumes_after_repeated_cuts() {
         bytes < KEYS * VALUE_BYTES * 13 / 10,
         "{bytes} bytes crossed in {cuts} pieces"
     );
-    assert_whole(&b);
+    assert_complete(&b);
 }
 
 #[test]
@@ -154,10 +159,10 @@ fn resumes_fetching_values_after_a_restart() {
         journal_bytes_max: 20_000,
         ..SMALL
     };
-    let (mut a, mut b) = (filled(1), StoredReplica::with(little(2), sizes));
+    let (mut a, mut b) = (filled(1), StoredReplica::with(small_config(2), sizes));
     let mut openings = 0;
     loop {
-        join(&mut a, &mut b.driver);
+        connect(&mut a, &mut b.driver);
         until_keys(&mut a, &mut b.driver);
         for _ in 0..60 {
             deliver(&mut b.driver, &mut a);
@@ -165,12 +170,12 @@ fn resumes_fetching_values_after_a_restart() {
             b.flush(openings % 2 == 0);
         }
         let left = deferred(&b.driver);
-        cut(&mut a, &mut b.driver);
+        disconnect(&mut a, &mut b.driver);
         // The latest values may not be on the disk yet.
-        while b.planner.is_waiting() || b.batches_taken < b.driver.batches.len() {
+        while b.planner.has_pending() || b.batches_pushed < b.driver.batches.len() {
             b.flush(false);
         }
-        b = opened(&b.records, little(3 + openings), sizes);
+        b = opened(&b.records, small_config(3 + openings), sizes);
         assert_eq!(deferred(&b.driver), left, "values on the disk are not fetched again");
         if left == 0 {
             break;
@@ -182,21 +187,21 @@ fn resumes_fetching_values_after_a_restart() {
     b.settle();
     for at in 0..KEYS {
         let entry = b.driver.replica.store().siblings(&key(at)).next().expect("a live key");
-        let absent = gossipstore_core::replica::ValueRef::of(entry.dot, entry.key, entry.value);
-        let here = entry.value.here().cloned();
-        let read = here.or_else(|| b.read(&absent?));
+        let evicted = gossipstore_core::replica::ValueRef::of(entry.dot, entry.key, entry.value);
+        let loaded = entry.value.loaded().cloned();
+        let read = loaded.or_else(|| b.read(&evicted?));
         assert_eq!(read.as_deref(), Some(value(at).as_bytes()));
     }
 }
 
 #[test]
 fn fetches_the_rest_from_another_peer_if_one_leaves() {
-    let (mut a, mut b, mut c) = (filled(1), Driver::with(little(2)), Driver::with(little(3)));
-    join(&mut a, &mut c);
+    let (mut a, mut b, mut c) = (filled(1), Driver::with(small_config(2)), Driver::with(small_config(3)));
+    connect(&mut a, &mut c);
     settle(&mut a, &mut c);
-    cut(&mut a, &mut c);
-    assert_whole(&c);
-    join(&mut a, &mut b);
+    disconnect(&mut a, &mut c);
+    assert_complete(&c);
+    connect(&mut a, &mut b);
     until_keys(&mut a, &mut b);
     // The replica is linked to both peers. One leaves during the transfer.
     let other = Peer(8);
@@ -225,19 +230,19 @@ fn fetches_the_rest_from_another_peer_if_one_leaves() {
         }
         c.feed(Input::Drained { peer: PEER });
     }
-    assert_whole(&b);
+    assert_complete(&b);
 }
 
 #[test]
 fn a_value_that_a_reader_waits_for_is_fetched_first() {
-    let (mut a, mut b) = (filled(1), Driver::with(little(2)));
-    join(&mut a, &mut b);
+    let (mut a, mut b) = (filled(1), Driver::with(small_config(2)));
+    connect(&mut a, &mut b);
     until_keys(&mut a, &mut b);
     let last = "key 299";
     let dot = b.replica.winner(last).expect("a live key").0;
     assert!(b.replica.store().is_deferred(&dot));
     let before = deferred(&b);
-    b.feed(Input::Await { dots: vec![dot] });
+    b.feed(Input::AwaitValues { dots: vec![dot] });
     assert!(b.replica.is_awaited(&dot));
     while b.get(last).is_none() {
         assert!(deliver(&mut b, &mut a) + deliver(&mut a, &mut b) > 0);
@@ -249,35 +254,35 @@ fn a_value_that_a_reader_waits_for_is_fetched_first() {
         before - deferred(&b)
     );
     settle(&mut a, &mut b);
-    assert_whole(&b);
+    assert_complete(&b);
 }
 
 #[test]
 fn stops_waiting_for_a_value_that_no_peer_has() {
-    let (mut a, mut b, mut c) = (filled(1), Driver::with(little(2)), Driver::with(little(3)));
-    join(&mut a, &mut b);
+    let (mut a, mut b, mut c) = (filled(1), Driver::with(small_config(2)), Driver::with(small_config(3)));
+    connect(&mut a, &mut b);
     until_keys(&mut a, &mut b);
-    cut(&mut a, &mut b);
+    disconnect(&mut a, &mut b);
     let dot = b.replica.winner("key 299").expect("a live key").0;
-    b.feed(Input::Await { dots: vec![dot] });
+    b.feed(Input::AwaitValues { dots: vec![dot] });
     assert!(!b.replica.is_awaited(&dot), "no peer is linked");
-    join(&mut b, &mut c);
-    b.feed(Input::Await { dots: vec![dot] });
+    connect(&mut b, &mut c);
+    b.feed(Input::AwaitValues { dots: vec![dot] });
     settle(&mut b, &mut c);
     assert!(!b.replica.is_awaited(&dot), "no peer has the value");
     assert_eq!(b.get("key 299"), None);
     assert!(b.replica.get("key 299").is_some(), "a missing value is not a deletion");
     // After a failed attempt the replica pauses, and continues with the next peer that connects.
-    cut(&mut b, &mut c);
-    join(&mut a, &mut b);
+    disconnect(&mut b, &mut c);
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
-    assert_whole(&b);
+    assert_complete(&b);
 }
 
 #[test]
 fn values_overwritten_or_deleted_meanwhile_are_not_fetched() {
-    let (mut a, mut b) = (filled(1), Driver::with(little(2)));
-    join(&mut a, &mut b);
+    let (mut a, mut b) = (filled(1), Driver::with(small_config(2)));
+    connect(&mut a, &mut b);
     until_keys(&mut a, &mut b);
     for at in 0..KEYS {
         match at % 3 {
@@ -298,23 +303,23 @@ fn values_overwritten_or_deleted_meanwhile_are_not_fetched() {
 
 #[test]
 fn large_values_are_declined_and_then_fetched_one_at_a_time() {
-    let (mut a, mut b) = (Driver::with(little(1)), Driver::with(little(2)));
+    let (mut a, mut b) = (Driver::with(small_config(1)), Driver::with(small_config(2)));
     for at in 0..40 {
         a.set(&key(at), &"x".repeat(INLINE_VALUE_BYTES_MAX + at + 1));
     }
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     let first = until_keys(&mut a, &mut b);
     assert!(first < 10_000, "{first} bytes");
     assert_eq!((b.replica.len(), deferred(&b)), (40, 40));
-    let mut held = 0;
+    let mut most_bodies = 0;
     while !a.sent.is_empty() || !b.sent.is_empty() {
         let bodies = a.sent.iter();
         let bodies = bodies.filter(|(_, frame)| matches!(Frame::parse(frame), Ok(Frame::Body { .. })));
-        held = held.max(bodies.count());
+        most_bodies = most_bodies.max(bodies.count());
         deliver(&mut a, &mut b);
         deliver(&mut b, &mut a);
     }
-    assert_eq!((b.replica.len(), deferred(&b), held), (40, 0, 1));
+    assert_eq!((b.replica.len(), deferred(&b), most_bodies), (40, 0, 1));
 }
 
 #[test]
@@ -329,7 +334,7 @@ fn fetching_pauses_until_a_slow_disk_has_caught_up() {
         a.set(&key(at), &"x".repeat(LARGE));
     }
     let mut b = StoredReplica::with(config(2), Sizes::default());
-    join(&mut a, &mut b.driver);
+    connect(&mut a, &mut b.driver);
     until_keys(&mut a, &mut b.driver);
     // After a first completed write, the replica expects more of them and waits for the disk.
     while b.bytes_written == 0 {

@@ -12,11 +12,11 @@ use gossipstore_core::{
     wire::{Frame, Gossip},
 };
 
-use crate::support::{Driver, PEER, config, cut, decoded, deliver, join, settle};
+use crate::support::{Driver, PEER, config, connect, decoded, deliver, disconnect, settle};
 
 /// The frames delivered, counted by kind, and their total size in bytes.
 #[derive(Default, Debug)]
-struct Crossed {
+struct Traffic {
     frames: BTreeMap<&'static str, usize>,
     bytes: usize,
 }
@@ -45,28 +45,28 @@ fn kind(frame: &[u8]) -> &'static str {
     }
 }
 
-impl Crossed {
+impl Traffic {
     fn of(&self, kind: &str) -> usize {
         self.frames.get(kind).copied().unwrap_or(0)
     }
 }
 
-fn counted(a: &mut Driver, b: &mut Driver) -> Crossed {
-    let mut crossed = Crossed::default();
+fn count_traffic(a: &mut Driver, b: &mut Driver) -> Traffic {
+    let mut traffic = Traffic::default();
     while !a.sent.is_empty() || !b.sent.is_empty() {
         for (_, frame) in a.sent.iter().chain(&b.sent) {
-            *crossed.frames.entry(kind(frame)).or_default() += 1;
-            crossed.bytes += frame.len();
+            *traffic.frames.entry(kind(frame)).or_default() += 1;
+            traffic.bytes += frame.len();
         }
         deliver(a, b);
         deliver(b, a);
     }
-    crossed
+    traffic
 }
 
 /// Returns two equal replicas with a history in which every other entry of a block was removed.
 /// This makes LEAVES long.
-fn worn(ring_records: usize, leaves_bytes_max: usize) -> (Driver, Driver) {
+fn churned(ring_records: usize, leaves_bytes_max: usize) -> (Driver, Driver) {
     let with = |seed| {
         Driver::with(Config {
             ring_records,
@@ -82,9 +82,9 @@ fn worn(ring_records: usize, leaves_bytes_max: usize) -> (Driver, Driver) {
         }
     }
     a.gossip.clear();
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
-    cut(&mut a, &mut b);
+    disconnect(&mut a, &mut b);
     (a, b)
 }
 
@@ -98,7 +98,7 @@ fn assert_equal(a: &Driver, b: &Driver) {
 fn a_descent_finds_removals_without_a_record_where_leaves_would_be_long() {
     let mut bytes = Vec::new();
     for leaves_bytes_max in [1_000, usize::MAX] {
-        let (mut a, mut b) = worn(0, leaves_bytes_max);
+        let (mut a, mut b) = churned(0, leaves_bytes_max);
         // Chains of removals without a record: the entry that `b` holds was overwritten, and its
         // successor was deleted.
         for at in [10, 5_000, 11_990] {
@@ -109,13 +109,13 @@ fn a_descent_finds_removals_without_a_record_where_leaves_would_be_long() {
         // Events that `a` has not seen must not count as removed.
         b.set("only b", "1");
         b.delete("key 000400");
-        join(&mut a, &mut b);
-        let crossed = counted(&mut a, &mut b);
+        connect(&mut a, &mut b);
+        let traffic = count_traffic(&mut a, &mut b);
         assert_equal(&a, &b);
         assert_eq!((b.get("key 005000"), b.get("only b")), (None, Some("1".into())));
-        assert_eq!(crossed.of("LEAVES") > 0, leaves_bytes_max > 1_000, "{crossed:?}");
-        assert_eq!(crossed.of("NODES") > 0, leaves_bytes_max == 1_000, "{crossed:?}");
-        bytes.push(crossed.bytes);
+        assert_eq!(traffic.of("LEAVES") > 0, leaves_bytes_max > 1_000, "{traffic:?}");
+        assert_eq!(traffic.of("NODES") > 0, leaves_bytes_max == 1_000, "{traffic:?}");
+        bytes.push(traffic.bytes);
     }
     assert!(
         bytes[0] * 2 < bytes[1],
@@ -127,17 +127,17 @@ fn a_descent_finds_removals_without_a_record_where_leaves_would_be_long() {
 
 #[test]
 fn writes_and_deletes_during_a_descent_take_effect() {
-    let (mut a, mut b) = worn(0, 0);
+    let (mut a, mut b) = churned(0, 0);
     a.set("key 000010", "2");
     a.delete("key 000010");
     b.set("from b", "1");
     // `a` receives the gossip about this write only after the descent has begun.
     let written = b.gossip.pop_back().expect("the write is gossiped");
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     let mut turns = 0;
     while !a.sent.is_empty() || !b.sent.is_empty() {
-        let began = a.sent.iter().any(|(_, frame)| kind(frame) == "NODES");
-        if began && turns == 0 {
+        let has_begun = a.sent.iter().any(|(_, frame)| kind(frame) == "NODES");
+        if has_begun && turns == 0 {
             turns = 1;
             let message = decoded(&written);
             a.feed(Input::Gossiped {
@@ -167,14 +167,14 @@ fn with_authors(count: u64, vector_authors_max: usize) -> (Driver, Driver) {
     let (mut a, mut b) = (with(1), with(2));
     for at in 0..count {
         for driver in [&mut a, &mut b] {
-            foreign(driver, at, 1);
+            feed_foreign_write(driver, at, 1);
         }
     }
     (a, b)
 }
 
 /// Feeds a replica the `n`th write of another author.
-fn foreign(driver: &mut Driver, author: u64, n: u64) {
+fn feed_foreign_write(driver: &mut Driver, author: u64, n: u64) {
     // The ids are spread as random ids are.
     let id = blake3_like(author);
     let before = driver.replica.frontier().last().copied();
@@ -209,46 +209,46 @@ fn blake3_like(number: u64) -> [u8; 16] {
 fn a_vector_of_many_authors_is_synchronised_by_its_differences() {
     // At the first session, a descent finds the differences.
     let (mut a, mut b) = with_authors(3_000, 1_000);
-    foreign(&mut a, 17, 2);
-    foreign(&mut a, 10_000, 1);
-    foreign(&mut b, 20_000, 1);
-    join(&mut a, &mut b);
-    let first = counted(&mut a, &mut b);
+    feed_foreign_write(&mut a, 17, 2);
+    feed_foreign_write(&mut a, 10_000, 1);
+    feed_foreign_write(&mut b, 20_000, 1);
+    connect(&mut a, &mut b);
+    let first = count_traffic(&mut a, &mut b);
     assert_equal(&a, &b);
     assert!(first.of("ASK") > 0 && first.bytes < 12_000, "{first:?}");
 
     // At the second session, the vector is given relative to the last one that both held.
-    cut(&mut a, &mut b);
-    foreign(&mut a, 18, 2);
-    join(&mut a, &mut b);
-    let later = counted(&mut a, &mut b);
+    disconnect(&mut a, &mut b);
+    feed_foreign_write(&mut a, 18, 2);
+    connect(&mut a, &mut b);
+    let later = count_traffic(&mut a, &mut b);
     assert_equal(&a, &b);
     assert!(later.of("ASK") == 0 && later.bytes < 300, "{later:?}");
 
     // Known vectors are kept in memory only. After a restart, a descent finds the differences
     // again.
-    cut(&mut a, &mut b);
+    disconnect(&mut a, &mut b);
     let config = Config {
         vector_authors_max: 1_000,
         ..config(9)
     };
     b = Driver::open(config, b.now, b.batches).expect("an undamaged disk");
-    foreign(&mut b, 19, 2);
-    join(&mut a, &mut b);
-    let again = counted(&mut a, &mut b);
+    feed_foreign_write(&mut b, 19, 2);
+    connect(&mut a, &mut b);
+    let restarted = count_traffic(&mut a, &mut b);
     assert_equal(&a, &b);
-    assert!(again.of("ASK") > 0 && again.bytes < 12_000, "{again:?}");
+    assert!(restarted.of("ASK") > 0 && restarted.bytes < 12_000, "{restarted:?}");
 }
 
 #[test]
 fn a_descent_finds_thousands_of_authors_known_to_one_side_only() {
     let (mut a, mut b) = with_authors(0, 100);
     for at in 0..2_500 {
-        foreign(&mut a, at, 1);
+        feed_foreign_write(&mut a, at, 1);
     }
     b.set("b", "1");
-    join(&mut a, &mut b);
-    counted(&mut a, &mut b);
+    connect(&mut a, &mut b);
+    count_traffic(&mut a, &mut b);
     assert_equal(&a, &b);
     assert_eq!(b.replica.vector().len(), 2_501);
 }
@@ -259,33 +259,33 @@ fn an_audit_finds_entries_lost_by_storage() {
     for at in 0..1_000 {
         a.set(&format!("key {at}"), "1");
     }
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
     let audits = |a: &mut Driver, b: &mut Driver| {
         let mut nodes = 0;
         for _ in 0..60 {
-            a.pass(Duration::from_secs(10));
-            b.pass(Duration::from_secs(10));
-            nodes += counted(a, b).of("NODES");
+            a.advance_time(Duration::from_secs(10));
+            b.advance_time(Duration::from_secs(10));
+            nodes += count_traffic(a, b).of("NODES");
         }
         nodes
     };
     assert!(audits(&mut a, &mut b) > 0, "intact stores are audited too");
-    let told = |driver: &Driver| {
+    let forks = |driver: &Driver| {
         let forks = driver.events.iter().filter_map(|event| match event {
             replica::Event::Forked(fork) => Some(*fork),
             _ => None,
         });
         forks.collect::<Vec<_>>()
     };
-    assert_eq!((told(&a), told(&b)), (vec![], vec![]));
+    assert_eq!((forks(&a), forks(&b)), (vec![], vec![]));
 
     let dot = b.replica.live_dots().nth(500).expect("live dots");
-    b.replica.forget(&dot);
+    b.replica.drop_entry(&dot);
     audits(&mut a, &mut b);
     let expected = vec![Equivocation::of_removal(dot)];
     assert_eq!(
-        (told(&a), told(&b)),
+        (forks(&a), forks(&b)),
         (expected.clone(), expected),
         "both replicas report it"
     );

@@ -11,7 +11,7 @@ use gossipstore_core::{
     wire::End,
 };
 
-use crate::support::{Driver, PEER, hostile::answer_falsely, join, settle};
+use crate::support::{Driver, PEER, connect, hostile::answer_falsely, settle};
 
 /// Returns an END that covers one removed event of a new author. With `rest_is_dead`, it also
 /// declares all other entries removed.
@@ -32,7 +32,7 @@ fn connected(entries: usize) -> (Driver, Driver) {
     for n in 0..entries {
         a.set(&format!("key {n}"), "1");
     }
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
     (a, b)
 }
@@ -59,13 +59,13 @@ fn replicas_converge_after_being_told_different_removals() {
         for driver in [&a, &b] {
             assert!(is_same || driver.replica.in_sync(PEER) != Some(true), "second {second}");
         }
-        a.pass(Duration::from_secs(1));
-        b.pass(Duration::from_secs(1));
+        a.advance_time(Duration::from_secs(1));
+        b.advance_time(Duration::from_secs(1));
     }
     settle(&mut a, &mut b);
     assert_agreed(&a, &b);
-    let is_told = a.events.iter().any(|event| matches!(event, Event::Forked(_)));
-    assert!(is_told, "the replica that lost entries reports the fork");
+    let is_reported = a.events.iter().any(|event| matches!(event, Event::Forked(_)));
+    assert!(is_reported, "the replica that lost entries reports the fork");
 }
 
 #[test]
@@ -77,8 +77,8 @@ fn writes_after_a_divergence_reach_all_replicas() {
     b.set("later b", "1");
     for _ in 0..40 {
         settle(&mut a, &mut b);
-        a.pass(Duration::from_secs(1));
-        b.pass(Duration::from_secs(1));
+        a.advance_time(Duration::from_secs(1));
+        b.advance_time(Duration::from_secs(1));
     }
     settle(&mut a, &mut b);
     assert_agreed(&a, &b);

@@ -5,14 +5,14 @@
 use std::time::Duration;
 
 use gossipstore_core::{
-    causality::{Entry, Equivocation, Event as Made, Evidence, Kind, Op, Tip, Tips, Txn, TxnHasher, Value},
+    causality::{Entry, Equivocation, Event as TxnEvent, Evidence, Kind, Op, Tip, Tips, Txn, TxnHasher, Value},
     id::{AuthorId, Dot, Peer, TxnHash},
     replica::{Event, Input, Key},
     time::Hlc,
     wire::Gossip,
 };
 
-use crate::support::{Driver, PEER, cut, decoded, join, settle};
+use crate::support::{Driver, PEER, connect, decoded, disconnect, settle};
 
 const LIAR: AuthorId = AuthorId([0xee; 16]);
 
@@ -29,7 +29,7 @@ fn txn(n: u64, deps: impl Into<Tips>, key: &str, value: &str, removes: impl Into
         first: n,
         hlc: Hlc(1_700_000_000_000 << 16),
         deps: deps.into(),
-        events: vec![Made { op, removes }],
+        events: vec![TxnEvent { op, removes }],
     }
 }
 
@@ -40,13 +40,13 @@ fn tip(txn: &Txn) -> Tip {
     }
 }
 
-fn hear(driver: &mut Driver, txn: &Txn) {
+fn feed_txn(driver: &mut Driver, txn: &Txn) {
     let message = Gossip::Txn(txn.clone());
     driver.feed(Input::Gossiped { peer: None, message });
 }
 
 /// Returns the forks that the replica reported to its callers.
-fn told(driver: &Driver) -> Vec<Equivocation> {
+fn reported_forks(driver: &Driver) -> Vec<Equivocation> {
     let forks = driver.events.iter().filter_map(|event| match event {
         Event::Forked(fork) => Some(*fork),
         _ => None,
@@ -54,22 +54,22 @@ fn told(driver: &Driver) -> Vec<Equivocation> {
     forks.collect()
 }
 
-fn no_failures(driver: &Driver) {
+fn assert_no_failures(driver: &Driver) {
     let failed = |event: &&Event| matches!(event, Event::SessionFailed { .. });
     assert_eq!(driver.events.iter().find(failed), None);
 }
 
 /// Lets two linked replicas run for 40 s, delivering all frames.
-fn meet(a: &mut Driver, b: &mut Driver) {
+fn run_linked(a: &mut Driver, b: &mut Driver) {
     for _ in 0..40 {
-        a.pass(Duration::from_secs(1));
-        b.pass(Duration::from_secs(1));
+        a.advance_time(Duration::from_secs(1));
+        b.advance_time(Duration::from_secs(1));
         settle(a, b);
     }
 }
 
 /// Returns all live entries with their values.
-fn contents(driver: &Driver) -> Vec<(Dot, Entry)> {
+fn live_entries(driver: &Driver) -> Vec<(Dot, Entry)> {
     let store = driver.replica.store();
     let dots: Vec<Dot> = driver.replica.live_dots().collect();
     let entries = dots.iter().map(|dot| {
@@ -81,47 +81,47 @@ fn contents(driver: &Driver) -> Vec<(Dot, Entry)> {
 }
 
 /// Lets two linked replicas run until the periodic audits have compared their entries.
-fn meet_for_long(a: &mut Driver, b: &mut Driver) {
-    (0..8).for_each(|_| meet(a, b));
+fn run_until_audited(a: &mut Driver, b: &mut Driver) {
+    (0..8).for_each(|_| run_linked(a, b));
 }
 
-fn meet_for_a_while(a: &mut Driver, b: &mut Driver) {
-    join(a, b);
-    meet(a, b);
-    cut(a, b);
+fn sync(a: &mut Driver, b: &mut Driver) {
+    connect(a, b);
+    run_linked(a, b);
+    disconnect(a, b);
 }
 
 fn assert_settled(a: &Driver, b: &Driver) {
     for driver in [a, b] {
-        no_failures(driver);
-        assert_eq!(told(driver).len(), 1, "the fork is reported once");
+        assert_no_failures(driver);
+        assert_eq!(reported_forks(driver).len(), 1, "the fork is reported once");
     }
     assert_eq!(a.replica.vector(), b.replica.vector());
     assert_eq!(a.replica.frontier(), b.replica.frontier());
-    assert_eq!(contents(a), contents(b));
+    assert_eq!(live_entries(a), live_entries(b));
 }
 
 #[test]
 fn detects_a_second_transaction_under_a_known_dot() {
     let mut a = Driver::new(1);
     let (one, other) = (txn(1, [], "k", "one", []), txn(1, [], "k", "other", []));
-    hear(&mut a, &one);
-    hear(&mut a, &one);
-    assert_eq!(told(&a), []);
+    feed_txn(&mut a, &one);
+    feed_txn(&mut a, &one);
+    assert_eq!(reported_forks(&a), []);
     // The fork is found although another transaction depends on the first one.
     a.set("mine", "1");
-    hear(&mut a, &other);
+    feed_txn(&mut a, &other);
     let (low, high) = (
         tip(&one).hash.min(tip(&other).hash),
         tip(&one).hash.max(tip(&other).hash),
     );
     let fork = Equivocation {
         dot: one.last(),
-        found: Evidence::Transactions(low, high),
+        evidence: Evidence::Transactions(low, high),
     };
-    assert_eq!(told(&a), [fork]);
-    hear(&mut a, &other);
-    assert_eq!(told(&a), [fork], "one fork per author is reported");
+    assert_eq!(reported_forks(&a), [fork]);
+    feed_txn(&mut a, &other);
+    assert_eq!(reported_forks(&a), [fork], "one fork per author is reported");
     assert_eq!(a.batches.last().expect("the fork is stored").forks, [fork]);
     // The first transaction stays visible until an audit compares the entries.
     assert_eq!(a.get("k"), Some("one".into()));
@@ -131,32 +131,32 @@ fn detects_a_second_transaction_under_a_known_dot() {
 fn detects_a_fork_by_the_hash_of_a_dependency() {
     let mut a = Driver::new(1);
     let (one, other) = (txn(1, [], "k", "one", []), txn(1, [], "k", "other", []));
-    hear(&mut a, &one);
-    hear(&mut a, &txn(2, [tip(&other)], "l", "2", []));
-    assert_eq!(told(&a).len(), 1);
+    feed_txn(&mut a, &one);
+    feed_txn(&mut a, &txn(2, [tip(&other)], "l", "2", []));
+    assert_eq!(reported_forks(&a).len(), 1);
     assert_eq!(a.get("l"), Some("2".into()));
 }
 
 #[test]
 fn replicas_with_different_sides_of_a_fork_converge() {
     let [mut a, mut b] = [Driver::new(1), Driver::new(2)];
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     a.set("honest", "kept");
     settle(&mut a, &mut b);
-    cut(&mut a, &mut b);
+    disconnect(&mut a, &mut b);
     let honest = a.replica.live_dots().next().expect("it is live");
     let seen = a.replica.frontier()[0];
     // One transaction removes an entry that the other keeps. Each puts another key under the same
     // dot, and both replicas write on.
     let (one, other) = (txn(1, [seen], "k", "one", [honest]), txn(1, [seen], "l", "other", []));
-    hear(&mut a, &one);
-    hear(&mut b, &other);
-    hear(&mut a, &txn(2, [tip(&one)], "m", "same", []));
-    hear(&mut b, &txn(2, [tip(&other)], "m", "same", []));
+    feed_txn(&mut a, &one);
+    feed_txn(&mut b, &other);
+    feed_txn(&mut a, &txn(2, [tip(&one)], "m", "same", []));
+    feed_txn(&mut b, &txn(2, [tip(&other)], "m", "same", []));
     a.set("from a", "a");
     b.set("from b", "b");
-    join(&mut a, &mut b);
-    meet_for_long(&mut a, &mut b);
+    connect(&mut a, &mut b);
+    run_until_audited(&mut a, &mut b);
     assert_settled(&a, &b);
     // An entry that one replica has removed is removed on both, and so is a dot with different
     // events.
@@ -177,19 +177,19 @@ fn replicas_with_different_sides_of_a_fork_converge() {
 fn an_audit_finds_a_fork_in_the_past_of_both_replicas() {
     let [mut a, mut b] = [Driver::new(1), Driver::new(2)];
     let (one, other) = (txn(1, [], "k", "one", []), txn(1, [], "k", "other", []));
-    hear(&mut a, &one);
+    feed_txn(&mut a, &one);
     // The second transaction is followed by another one, so neither replica has it as a tip of its
     // frontier.
-    hear(&mut b, &other);
-    hear(&mut b, &txn(2, [tip(&other)], "l", "2", []));
-    join(&mut a, &mut b);
+    feed_txn(&mut b, &other);
+    feed_txn(&mut b, &txn(2, [tip(&other)], "l", "2", []));
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
     assert_eq!(a.replica.vector(), b.replica.vector());
-    meet_for_long(&mut a, &mut b);
+    run_until_audited(&mut a, &mut b);
     assert_settled(&a, &b);
     for driver in [&a, &b] {
         assert_eq!((driver.get("k"), driver.get("l")), (None, Some("2".into())));
-        assert!(matches!(told(driver)[0].found, Evidence::Events(..)));
+        assert!(matches!(reported_forks(driver)[0].evidence, Evidence::Events(..)));
     }
 }
 
@@ -197,15 +197,15 @@ fn an_audit_finds_a_fork_in_the_past_of_both_replicas() {
 fn the_resolution_of_a_fork_reaches_replicas_that_never_meet() {
     let [mut a, mut b, mut c] = [Driver::new(1), Driver::new(2), Driver::new(3)];
     let (one, other) = (txn(1, [], "k", "one", []), txn(1, [], "k", "other", []));
-    hear(&mut a, &one);
-    hear(&mut b, &one);
-    hear(&mut c, &other);
+    feed_txn(&mut a, &one);
+    feed_txn(&mut b, &one);
+    feed_txn(&mut c, &other);
     for _ in 0..3 {
-        meet_for_a_while(&mut a, &mut b);
-        meet_for_a_while(&mut b, &mut c);
+        sync(&mut a, &mut b);
+        sync(&mut b, &mut c);
     }
     assert_settled(&a, &b);
-    assert_eq!(contents(&b), contents(&c));
+    assert_eq!(live_entries(&b), live_entries(&c));
     assert_eq!(a.get("k"), None);
 }
 
@@ -222,10 +222,10 @@ fn a_false_accusation_does_not_harm_the_accused_author() {
         hash: TxnHash([9; 16]),
         ..honest
     };
-    hear(&mut b, &txn(1, [accused], "l", "lie", []));
-    assert_eq!(told(&b).len(), 1);
-    join(&mut a, &mut b);
-    meet(&mut a, &mut b);
+    feed_txn(&mut b, &txn(1, [accused], "l", "lie", []));
+    assert_eq!(reported_forks(&b).len(), 1);
+    connect(&mut a, &mut b);
+    run_linked(&mut a, &mut b);
     assert_settled(&a, &b);
     for driver in [&a, &b] {
         assert_eq!(
@@ -236,12 +236,12 @@ fn a_false_accusation_does_not_harm_the_accused_author() {
     // The accused replica continues under a new author id, and causes no further traffic.
     a.set("k", "again");
     settle(&mut a, &mut b);
-    meet(&mut a, &mut b);
+    run_linked(&mut a, &mut b);
     assert_eq!(b.get("k"), Some("again".into()));
     a.sent.clear();
     b.sent.clear();
     let quiet = |driver: &mut Driver| {
-        driver.pass(Duration::from_secs(30));
+        driver.advance_time(Duration::from_secs(30));
         driver.sent.len()
     };
     assert_eq!(quiet(&mut a) + quiet(&mut b), 0, "frames after the fork is resolved");
@@ -252,15 +252,15 @@ fn a_false_accusation_does_not_harm_the_accused_author() {
 fn a_resolved_fork_causes_no_further_traffic() {
     let [mut a, mut b] = [Driver::new(1), Driver::new(2)];
     let (one, other) = (txn(1, [], "k", "one", []), txn(1, [], "k", "other", []));
-    hear(&mut a, &one);
-    hear(&mut b, &other);
-    join(&mut a, &mut b);
-    meet(&mut a, &mut b);
+    feed_txn(&mut a, &one);
+    feed_txn(&mut b, &other);
+    connect(&mut a, &mut b);
+    run_linked(&mut a, &mut b);
     assert_settled(&a, &b);
     let mut bytes = 0;
     for _ in 0..60 {
-        a.pass(Duration::from_millis(500));
-        b.pass(Duration::from_millis(500));
+        a.advance_time(Duration::from_millis(500));
+        b.advance_time(Duration::from_millis(500));
         bytes += settle(&mut a, &mut b);
     }
     assert_eq!(bytes, 0, "bytes in half a minute without writes");
@@ -293,15 +293,15 @@ fn concurrent_audits_with_two_peers_remove_only_entries_that_differ() {
     for round in 0..60 {
         let mut mesh = [Driver::new(1), Driver::new(2), Driver::new(3)];
         let (one, other) = (txn(1, [], "k", "one", []), txn(1, [], "k", "other", []));
-        hear(&mut mesh[0], &one);
-        hear(&mut mesh[1], &other);
-        hear(&mut mesh[2], &other);
+        feed_txn(&mut mesh[0], &one);
+        feed_txn(&mut mesh[1], &other);
+        feed_txn(&mut mesh[2], &other);
         // These transactions are the same for all replicas. The first has no dependency, so it
         // matches both sides of the fork.
         let mut deps = Tips::default();
         for n in 2..40 {
             let next = txn(n, deps, &format!("key {n}"), "same", []);
-            mesh.iter_mut().for_each(|driver| hear(driver, &next));
+            mesh.iter_mut().for_each(|driver| feed_txn(driver, &next));
             deps = Tips::from([tip(&next)]);
         }
         for peer in 1..3 {
@@ -312,14 +312,15 @@ fn concurrent_audits_with_two_peers_remove_only_entries_that_differ() {
             while mesh.iter().any(|driver| !driver.sent.is_empty()) {
                 step(&mut mesh, random(3) as usize);
             }
-            mesh.iter_mut().for_each(|driver| driver.pass(Duration::from_secs(1)));
+            mesh.iter_mut()
+                .for_each(|driver| driver.advance_time(Duration::from_secs(1)));
         }
         for (at, driver) in mesh.iter().enumerate() {
             assert_eq!(driver.get("k"), None, "replica {at} in round {round}");
             for n in 2..40 {
-                let shown = driver.get(&format!("key {n}"));
+                let value = driver.get(&format!("key {n}"));
                 assert_eq!(
-                    shown.as_deref(),
+                    value.as_deref(),
                     Some("same"),
                     "key {n} of replica {at} in round {round}"
                 );

@@ -11,18 +11,18 @@ use gossipstore_core::{
     wire::Gossip,
 };
 
-use crate::support::{Driver, PEER, config, decoded, gossip, join, put, settle, slicing};
+use crate::support::{Driver, PEER, config, connect, decoded, gossip, put, settle, slicing};
 
-fn joined() -> (Driver, Driver) {
+fn linked() -> (Driver, Driver) {
     let (mut a, mut b) = (Driver::new(1), Driver::new(2));
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
     (a, b)
 }
 
 #[test]
 fn applies_a_gossiped_transaction_once() {
-    let (mut a, mut b) = joined();
+    let (mut a, mut b) = linked();
     a.set("k", "1");
     let message = a.gossip.pop_front().expect("a write is gossiped");
     for _ in 0..2 {
@@ -39,7 +39,7 @@ fn applies_a_gossiped_transaction_once() {
 
 #[test]
 fn a_transaction_waits_for_its_predecessors() {
-    let (mut a, mut b) = joined();
+    let (mut a, mut b) = linked();
     for value in ["1", "2", "3"] {
         a.set("k", value);
     }
@@ -61,7 +61,7 @@ fn a_long_transaction_is_applied_over_several_turns_and_becomes_visible_at_once(
     let (mut a, mut b) = (Driver::new(1), slicing(2));
     let write = |value: &str| (0..KEYS).map(|at| put(&at.to_string(), value)).collect::<Vec<_>>();
     a.transact(write("old")).expect("valid");
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
     b.changes();
     b.set("concurrent", "1");
@@ -77,10 +77,10 @@ fn a_long_transaction_is_applied_over_several_turns_and_becomes_visible_at_once(
     b.turn(Input::Gossiped { peer: None, message });
     let mut turns = 1;
     while b.replica.has_work() {
-        let seen = (b.replica.len(), b.get("499"));
+        let observed = (b.replica.len(), b.get("499"));
         assert!(
-            seen == (KEYS + 1, Some("old".into())) || seen == (KEYS - 99, Some("new".into())),
-            "{seen:?} after {turns} turns"
+            observed == (KEYS + 1, Some("old".into())) || observed == (KEYS - 99, Some("new".into())),
+            "{observed:?} after {turns} turns"
         );
         b.turn(Input::Tick);
         turns += 1;
@@ -90,7 +90,7 @@ fn a_long_transaction_is_applied_over_several_turns_and_becomes_visible_at_once(
     assert_eq!((b.get("0"), b.get("100")), (None, Some("new".into())));
     assert_eq!(b.replica.frontier().len(), 2, "the two transactions are concurrent");
     settle(&mut a, &mut b);
-    a.pass(Duration::from_secs(20));
+    a.advance_time(Duration::from_secs(20));
     settle(&mut a, &mut b);
     assert_eq!(a.replica.digest(), b.replica.digest());
 }
@@ -122,7 +122,7 @@ fn buffered_transactions_that_become_ready_together_are_applied_over_several_tur
 #[test]
 fn a_transaction_waits_for_its_dependencies_on_other_authors() {
     let mut c = Driver::new(3);
-    let (mut a, mut b) = joined();
+    let (mut a, mut b) = linked();
     a.set("question", "?");
     let question = a.gossip.front().expect("gossiped").clone();
     gossip(&mut a, &mut b);
@@ -163,30 +163,30 @@ fn first_write() -> Txn {
 
 #[test]
 fn a_session_fetches_a_missing_transaction_after_a_short_wait() {
-    let (mut a, mut b) = joined();
+    let (mut a, mut b) = linked();
     a.set("lost", "1");
     a.gossip.clear();
     a.set("kept", "2");
     gossip(&mut a, &mut b);
     assert_eq!(b.get("kept"), None);
-    b.pass(Config::new(gossipstore_core::id::StoreId::from_name("test"), [0; 32]).gap_timeout);
+    b.advance_time(Config::new(gossipstore_core::id::StoreId::from_name("test"), [0; 32]).gap_timeout);
     settle(&mut a, &mut b);
     assert_eq!((b.get("lost"), b.get("kept")), (Some("1".into()), Some("2".into())));
 }
 
 #[test]
 fn digests_reveal_a_lost_last_message() {
-    let (mut a, mut b) = joined();
+    let (mut a, mut b) = linked();
     a.set("lost", "1");
     a.gossip.clear();
     // The digest is sent after a short delay. Once neither replica changes, a session repairs the
     // difference within seconds.
-    a.pass(Duration::from_millis(500));
+    a.advance_time(Duration::from_millis(500));
     settle(&mut a, &mut b);
     assert_eq!((b.get("lost"), b.replica.in_sync(PEER)), (None, Some(false)));
     for _ in 0..10 {
-        a.pass(Duration::from_millis(300));
-        b.pass(Duration::from_millis(300));
+        a.advance_time(Duration::from_millis(300));
+        b.advance_time(Duration::from_millis(300));
         settle(&mut a, &mut b);
     }
     assert_eq!(
@@ -197,7 +197,7 @@ fn digests_reveal_a_lost_last_message() {
 
 #[test]
 fn a_transaction_too_long_for_gossip_is_announced_and_fetched_as_a_whole() {
-    let (mut a, mut b) = joined();
+    let (mut a, mut b) = linked();
     let writes = (0..2_000).map(|n| put(&format!("key {n}"), "a value of some length, to be long together"));
     a.transact(writes).expect("valid");
     assert!(matches!(decoded(&a.gossip[0]), Gossip::Announce(_)));
@@ -218,7 +218,7 @@ fn the_buffer_of_waiting_transactions_is_bounded_without_losing_data() {
         buffered_transactions_max: 3,
         ..config(2)
     });
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
     for n in 0..50 {
         a.set(&format!("key {n}"), "1");
@@ -226,8 +226,8 @@ fn the_buffer_of_waiting_transactions_is_bounded_without_losing_data() {
     a.gossip.pop_front();
     gossip(&mut a, &mut b);
     assert!(b.replica.is_empty());
-    assert_eq!(b.replica.early_dropped(), 46, "49 arrived and 3 are buffered");
-    b.pass(Duration::from_secs(1));
+    assert_eq!(b.replica.dropped_txns(), 46, "49 arrived and 3 are buffered");
+    b.advance_time(Duration::from_secs(1));
     settle(&mut a, &mut b);
     assert_eq!(b.replica.len(), 50);
 }
@@ -242,7 +242,7 @@ fn a_peer_that_floods_the_buffer_evicts_only_its_own_transactions() {
     a.set("first", "1");
     a.set("second", "2");
     let (first, second) = (decoded(&a.gossip[0]), decoded(&a.gossip[1]));
-    let hear = |b: &mut Driver, peer, message| {
+    let feed = |b: &mut Driver, peer, message| {
         b.feed(Input::Gossiped {
             peer: Some(peer),
             message,
@@ -251,20 +251,20 @@ fn a_peer_that_floods_the_buffer_evicts_only_its_own_transactions() {
     for peer in [Peer(1), Peer(2)] {
         b.feed(Input::PeerUp { peer });
     }
-    hear(&mut b, Peer(1), second);
+    feed(&mut b, Peer(1), second);
     for n in 0..100 {
         let mut invented = first_write();
         (invented.author, invented.first) = (AuthorId([n; 16]), 2);
-        hear(&mut b, Peer(2), Gossip::Txn(invented));
+        feed(&mut b, Peer(2), Gossip::Txn(invented));
     }
-    assert_eq!(b.replica.early_dropped(), 93);
-    hear(&mut b, Peer(1), first);
+    assert_eq!(b.replica.dropped_txns(), 93);
+    feed(&mut b, Peer(1), first);
     assert_eq!(b.replica.len(), 2);
 }
 
 #[test]
 fn refuses_a_transaction_that_removes_an_event_its_author_cannot_have_seen() {
-    let (_, mut b) = joined();
+    let (_, mut b) = linked();
     let mut txn = first_write();
     txn.events[0].removes = [Dot::new(AuthorId([8; 16]), 3)].into();
     b.feed(Input::Gossiped {
@@ -281,7 +281,7 @@ fn refuses_a_transaction_that_removes_an_event_its_author_cannot_have_seen() {
 
 #[test]
 fn a_replica_changes_its_author_id_if_it_is_used_elsewhere() {
-    let (mut a, mut b) = joined();
+    let (mut a, mut b) = linked();
     a.set("k", "1");
     gossip(&mut a, &mut b);
     let author = a.replica.author().expect("it has written");
@@ -298,7 +298,7 @@ fn a_replica_changes_its_author_id_if_it_is_used_elsewhere() {
 
 #[test]
 fn a_transaction_with_an_unobtainable_past_is_dropped_and_blocks_no_other() {
-    let (mut a, mut b) = joined();
+    let (mut a, mut b) = linked();
     let mut orphan = first_write();
     orphan.first = 2;
     b.feed(Input::Gossiped {
@@ -306,22 +306,22 @@ fn a_transaction_with_an_unobtainable_past_is_dropped_and_blocks_no_other() {
         message: Gossip::Txn(orphan),
     });
     for _ in 0..300 {
-        b.pass(Duration::from_secs(1));
-        a.pass(Duration::from_secs(1));
+        b.advance_time(Duration::from_secs(1));
+        a.advance_time(Duration::from_secs(1));
         settle(&mut a, &mut b);
     }
     a.set("lost", "1");
     a.gossip.clear();
     a.set("kept", "2");
     gossip(&mut a, &mut b);
-    b.pass(config(2).gap_timeout);
+    b.advance_time(config(2).gap_timeout);
     settle(&mut a, &mut b);
     assert_eq!(b.get("kept"), Some("2".into()));
 }
 
 #[test]
 fn a_replica_changes_its_author_id_if_a_waiting_transaction_uses_it() {
-    let (mut a, _) = joined();
+    let (mut a, _) = linked();
     a.set("k", "1");
     let author = a.replica.author().expect("it has written");
     let mut copy = first_write();

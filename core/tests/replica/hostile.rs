@@ -10,11 +10,11 @@ use gossipstore_core::{
 };
 use proptest::prelude::*;
 
-use crate::support::{Driver, PEER, gossip, join, settle};
+use crate::support::{Driver, PEER, connect, gossip, settle};
 
 /// Returns a replica with many entries, and one with a single entry that has sent its HELLO to the
 /// first. The result is the same each time, including the tags.
-fn asking() -> (Driver, Driver) {
+fn linked() -> (Driver, Driver) {
     let (mut a, mut b) = (Driver::new(1), Driver::new(2));
     for at in 0..40 {
         a.set(&format!("key {}", at % 7), &format!("value {at}"));
@@ -22,13 +22,13 @@ fn asking() -> (Driver, Driver) {
     a.delete("key 1");
     a.set("large", &"x".repeat(100_000));
     b.set("key 2", "mine");
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     (a, b)
 }
 
 /// Returns a replica that waits for an answer, and the frames that an honest peer sends to it.
 fn recorded() -> (Driver, Vec<Vec<u8>>) {
-    let (mut a, mut twin) = asking();
+    let (mut a, mut twin) = linked();
     let mut frames = Vec::new();
     loop {
         while let Some((peer, frame)) = twin.sent.pop_front() {
@@ -45,7 +45,7 @@ fn recorded() -> (Driver, Vec<Vec<u8>>) {
             frames.push(frame);
         }
     }
-    let (_, b) = asking();
+    let (_, b) = linked();
     (b, frames)
 }
 
@@ -57,7 +57,7 @@ fn receive(driver: &mut Driver, frame: &[u8]) {
 }
 
 /// Passes a gossip message to the replica, as a driver does if it can decode the message.
-fn hear(driver: &mut Driver, message: &[u8]) {
+fn feed_gossip(driver: &mut Driver, message: &[u8]) {
     if let Ok(message) = Gossip::decode(message) {
         driver.feed(Input::Gossiped {
             peer: Some(PEER),
@@ -78,7 +78,7 @@ fn assert_works(mut driver: Driver) {
     driver.sent.clear();
     let mut honest = Driver::new(3);
     honest.set("from honest", "1");
-    join(&mut honest, &mut driver);
+    connect(&mut honest, &mut driver);
     settle(&mut honest, &mut driver);
     assert_eq!(driver.get("from honest"), Some("1".into()));
     assert_eq!(honest.replica.digest(), driver.replica.digest());
@@ -128,8 +128,8 @@ fn a_missing_or_repeated_frame_ends_the_session() {
         }
         for copies in [0, 2] {
             let (mut b, _) = recorded();
-            for (place, frame) in frames.iter().enumerate() {
-                for _ in 0..if place == at { copies } else { 1 } {
+            for (index, frame) in frames.iter().enumerate() {
+                for _ in 0..if index == at { copies } else { 1 } {
                     receive(&mut b, frame);
                 }
             }
@@ -184,7 +184,7 @@ fn refuses_a_frame_above_the_size_limit() {
 
 /// Returns a replica that has sent a HELLO, the tag of that HELLO, and the dot of a write made
 /// after it.
-fn asked() -> (Driver, Tag, Dot) {
+fn awaiting_answer() -> (Driver, Tag, Dot) {
     let mut b = Driver::new(2);
     b.feed(Input::PeerUp { peer: PEER });
     let (_, frame) = b.sent.pop_front().expect("a HELLO");
@@ -209,7 +209,7 @@ fn assert_changes_nothing(mut b: Driver, frames: Vec<Vec<u8>>, end: End, authors
 
 #[test]
 fn an_answer_without_new_events_removes_nothing() {
-    let (b, tag, mine) = asked();
+    let (b, tag, mine) = awaiting_answer();
     let end = End {
         named: true,
         vector: vec![(mine.author, mine.n)],
@@ -222,7 +222,7 @@ fn an_answer_without_new_events_removes_nothing() {
 
 #[test]
 fn an_event_that_was_already_applied_removes_nothing_more() {
-    let (mut b, tag, mine) = asked();
+    let (mut b, tag, mine) = awaiting_answer();
     let mut other = Driver::new(3);
     other.set("elsewhere", "1");
     gossip(&mut other, &mut b);
@@ -285,12 +285,12 @@ proptest! {
     fn random_bytes_are_harmless(messages in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..200), 1..20), kind in 0_u8..20) {
         let (mut b, _) = recorded();
         for mut bytes in messages {
-            hear(&mut b, &bytes);
+            feed_gossip(&mut b, &bytes);
             receive(&mut b, &bytes);
             if let Some(first) = bytes.first_mut() {
                 *first = kind;
             }
-            hear(&mut b, &bytes);
+            feed_gossip(&mut b, &bytes);
             receive(&mut b, &bytes);
         }
         assert_works(b);

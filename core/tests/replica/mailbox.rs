@@ -14,14 +14,14 @@ use gossipstore_core::{
 };
 use zeroize::Zeroizing;
 
-use crate::support::{Driver, config, cut, join, settle};
+use crate::support::{Driver, config, connect, disconnect, settle};
 
 const KEY: [u8; 32] = [7; 32];
 const GUEST: Peer = Peer(99);
 
-/// A deliberate mistake, which the schedules must find.
+/// A deliberate bug, which the schedules must find.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Mistake {
+enum Bug {
     /// A pack replaces others that its writer has not read.
     ReplacesUnread,
     /// The relay accepts a pack whose parent is not listed any more.
@@ -46,7 +46,7 @@ struct StoredPack {
 #[derive(Default)]
 struct Relay {
     packs: Vec<StoredPack>,
-    mistake: Option<Mistake>,
+    bug: Option<Bug>,
 }
 
 impl Relay {
@@ -80,7 +80,7 @@ impl Relay {
         else {
             panic!("not a whole pack");
         };
-        if self.mistake == Some(Mistake::Forgets) {
+        if self.bug == Some(Bug::Forgets) {
             return true;
         }
         let replaced = |id: &PackId| listing.replaces.contains(id);
@@ -89,9 +89,7 @@ impl Relay {
         let is_orphan = listing.parent.is_some_and(|parent| !has_parent(parent));
         let mut parents = self.packs.iter().filter(stays).filter_map(|pack| pack.parent);
         let is_needed = parents.any(|parent| replaced(&parent));
-        if is_orphan && self.mistake != Some(Mistake::AcceptsOrphans)
-            || is_needed && self.mistake != Some(Mistake::RemovesParents)
-        {
+        if is_orphan && self.bug != Some(Bug::AcceptsOrphans) || is_needed && self.bug != Some(Bug::RemovesParents) {
             return false;
         }
         self.packs.retain(|pack| !replaced(&pack.id));
@@ -129,7 +127,7 @@ impl Member {
     }
 
     /// Reads the next pack. Returns whether there was one.
-    fn read(&mut self, relay: &Relay, mistake: Option<Mistake>) -> bool {
+    fn read(&mut self, relay: &Relay, bug: Option<Bug>) -> bool {
         let vector = self.driver.replica.vector().clone();
         let Some(pack) = self.packs.next_to_read(&vector).cloned() else {
             return false;
@@ -149,8 +147,8 @@ impl Member {
         assert!(reader.is_complete());
         let driver = &mut self.driver;
         driver.feed(Input::GuestUp { peer: GUEST });
-        let since = match mistake {
-            Some(Mistake::SkipsParents) => vector.clone().into(),
+        let since = match bug {
+            Some(Bug::SkipsParents) => vector.clone().into(),
             _ => pack.since,
         };
         driver.feed(Input::Replay { peer: GUEST, since });
@@ -169,9 +167,9 @@ impl Member {
     }
 
     /// Records the next pack. Returns the request to store it.
-    fn record(&mut self, id: PackId, mistake: Option<Mistake>) -> Option<(Upload, VersionVector, Vec<u8>)> {
+    fn record(&mut self, id: PackId, bug: Option<Bug>) -> Option<(Upload, VersionVector, Vec<u8>)> {
         let mut upload = self.packs.plan(id, self.driver.replica.vector(), true)?;
-        if mistake == Some(Mistake::ReplacesUnread) {
+        if bug == Some(Bug::ReplacesUnread) {
             upload.replaces.extend(self.packs.ids());
         }
         let store = self.driver.replica.store();
@@ -230,7 +228,7 @@ fn check_equal(a: &Member, b: &Member) -> Result<(), String> {
         return Err("the vectors differ".into());
     }
     let entries = |store: &Store| store.entries(&Scan::default()).map(Entry::from).collect::<Vec<_>>();
-    let same = a.contents() == b.contents() && entries(a) == entries(b);
+    let same = a.content_digest() == b.content_digest() && entries(a) == entries(b);
     if same {
         Ok(())
     } else {
@@ -239,7 +237,7 @@ fn check_equal(a: &Member, b: &Member) -> Result<(), String> {
 }
 
 /// Runs a random schedule of four members.
-fn run(seed: u64, mistake: Option<Mistake>) -> Result<(), String> {
+fn run(seed: u64, bug: Option<Bug>) -> Result<(), String> {
     let mut state = seed;
     let mut below = move |end: u64| {
         // SplitMix64
@@ -250,7 +248,7 @@ fn run(seed: u64, mistake: Option<Mistake>) -> Result<(), String> {
         (z ^ (z >> 31)) % end
     };
     let mut relay = Relay {
-        mistake,
+        bug,
         ..Relay::default()
     };
     let mut members = [1, 2, 3, 4].map(Member::new);
@@ -278,10 +276,10 @@ fn run(seed: u64, mistake: Option<Mistake>) -> Result<(), String> {
                 member.driver.gossip.clear();
             }
             35..50 => member.list(&relay),
-            50..70 => drop(member.read(&relay, mistake)),
+            50..70 => drop(member.read(&relay, bug)),
             70..95 => {
                 let id = PackId([step as u8; 16]);
-                let Some((upload, vector, request)) = member.record(id, mistake) else {
+                let Some((upload, vector, request)) = member.record(id, bug) else {
                     continue;
                 };
                 let is_lost = below(10) == 0;
@@ -293,7 +291,7 @@ fn run(seed: u64, mistake: Option<Mistake>) -> Result<(), String> {
                 } else {
                     stored.merge(&vector);
                     if !is_lost {
-                        member.packs.uploaded(upload, vector, request.len() as u64);
+                        member.packs.on_uploaded(upload, vector, request.len() as u64);
                     }
                     check_newcomer(&relay, &stored)?;
                 }
@@ -301,9 +299,9 @@ fn run(seed: u64, mistake: Option<Mistake>) -> Result<(), String> {
             _ => {
                 let (one, rest) = members.split_at_mut(1);
                 let other = &mut rest[below(3) as usize];
-                join(&mut one[0].driver, &mut other.driver);
+                connect(&mut one[0].driver, &mut other.driver);
                 settle(&mut one[0].driver, &mut other.driver);
-                cut(&mut one[0].driver, &mut other.driver);
+                disconnect(&mut one[0].driver, &mut other.driver);
             }
         }
     }
@@ -315,7 +313,7 @@ fn run(seed: u64, mistake: Option<Mistake>) -> Result<(), String> {
                 if !relay.put(&request) {
                     return Err("a fresh list leads to a conflict".into());
                 }
-                member.packs.uploaded(upload, vector, request.len() as u64);
+                member.packs.on_uploaded(upload, vector, request.len() as u64);
             }
         }
     }
@@ -336,18 +334,18 @@ fn members_who_are_never_online_together_exchange_everything() {
 }
 
 #[test]
-fn schedules_find_deliberate_mistakes() {
-    for mistake in [
-        Mistake::ReplacesUnread,
-        Mistake::AcceptsOrphans,
-        Mistake::RemovesParents,
-        Mistake::SkipsParents,
-        Mistake::Forgets,
+fn schedules_find_deliberate_bugs() {
+    for bug in [
+        Bug::ReplacesUnread,
+        Bug::AcceptsOrphans,
+        Bug::RemovesParents,
+        Bug::SkipsParents,
+        Bug::Forgets,
     ] {
         let finds = |seed| {
-            let run = std::panic::catch_unwind(|| run(seed, Some(mistake)));
+            let run = std::panic::catch_unwind(|| run(seed, Some(bug)));
             !matches!(run, Ok(Ok(())))
         };
-        assert!((0..200).any(finds), "{mistake:?} is not found");
+        assert!((0..200).any(finds), "{bug:?} is not found");
     }
 }

@@ -3,17 +3,17 @@
 
 use gossipstore_core::{
     causality::{Entry, Frontier, Tip},
-    disk::{DiskError, Reading},
+    disk::{DiskError, DiskReader},
     id::{AuthorId, Dot, TxnHash},
     limits::{DOT_NUMBER_MAX, KEY_BYTES_MAX},
-    replica::{Key, Kind, Opening, OpeningError, Replica, Scan, Value, Write},
+    replica::{Key, Kind, Opener, OpeningError, Replica, Scan, Value, Write},
     store::{Batch, LoadError},
     testing::reopen,
     wire::WireError,
 };
 
 use crate::support::{
-    Driver, config, join, settle,
+    Driver, config, connect, settle,
     stored::{Records, SMALL, StoredReplica, put, store},
 };
 
@@ -30,10 +30,10 @@ fn written() -> (Driver, Vec<Batch>) {
 #[test]
 fn opens_the_replica_that_was_stored() {
     let (driver, batches) = written();
-    let again = reopen(config(2), driver.now, batches).expect("an undamaged disk");
-    assert_eq!(again.digest(), driver.replica.digest());
-    assert!(again.live_dots().eq(driver.replica.live_dots()));
-    assert_eq!(again.frontier(), driver.replica.frontier());
+    let reopened = reopen(config(2), driver.now, batches).expect("an undamaged disk");
+    assert_eq!(reopened.digest(), driver.replica.digest());
+    assert!(reopened.live_dots().eq(driver.replica.live_dots()));
+    assert_eq!(reopened.frontier(), driver.replica.frontier());
 }
 
 /// A kind of damage: its name, its effect on the batches, and the expected error.
@@ -44,12 +44,12 @@ const UNKNOWN: Dot = Dot::new(AuthorId([7; 16]), 1);
 
 #[test]
 fn names_the_damage_in_stored_batches() {
-    let (driver, whole) = written();
+    let (driver, intact) = written();
     let author = driver.replica.author().expect("it has written");
     let dot = |n| Dot::new(author, n);
     let damaged = |error| {
         OpeningError::Disk(DiskError::Damaged {
-            what: "commit",
+            kind: "commit",
             error: Some(error),
         })
     };
@@ -114,7 +114,7 @@ fn names_the_damage_in_stored_batches() {
         ),
     ];
     for (name, damage, error) in cases {
-        let mut batches = whole.clone();
+        let mut batches = intact.clone();
         damage(&mut batches);
         let opened = reopen(config(2), driver.now, batches).map(|replica| replica.len());
         assert_eq!(opened, Err(error), "{name}");
@@ -133,13 +133,13 @@ fn refuses_pages_that_contain_an_event_twice() {
     let mut mixed = records(&mut (0..20));
     let (last, page) = records(&mut (0..20).rev()).pop_last().expect("there are pages");
     assert!(mixed.insert(last, page).is_some(), "both disks have the same pages");
-    let opening = Opening::new(config(2), Driver::new(2).now, Reading::new(store(), SMALL));
-    let error = opening
-        .of(mixed)
+    let opener = Opener::new(config(2), Driver::new(2).now, DiskReader::new(store(), SMALL));
+    let error = opener
+        .open_all(mixed)
         .map(|_| ())
         .expect_err("two pages name the same events");
     assert!(
-        matches!(error, OpeningError::Replica(LoadError::StoredBefore(_))),
+        matches!(error, OpeningError::Replica(LoadError::Duplicate(_))),
         "{error}"
     );
 }
@@ -150,7 +150,7 @@ fn state(replica: &Replica) -> Batch {
     let store = replica.store();
     let entries = store.entries(&all).map(Entry::from);
     Batch {
-        healed: Vec::new(),
+        restored: Vec::new(),
         entries: entries.collect(),
         removed: Vec::new(),
         records: store.records_since(0).collect(),
@@ -158,7 +158,7 @@ fn state(replica: &Replica) -> Batch {
         frontier: store.frontier().clone(),
         forks: store.equivocations().copied().collect(),
         own_authors: store.own_authors().iter().collect(),
-        call: None,
+        request: None,
         totals: store.totals(),
     }
 }
@@ -181,18 +181,18 @@ fn opens_a_store_with_conflicts_counters_and_removals() {
         };
         driver.transact([add]).expect("a counter");
     }
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
-    let again = reopen(config(2), a.now, [state(&a.replica)]).expect("an undamaged disk");
-    assert_eq!(again.digest(), a.replica.digest());
-    assert_eq!(again.store().totals(), a.replica.store().totals());
-    assert_eq!(state(&again).entries, state(&a.replica).entries);
-    assert_eq!(again.get("counter"), a.replica.get("counter"));
-    assert!(again.store().records_pushed() > 20);
+    let reopened = reopen(config(2), a.now, [state(&a.replica)]).expect("an undamaged disk");
+    assert_eq!(reopened.digest(), a.replica.digest());
+    assert_eq!(reopened.store().totals(), a.replica.store().totals());
+    assert_eq!(state(&reopened).entries, state(&a.replica).entries);
+    assert_eq!(reopened.get("counter"), a.replica.get("counter"));
+    assert!(reopened.store().records_pushed() > 20);
     let conflicts = |replica: &Replica| {
         let all = Scan::default();
         replica.scan(&all).filter(|item| item.siblings > 1).count()
     };
-    assert!(conflicts(&again) > 20);
-    assert_eq!(conflicts(&again), conflicts(&a.replica));
+    assert!(conflicts(&reopened) > 20);
+    assert_eq!(conflicts(&reopened), conflicts(&a.replica));
 }

@@ -3,12 +3,12 @@
 //! one key.
 
 use gossipstore_core::{
-    disk::Reading,
-    replica::{Key, Opening, Write},
+    disk::DiskReader,
+    replica::{Key, Opener, Write},
 };
 
 use crate::support::{
-    Driver, config, gossip, join, put, settle,
+    Driver, config, connect, gossip, put, settle,
     stored::{SMALL, StoredReplica, store},
 };
 
@@ -16,13 +16,13 @@ use crate::support::{
 /// latest timestamp.
 fn reader(values: &[&str]) -> Driver {
     let mut reader = Driver::new(200);
-    hear(&mut reader, 10, values);
+    feed_writes(&mut reader, 10, values);
     reader
 }
 
 /// Feeds the reader one write from each of several writers that have not seen each other. `first`
 /// is the seed of the first writer.
-fn hear(reader: &mut Driver, first: u8, values: &[&str]) {
+fn feed_writes(reader: &mut Driver, first: u8, values: &[&str]) {
     for (number, value) in (first..).zip(values) {
         let mut writer = Driver::new(number);
         writer.now.0 += u64::from(number);
@@ -65,9 +65,9 @@ fn a_delete_removes_all_siblings() {
 fn a_write_with_a_context_replaces_exactly_its_values() {
     let mut reader = reader(&["first", "second"]);
     let context = reader.replica.siblings("k").context;
-    hear(&mut reader, 20, &["later"]);
+    feed_writes(&mut reader, 20, &["later"]);
     reader
-        .transact([crate::support::put_in("k", "resolved", Some(context))])
+        .transact([crate::support::put_with_context("k", "resolved", Some(context))])
         .expect("a valid write");
     assert_eq!(reader.values("k"), ["later", "resolved"]);
 }
@@ -77,14 +77,14 @@ fn a_put_replaces_values_that_the_replica_wrote_before_a_restart() {
     let mut stored = StoredReplica::new(SMALL);
     stored.transact([put("k", "mine")]);
     stored.flush(false);
-    let opening = Opening::new(config(9), stored.driver.now, Reading::new(store(), SMALL));
-    let opened = opening.of(stored.records.iter()).expect("an undamaged disk");
-    let mut again = Driver::with(config(9));
-    again.replace(opened.expect("it was written").replica);
-    hear(&mut again, 10, &["theirs", "shown"]);
-    again.set("k", "mine again");
+    let opener = Opener::new(config(9), stored.driver.now, DiskReader::new(store(), SMALL));
+    let opened = opener.open_all(stored.records.iter()).expect("an undamaged disk");
+    let mut reopened = Driver::with(config(9));
+    reopened.replace(opened.expect("it was written").replica);
+    feed_writes(&mut reopened, 10, &["theirs", "shown"]);
+    reopened.set("k", "mine again");
     // The author id is new, but the replica is the same.
-    assert_eq!(again.values("k"), ["mine again", "theirs"]);
+    assert_eq!(reopened.values("k"), ["mine again", "theirs"]);
 }
 
 #[test]
@@ -102,7 +102,7 @@ fn a_put_replaces_all_counters_of_the_shown_sum() {
 #[test]
 fn replicas_that_write_in_turn_keep_one_value() {
     let [mut a, mut b] = [Driver::new(1), Driver::new(2)];
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
     for n in 0..20 {
         a.set("k", &format!("a {n}"));

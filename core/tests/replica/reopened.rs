@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use gossipstore_core::{
     causality::{Dots, Entry, Equivocation, Event, Frontier, Kind, Op, StoredValue, Tip, Txn, VersionVector, counter},
-    disk::Reading,
+    disk::DiskReader,
     id::{AuthorId, Dot, Peer, TxnHash},
     limits::{AUTHORS_MAX, FRONTIER_MAX},
-    replica::{Command, CommandError, Event as Happened, Input, Key, Opened, Opening, Replica, Scan},
+    replica::{Command, CommandError, Event as ReplicaEvent, Input, Key, Opened, Opener, Replica, Scan},
     sync::SessionError,
     testing::reopen,
     time::{Hlc, Timestamp},
@@ -23,19 +23,19 @@ use crate::support::{
 
 /// The complete readable state of a replica.
 #[derive(PartialEq)]
-struct Shown {
+struct VisibleState {
     values: Vec<(Key, Dot, StoredValue)>,
     vector: VersionVector,
     frontier: Vec<Tip>,
     forks: Vec<Equivocation>,
 }
 
-impl Shown {
+impl VisibleState {
     fn of(replica: &Replica) -> Self {
         let all = Scan::default();
         let values = replica.scan(&all).flat_map(|item| {
             let siblings = replica.siblings(item.key).values.into_iter();
-            siblings.map(|sibling| (item.key.clone(), sibling.dot, sibling.body))
+            siblings.map(|sibling| (item.key.clone(), sibling.dot, sibling.value))
         });
         Self {
             values: values.collect(),
@@ -47,16 +47,16 @@ impl Shown {
 }
 
 /// Opens a replica from the disk and checks that it shows the same as the running one.
-fn assert_opens(stored: &mut StoredReplica, what: &str) -> Opened {
+fn assert_opens(stored: &mut StoredReplica, case: &str) -> Opened {
     stored.settle();
-    let reading = Reading::new(store(), SMALL);
-    let opened = Opening::new(config(2), stored.driver.now, reading).of(&stored.records);
+    let reader = DiskReader::new(store(), SMALL);
+    let opened = Opener::new(config(2), stored.driver.now, reader).open_all(&stored.records);
     let opened = opened
-        .unwrap_or_else(|error| panic!("{what}: {error}"))
+        .unwrap_or_else(|error| panic!("{case}: {error}"))
         .expect("the disk holds a replica");
     assert!(
-        Shown::of(&opened.replica) == Shown::of(&stored.driver.replica),
-        "{what}: the opened replica shows another state"
+        VisibleState::of(&opened.replica) == VisibleState::of(&stored.driver.replica),
+        "{case}: the opened replica shows another state"
     );
     opened
 }
@@ -103,9 +103,9 @@ impl Member {
         (peer, tag.expect("a HELLO"))
     }
 
-    fn dot(&mut self, seen: &VersionVector) -> Option<Dot> {
-        let at = self.below(seen.len().max(1) as u64) as usize;
-        let (author, n) = seen.iter().nth(at)?;
+    fn dot(&mut self, vector: &VersionVector) -> Option<Dot> {
+        let at = self.below(vector.len().max(1) as u64) as usize;
+        let (author, n) = vector.iter().nth(at)?;
         Some(Dot::new(author, 1 + self.below(n.min(20))))
     }
 
@@ -131,31 +131,31 @@ impl Member {
         }
     }
 
-    fn removes(&mut self, seen: &VersionVector, dot: Dot) -> Dots {
-        let dots: Vec<_> = (0..self.below(4)).filter_map(|_| self.dot(seen)).collect();
+    fn removes(&mut self, vector: &VersionVector, dot: Dot) -> Dots {
+        let dots: Vec<_> = (0..self.below(4)).filter_map(|_| self.dot(vector)).collect();
         dots.into_iter()
             .filter(|removed| removed.author != dot.author || removed.n < dot.n)
             .collect()
     }
 
-    fn author(&mut self, seen: &VersionVector) -> AuthorId {
-        let known = self.dot(seen).filter(|_| self.below(3) == 0);
+    fn author(&mut self, vector: &VersionVector) -> AuthorId {
+        let known = self.dot(vector).filter(|_| self.below(3) == 0);
         let at = self.below(4) as usize;
         known.map_or(self.authors[at], |dot| dot.author)
     }
 
     /// Gossips a transaction that is mostly valid.
     fn gossip(&mut self, stored: &mut StoredReplica) {
-        let seen = stored.driver.replica.vector().clone();
-        let author = self.author(&seen);
-        let first = seen.get(&author) + 1;
+        let vector = stored.driver.replica.vector().clone();
+        let author = self.author(&vector);
+        let first = vector.get(&author) + 1;
         let hlc = Hlc::at(Timestamp(1_700_000_000_000 + self.below(1_000_000)));
         let events = (0..=self.below(4)).map(|at| {
-            let (op, removes) = (self.op(), self.removes(&seen, Dot::new(author, first + at)));
+            let (op, removes) = (self.op(), self.removes(&vector, Dot::new(author, first + at)));
             Event { op, removes }
         });
         let events: Vec<_> = events.collect();
-        let deps = self.dot(&seen).map(|dot| self.tip(dot)).into_iter().collect();
+        let deps = self.dot(&vector).map(|dot| self.tip(dot)).into_iter().collect();
         let txn = Txn {
             author,
             first,
@@ -176,9 +176,9 @@ impl Member {
     /// Answers a HELLO with arbitrary events, counts and tips.
     fn session(&mut self, stored: &mut StoredReplica) {
         let (peer, tag) = self.link(stored);
-        let asked = stored.driver.replica.vector().clone();
-        let mut writer = EventWriter::new(AuthorTable::new(&asked), STAMP_ORIGIN);
-        let (mut vector, mut events) = (asked.clone(), Vec::new());
+        let announced = stored.driver.replica.vector().clone();
+        let mut writer = EventWriter::new(AuthorTable::new(&announced), STAMP_ORIGIN);
+        let (mut vector, mut events) = (announced.clone(), Vec::new());
         for _ in 0..self.below(30) {
             let author = self.author(&vector);
             let dot = Dot::new(author, vector.get(&author) + 1 + self.below(2));
@@ -256,7 +256,7 @@ impl Member {
 
 #[test]
 fn state_received_from_members_survives_a_restart() {
-    let mut taken = 0;
+    let mut changed = 0;
     for seed in 0..150 {
         let (mut stored, mut member) = (StoredReplica::new(SMALL), Member::new(seed));
         stored.transact([put("key 1", "mine")]);
@@ -268,11 +268,11 @@ fn state_received_from_members_survives_a_restart() {
                 2..=4 => member.gossip(&mut stored),
                 _ => member.session(&mut stored),
             }
-            taken += usize::from(stored.driver.replica.digest() != before);
+            changed += usize::from(stored.driver.replica.digest() != before);
             assert_opens(&mut stored, &format!("seed {seed}, step {step}"));
         }
     }
-    assert!(taken > 1_000, "{taken} steps changed the state");
+    assert!(changed > 1_000, "{changed} steps changed the state");
 }
 
 fn invented(author: u32) -> AuthorId {
@@ -307,7 +307,7 @@ fn claim(member: &mut Member, stored: &mut StoredReplica, authors: impl Iterator
 
 fn refusals(driver: &Driver) -> Vec<&SessionError> {
     let refused = driver.events.iter().filter_map(|event| match event {
-        Happened::SessionFailed { error, .. } => Some(error),
+        ReplicaEvent::SessionFailed { error, .. } => Some(error),
         _ => None,
     });
     refused.collect()
@@ -323,7 +323,7 @@ fn a_frontier_at_its_limit_is_joined_without_a_local_write() {
     // The frontier is at its limit, so it is joined at the next tick.
     assert_eq!(stored.driver.replica.frontier().len(), FRONTIER_MAX);
     assert_opens(&mut stored, "a long frontier");
-    stored.driver.pass(Duration::ZERO);
+    stored.driver.advance_time(Duration::ZERO);
     assert_eq!(stored.driver.replica.frontier().len(), 1);
     assert_eq!(stored.driver.get("key"), Some("mine".into()));
     assert_opens(&mut stored, "a frontier that was joined");
@@ -359,7 +359,7 @@ fn reads_and_joins_an_overlong_frontier_of_an_older_version() {
     let mut stored = outdated(FRONTIER_MAX as u32 * 20);
     // The frontier is joined before any peer learns of it.
     stored.driver.feed(Input::PeerUp { peer: Peer(1) });
-    stored.driver.pass(Duration::ZERO);
+    stored.driver.advance_time(Duration::ZERO);
     assert_eq!(stored.driver.replica.frontier().len(), 1);
     assert_opens(&mut stored, "a frontier that was joined");
 }
@@ -407,8 +407,8 @@ fn a_replica_with_many_authors_of_its_own_can_join_a_large_store() {
     for seed in 3..23 {
         stored.transact([put(&format!("key {seed}"), "mine")]);
         stored.settle();
-        let reading = Reading::new(store(), SMALL);
-        let opened = Opening::new(config(seed), stored.driver.now, reading).of(&stored.records);
+        let reader = DiskReader::new(store(), SMALL);
+        let opened = Opener::new(config(seed), stored.driver.now, reader).open_all(&stored.records);
         let opened = opened.expect("undamaged").expect("the disk holds a replica");
         stored.replace(opened);
     }

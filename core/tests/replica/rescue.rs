@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 
 use gossipstore_core::{
-    disk::{Import, Reading, Sizes},
+    disk::{DiskReader, Import, Sizes},
     id::StoreId,
-    replica::{Key, Opening, Replica, Rescue, Rescued, Scan, Write},
+    replica::{Key, Opener, Replica, Rescue, Rescued, Scan, Write},
     time::Timestamp,
 };
 
@@ -21,7 +21,7 @@ const NOW: Timestamp = Timestamp(1_000_000);
 fn rescue(records: &Records) -> Rescued {
     let mut rescue = Rescue::new(store());
     for (key, record) in records {
-        rescue.take(key, record);
+        rescue.push(key, record);
     }
     rescue.finish([9; 32]).expect("the disk holds entries")
 }
@@ -30,9 +30,9 @@ fn rescue(records: &Records) -> Rescued {
 fn imported(file: &[u8]) -> Replica {
     let mut import = Import::new(file.to_vec()).expect("a valid file");
     let (id, records) = import.records().expect("the file is complete");
-    let opening = Opening::new(config(7), NOW, Reading::new(id, Sizes::default()));
-    opening
-        .of(records)
+    let opener = Opener::new(config(7), NOW, DiskReader::new(id, Sizes::default()));
+    opener
+        .open_all(records)
         .expect("the file holds a replica")
         .expect("the replica is not empty")
         .replica
@@ -41,7 +41,7 @@ fn imported(file: &[u8]) -> Replica {
 fn values(replica: &Replica) -> BTreeMap<String, Vec<u8>> {
     let read = |key: &Key| {
         let body = replica.get(key).expect("the key was scanned");
-        body.here().expect("the value is in memory").to_vec()
+        body.loaded().expect("the value is in memory").to_vec()
     };
     let all = Scan::default();
     let keys = replica.scan(&all).map(|item| item.key.clone());
@@ -72,7 +72,7 @@ fn written() -> StoredReplica {
 fn rescues_an_intact_disk_completely() {
     let stored = written();
     let rescued = rescue(&stored.records);
-    assert_eq!(rescued.left_out, []);
+    assert_eq!(rescued.skipped, []);
     let replica = imported(&rescued.file);
     assert_eq!(values(&replica), values(&stored.driver.replica));
     assert_eq!(
@@ -108,9 +108,9 @@ fn rescues_everything_but_a_lost_record_and_reports_no_deletions() {
             }
             if lost == last_commit && !is_damaged {
                 // The disk is the same as after a crash before that commit.
-                assert_eq!(rescued.left_out, []);
+                assert_eq!(rescued.skipped, []);
             } else if found != all {
-                assert_ne!(rescued.left_out, [], "{lost:?}");
+                assert_ne!(rescued.skipped, [], "{lost:?}");
                 let seen = stored.driver.replica.vector().iter();
                 assert!(seen.into_iter().all(|(author, _)| replica.vector().get(&author) == 0));
             }
@@ -123,11 +123,11 @@ fn rescues_entries_of_another_store_and_nothing_from_an_empty_disk() {
     let stored = written();
     let mut rescue = Rescue::new(StoreId::from_name("another"));
     for (key, record) in &stored.records {
-        rescue.take(key, record);
+        rescue.push(key, record);
     }
     let rescued = rescue
         .finish([9; 32])
         .expect("the entries of another store are readable");
-    assert_ne!(rescued.left_out, []);
+    assert_ne!(rescued.skipped, []);
     assert_eq!(Rescue::new(store()).finish([9; 32]), None);
 }

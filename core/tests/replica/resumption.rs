@@ -8,7 +8,7 @@ use gossipstore_core::{
     wire::{AuthorTable, EventWriter, Frame, STAMP_ORIGIN},
 };
 
-use crate::support::{Driver, PEER, config, cut, deliver, join, settle};
+use crate::support::{Driver, PEER, config, connect, deliver, disconnect, settle};
 
 fn filled(seed: u8, keys: usize) -> Driver {
     let mut driver = Driver::with(Config {
@@ -25,17 +25,17 @@ fn filled(seed: u8, keys: usize) -> Driver {
 
 /// Delivers about this many bytes between `a` and `b`, then cuts the link.
 fn cut_after(a: &mut Driver, b: &mut Driver, bytes: usize) {
-    join(a, b);
-    let mut crossed = 0;
-    while crossed < bytes {
+    connect(a, b);
+    let mut sent = 0;
+    while sent < bytes {
         let moved = deliver(b, a) + deliver(a, b);
-        assert!(moved > 0, "only {crossed} bytes crossed");
-        crossed += moved;
+        assert!(moved > 0, "only {sent} bytes crossed");
+        sent += moved;
     }
-    cut(a, b);
+    disconnect(a, b);
 }
 
-fn assert_whole(a: &Driver, b: &Driver) {
+fn assert_converged(a: &Driver, b: &Driver) {
     assert_eq!(a.replica.digest(), b.replica.digest());
     assert!(a.replica.live_dots().eq(b.replica.live_dots()));
     let failed = |event: &Event| matches!(event, Event::SessionFailed { .. });
@@ -47,23 +47,23 @@ fn staged_events_are_not_sent_again() {
     let (mut a, mut b) = (filled(1, 2_000), Driver::new(2));
     cut_after(&mut a, &mut b, 100_000);
     assert!(b.replica.is_empty(), "an interrupted session has no visible effect");
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     let rest = settle(&mut a, &mut b);
     assert!(rest < 45_000, "{rest} bytes after most of 140,000 had crossed");
-    assert_whole(&a, &b);
+    assert_converged(&a, &b);
 }
 
 #[test]
 fn another_peer_can_resume_a_session() {
     let (mut a, mut b, mut c) = (filled(1, 2_000), Driver::new(2), Driver::new(3));
-    join(&mut a, &mut c);
+    connect(&mut a, &mut c);
     settle(&mut a, &mut c);
-    cut(&mut a, &mut c);
+    disconnect(&mut a, &mut c);
     cut_after(&mut a, &mut b, 100_000);
-    join(&mut c, &mut b);
+    connect(&mut c, &mut b);
     let rest = settle(&mut c, &mut b);
     assert!(rest < 45_000, "{rest} bytes");
-    assert_whole(&b, &c);
+    assert_converged(&b, &c);
 }
 
 #[test]
@@ -87,9 +87,9 @@ fn staged_entries_that_were_removed_meanwhile_stay_removed() {
                 a.delete(&format!("key {at:03}"));
             }
         }
-        join(&mut a, &mut b);
+        connect(&mut a, &mut b);
         settle(&mut a, &mut b);
-        assert_whole(&a, &b);
+        assert_converged(&a, &b);
         assert_eq!(b.replica.len(), 101, "ring of {ring_records}");
         assert_eq!((b.get("key 000"), b.get("key 001")), (None, Some("2".into())));
     }
@@ -99,22 +99,22 @@ fn staged_entries_that_were_removed_meanwhile_stay_removed() {
 fn events_staged_from_a_more_advanced_peer_are_kept_for_later() {
     // The replica `c` has only the older part of `a`'s events.
     let (mut a, mut b, mut c) = (filled(1, 500), Driver::new(2), Driver::new(3));
-    join(&mut a, &mut c);
+    connect(&mut a, &mut c);
     settle(&mut a, &mut c);
-    cut(&mut a, &mut c);
+    disconnect(&mut a, &mut c);
     for at in 0..500 {
         a.set(&format!("key {at:08}"), &format!("{:050}", at + 1));
         a.set(&format!("more {at:08}"), &format!("{at:050}"));
     }
     cut_after(&mut a, &mut b, 50_000);
-    join(&mut c, &mut b);
+    connect(&mut c, &mut b);
     settle(&mut c, &mut b);
-    assert_whole(&b, &c);
+    assert_converged(&b, &c);
     assert_eq!(b.get("key 00000007"), Some(format!("{:050}", 7)));
-    cut(&mut c, &mut b);
-    join(&mut a, &mut b);
+    disconnect(&mut c, &mut b);
+    connect(&mut a, &mut b);
     let rest = settle(&mut a, &mut b);
-    assert_whole(&a, &b);
+    assert_converged(&a, &b);
     assert!(rest < 60_000, "{rest} bytes of about 100,000");
 }
 
@@ -124,7 +124,7 @@ fn a_large_value_resumes_at_the_byte_where_it_was_cut() {
     a.set("large", &"x".repeat(1_000_000));
     a.set("another", &"y".repeat(200_000));
     cut_after(&mut a, &mut b, 600_000);
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     let mut rest = 0;
     let mut wanted = Vec::new();
     while !a.sent.is_empty() || !b.sent.is_empty() {
@@ -140,7 +140,7 @@ fn a_large_value_resumes_at_the_byte_where_it_was_cut() {
         rest < 700_000 && wanted.iter().any(|offset| *offset > 300_000),
         "{rest} bytes, {wanted:?}"
     );
-    assert_whole(&a, &b);
+    assert_converged(&a, &b);
     assert_eq!(b.get("large").map(|value| value.len()), Some(1_000_000));
 }
 
@@ -149,7 +149,7 @@ fn a_corrupted_value_fails_only_its_own_session() {
     let (mut a, mut b) = (Driver::new(1), Driver::new(2));
     a.set("large", &"x".repeat(100_000));
     a.set("small", "1");
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     deliver(&mut b, &mut a);
     // Flip a bit in the last byte of the value.
     while !a.sent.is_empty() || !b.sent.is_empty() {
@@ -170,20 +170,20 @@ fn a_corrupted_value_fails_only_its_own_session() {
             .any(|event| matches!(event, Event::SessionFailed { .. }))
     );
     assert!(b.replica.is_empty());
-    cut(&mut a, &mut b);
+    disconnect(&mut a, &mut b);
     b.events.clear();
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
-    assert_whole(&a, &b);
+    assert_converged(&a, &b);
 }
 
 #[test]
 fn the_stage_is_dropped_after_ten_minutes() {
     let (mut a, mut b) = (filled(1, 2_000), Driver::new(2));
     cut_after(&mut a, &mut b, 100_000);
-    b.pass(std::time::Duration::from_secs(601));
+    b.advance_time(std::time::Duration::from_secs(601));
     assert_eq!(b.replica.poll_timeout(), None);
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     assert!(
         b.sent
             .iter()
@@ -191,7 +191,7 @@ fn the_stage_is_dropped_after_ten_minutes() {
     );
     let rest = settle(&mut a, &mut b);
     assert!(rest > 100_000, "{rest} bytes");
-    assert_whole(&a, &b);
+    assert_converged(&a, &b);
     b.feed(Input::PeerDown { peer: PEER });
 }
 
@@ -230,9 +230,9 @@ fn discards_a_stage_with_more_blocks_than_a_peer_accepts() {
         let frame = frame.encode();
         b.feed(Input::Received { peer: PEER, frame });
     }
-    cut(&mut a, &mut b);
-    join(&mut a, &mut b);
+    disconnect(&mut a, &mut b);
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
-    assert_whole(&a, &b);
+    assert_converged(&a, &b);
     assert_eq!(b.replica.len(), 10);
 }

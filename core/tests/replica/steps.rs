@@ -16,12 +16,12 @@ use gossipstore_core::{
 use crate::support::{Driver, put};
 
 /// A store that counts how often a session searches for live events.
-struct Counted<'a> {
+struct CountingSource<'a> {
     store: &'a Store,
-    looks: Cell<usize>,
+    searches: Cell<usize>,
 }
 
-impl Source for Counted<'_> {
+impl Source for CountingSource<'_> {
     fn vector(&self) -> &VersionVector {
         self.store.vector()
     }
@@ -30,8 +30,8 @@ impl Source for Counted<'_> {
         self.store.frontier()
     }
 
-    fn contents(&self) -> u64 {
-        self.store.contents()
+    fn content_digest(&self) -> u64 {
+        self.store.content_digest()
     }
 
     fn forks(&self) -> impl Iterator<Item = &Equivocation> {
@@ -39,7 +39,7 @@ impl Source for Counted<'_> {
     }
 
     fn live(&self, author: AuthorId, after: u64, upto: u64) -> impl Iterator<Item = EntryRef<'_>> {
-        self.looks.set(self.looks.get() + 1);
+        self.searches.set(self.searches.get() + 1);
         Source::live(self.store, author, after, upto)
     }
 
@@ -76,29 +76,29 @@ fn an_answer_searches_for_missing_values_within_the_limit_of_its_turn() {
         lost.insert(author, block, [0x5555_5555_5555_5555; 4], 0);
     }
     let vector = Arc::new(store.vector().clone());
-    let manner = AnswerOptions {
-        spell: false,
+    let options = AnswerOptions {
+        full_keys: false,
         audit: false,
         event_bytes_max: 60_000,
         leaves_bytes_max: 60_000,
         salt: 1,
-        share: SampleRate::default(),
+        sample_rate: SampleRate::default(),
         mutated: Mutated::default(),
     };
     let sets = (LiveDots::default(), lost);
-    let mut answer = Outgoing::new(Tag(1), Arc::clone(&vector), sets, vector, manner);
-    let source = Counted {
+    let mut answer = Outgoing::new(Tag(1), Arc::clone(&vector), sets, vector, options);
+    let source = CountingSource {
         store,
-        looks: Cell::new(0),
+        searches: Cell::new(0),
     };
     let (mut turns, mut frames) = (0, Vec::new());
     loop {
-        let looks = source.looks.get();
-        let is_over = answer.fill(&source, &mut frames, 10, &mut Budget::of(100));
-        let looked = source.looks.get() - looks;
-        assert!(looked <= 101, "{looked} searches in a turn limited to 100");
+        let before = source.searches.get();
+        let is_done = answer.fill(&source, &mut frames, 10, &mut Budget::of(100));
+        let searches = source.searches.get() - before;
+        assert!(searches <= 101, "{searches} searches in a turn limited to 100");
         turns += 1;
-        if is_over {
+        if is_done {
             break;
         }
     }

@@ -5,14 +5,14 @@
 use std::time::Duration;
 
 use gossipstore_core::{
-    causality::{Dots, Event as Written, Op, Tip, Tips, Txn},
+    causality::{Dots, Event as TxnEvent, Op, Tip, Tips, Txn},
     id::{AuthorId, Dot, Peer, TxnHash},
     replica::{Event, Input},
     time::{Hlc, Timestamp},
     wire::{End, Gossip},
 };
 
-use crate::support::{Driver, PEER, config, cut, hostile::answer_falsely, join, put, settle, slicing};
+use crate::support::{Driver, PEER, config, connect, disconnect, hostile::answer_falsely, put, settle, slicing};
 
 /// Claims to a replica that the author has made `count` events, and that all of them are removed.
 fn claim(victim: &mut Driver, author: AuthorId, count: u64) {
@@ -29,28 +29,28 @@ fn claim(victim: &mut Driver, author: AuthorId, count: u64) {
 }
 
 /// Returns two replicas that hold one entry of the first and have then lost their link.
-fn parted() -> (Driver, Driver) {
+fn disconnected() -> (Driver, Driver) {
     let (mut ann, mut ben) = (Driver::new(1), Driver::new(2));
-    join(&mut ann, &mut ben);
+    connect(&mut ann, &mut ben);
     ann.set("online", "1");
     settle(&mut ann, &mut ben);
-    cut(&mut ann, &mut ben);
+    disconnect(&mut ann, &mut ben);
     ann.gossip.clear();
     (ann, ben)
 }
 
 /// Links two replicas and lets them run for a minute, so that failed sessions are retried.
-fn meet(ann: &mut Driver, ben: &mut Driver) {
-    join(ann, ben);
+fn sync(ann: &mut Driver, ben: &mut Driver) {
+    connect(ann, ben);
     for _ in 0..60 {
         settle(ann, ben);
-        ann.pass(Duration::from_secs(1));
-        ben.pass(Duration::from_secs(1));
+        ann.advance_time(Duration::from_secs(1));
+        ben.advance_time(Duration::from_secs(1));
     }
     settle(ann, ben);
 }
 
-fn assert_whole(ann: &Driver, ben: &Driver, entries: usize) {
+fn assert_converged(ann: &Driver, ben: &Driver, entries: usize) {
     for driver in [ann, ben] {
         assert_eq!(driver.replica.len(), entries);
     }
@@ -61,21 +61,21 @@ fn assert_whole(ann: &Driver, ben: &Driver, entries: usize) {
 #[test]
 fn entries_written_offline_survive_a_false_claim() {
     for count in [2, 10, 21, 1_000] {
-        let (mut ann, mut ben) = parted();
+        let (mut ann, mut ben) = disconnected();
         let author = ann.replica.author().expect("it has written");
         claim(&mut ben, author, count);
         for n in 0..20 {
             ann.set(&format!("offline {n:02}"), &n.to_string());
         }
-        meet(&mut ann, &mut ben);
-        assert_whole(&ann, &ben, 21);
+        sync(&mut ann, &mut ben);
+        assert_converged(&ann, &ben, 21);
         assert_eq!(ben.get("offline 07"), Some("7".into()), "claimed {count}");
     }
 }
 
 #[test]
 fn entries_written_offline_survive_a_gossiped_delete() {
-    let (mut ann, mut ben) = parted();
+    let (mut ann, mut ben) = disconnected();
     let author = ann.replica.author().expect("it has written");
     ann.set("offline", "1");
     let delete = |n: u64, removed: u64| {
@@ -85,7 +85,7 @@ fn entries_written_offline_survive_a_gossiped_delete() {
             first: n,
             hlc: Hlc::at(Timestamp(1_700_000_000_000)),
             deps: Tips::default(),
-            events: [Written {
+            events: [TxnEvent {
                 op: Op::Delete,
                 removes,
             }]
@@ -102,14 +102,14 @@ fn entries_written_offline_survive_a_gossiped_delete() {
     assert_eq!(ann.get("offline"), Some("1".into()));
     ann.feed(Input::PeerDown { peer });
     ann.sent.retain(|(other, _)| *other != peer);
-    meet(&mut ann, &mut ben);
-    assert_whole(&ann, &ben, 2);
+    sync(&mut ann, &mut ben);
+    assert_converged(&ann, &ben, 2);
 }
 
 #[test]
 fn entries_lost_in_transit_survive_a_false_claim() {
     let (mut ann, mut ben) = (Driver::new(1), Driver::new(2));
-    join(&mut ann, &mut ben);
+    connect(&mut ann, &mut ben);
     ann.set("online", "1");
     settle(&mut ann, &mut ben);
     // None of these writes arrive, and the replica notices the lost link only afterwards.
@@ -117,12 +117,12 @@ fn entries_lost_in_transit_survive_a_false_claim() {
         ann.set(&format!("lost {n}"), &n.to_string());
     }
     ann.gossip.clear();
-    cut(&mut ann, &mut ben);
+    disconnect(&mut ann, &mut ben);
     ann.set("offline", "1");
     let author = ann.replica.author().expect("it has written");
     claim(&mut ben, author, 1_000);
-    meet(&mut ann, &mut ben);
-    assert_whole(&ann, &ben, 7);
+    sync(&mut ann, &mut ben);
+    assert_converged(&ann, &ben, 7);
 }
 
 /// The end of a link may wait behind an answer that the replica still prepares for that link.
@@ -130,7 +130,7 @@ fn entries_lost_in_transit_survive_a_false_claim() {
 fn a_write_after_the_end_of_a_link_is_unsent_while_an_answer_is_being_prepared() {
     let (mut ann, mut ben) = (slicing(1), Driver::new(2));
     (0..2_000).for_each(|n| ann.set(&n.to_string(), "1"));
-    join(&mut ann, &mut ben);
+    connect(&mut ann, &mut ben);
     for (peer, frame) in std::mem::take(&mut ben.sent) {
         ann.turn(Input::Received { peer, frame });
     }
@@ -144,26 +144,26 @@ fn a_write_after_the_end_of_a_link_is_unsent_while_an_answer_is_being_prepared()
 
 #[test]
 fn overwrites_and_deletes_made_offline_survive_a_false_claim() {
-    let (mut ann, mut ben) = parted();
+    let (mut ann, mut ben) = disconnected();
     let author = ann.replica.author().expect("it has written");
     ben.set("theirs", "old");
-    join(&mut ann, &mut ben);
+    connect(&mut ann, &mut ben);
     settle(&mut ann, &mut ben);
-    cut(&mut ann, &mut ben);
+    disconnect(&mut ann, &mut ben);
     claim(&mut ben, author, 500);
     ann.set("online", "2");
     ann.set("online", "3");
     ann.delete("theirs");
     ann.transact([put("a", "1"), put("b", "2")]).expect("valid writes");
-    meet(&mut ann, &mut ben);
-    assert_whole(&ann, &ben, 3);
+    sync(&mut ann, &mut ben);
+    assert_converged(&ann, &ben, 3);
     assert_eq!(ben.values("online"), ["3"]);
     assert_eq!(ben.get("theirs"), None);
 }
 
 #[test]
 fn counters_written_offline_are_counted_once() {
-    let (mut ann, mut ben) = parted();
+    let (mut ann, mut ben) = disconnected();
     let author = ann.replica.author().expect("it has written");
     let add = |driver: &mut Driver, amount| {
         let key = "count".into();
@@ -173,11 +173,11 @@ fn counters_written_offline_are_counted_once() {
     add(&mut ben, 100);
     claim(&mut ben, author, 500);
     (0..5).for_each(|_| add(&mut ann, 1));
-    meet(&mut ann, &mut ben);
+    sync(&mut ann, &mut ben);
     add(&mut ann, 10);
-    meet(&mut ann, &mut ben);
+    sync(&mut ann, &mut ben);
     assert_eq!(ann.replica.get("count"), ben.replica.get("count"));
-    let sum = ann.replica.get("count").and_then(|body| body.here().cloned());
+    let sum = ann.replica.get("count").and_then(|value| value.loaded().cloned());
     let sum = sum.and_then(|value| gossipstore_core::causality::counter::decode(&value));
     assert_eq!(sum, Some(115));
 }
@@ -190,25 +190,25 @@ fn evicted_offline_writes_are_read_from_the_disk_and_survive_a_false_claim() {
         ..config(1)
     });
     let mut ben = Driver::new(2);
-    join(&mut ann, &mut ben);
+    connect(&mut ann, &mut ben);
     ann.set("online", "1");
     settle(&mut ann, &mut ben);
-    cut(&mut ann, &mut ben);
+    disconnect(&mut ann, &mut ben);
     let author = ann.replica.author().expect("it has written");
     claim(&mut ben, author, 500);
     let value = |n: u32| format!("{n}").repeat(50);
     (0..9).for_each(|n| ann.set(&format!("offline {n}"), &value(n)));
     let dots = ann.replica.live_dots().collect();
-    ann.feed(Input::Kept { dots });
+    ann.feed(Input::ValuesPersisted { dots });
     assert!(ann.get("offline 3").is_none(), "the value is evicted");
-    join(&mut ann, &mut ben);
+    connect(&mut ann, &mut ben);
     for _ in 0..60 {
         settle(&mut ann, &mut ben);
-        for (peer, absent) in std::mem::take(&mut ann.loads) {
-            let read = absent.iter().map(|absent| {
-                let n = absent.key.as_bytes().last().map_or(0, |digit| u32::from(digit - b'0'));
-                let text = if absent.key == "online" { "1".into() } else { value(n) };
-                (absent.dot, Some(text.as_bytes().into()))
+        for (peer, evicted) in std::mem::take(&mut ann.loads) {
+            let read = evicted.iter().map(|evicted| {
+                let n = evicted.key.as_bytes().last().map_or(0, |digit| u32::from(digit - b'0'));
+                let text = if evicted.key == "online" { "1".into() } else { value(n) };
+                (evicted.dot, Some(text.as_bytes().into()))
             });
             let values = read.collect();
             ann.feed(Input::Loaded {
@@ -216,16 +216,16 @@ fn evicted_offline_writes_are_read_from_the_disk_and_survive_a_false_claim() {
                 values,
             });
         }
-        ann.pass(Duration::from_secs(1));
-        ben.pass(Duration::from_secs(1));
+        ann.advance_time(Duration::from_secs(1));
+        ben.advance_time(Duration::from_secs(1));
     }
-    assert_whole(&ann, &ben, 10);
+    assert_converged(&ann, &ben, 10);
     assert_eq!(ben.get("offline 3"), Some(value(3)));
 }
 
 #[test]
 fn repeated_false_claims_cost_a_bounded_number_of_events() {
-    let (mut ann, _) = parted();
+    let (mut ann, _) = disconnected();
     (0..20).for_each(|n| ann.set(&format!("offline {n}"), "1"));
     for _ in 0..50 {
         let authors: Vec<AuthorId> = ann.replica.vector().iter().map(|(author, _)| author).collect();

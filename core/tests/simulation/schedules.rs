@@ -30,7 +30,7 @@ fn some_of(schedules: u64) -> u64 {
 
 /// Prints a line even if the test passes. The test harness hides the output of `println!` in that
 /// case.
-fn say(line: &str) {
+fn report(line: &str) {
     writeln!(std::io::stdout(), "{line}").expect("standard output is open");
 }
 
@@ -43,13 +43,13 @@ fn every_schedule_satisfies_the_oracle() {
         }
         Err(_) => 0..some_of(SCHEDULES),
     };
-    let tally = sim::sweep(seeds.clone(), |_| {})
+    let stats = sim::sweep(seeds.clone(), |_| {})
         .unwrap_or_else(|violation| panic!("{violation}\n  replay it: {}", violation.replay()));
-    say(&format!("simulation: seeds {seeds:?}: no violation; {tally}"));
+    report(&format!("simulation: seeds {seeds:?}: no violation; {stats}"));
     // A simulation in which a fault never occurs proves nothing about it.
     let schedules = seeds.end - seeds.start;
     if schedules > 1 {
-        for (name, count) in tally.counts() {
+        for (name, count) in stats.counts() {
             assert!(
                 count >= schedules / 100,
                 "an event is too rare in the schedules: {count} {name}"
@@ -103,6 +103,6 @@ fn each_undetectable_lie_does_harm() {
         let does_harm = |seed: &u64| sim::run_hostile(*seed, Hostility::One(lie)).is_err();
         let seed = (0..LIE_SCHEDULES_MAX).find(does_harm);
         let seed = seed.unwrap_or_else(|| panic!("the engine withstands {lie:?}"));
-        say(&format!("{lie:?} does harm in schedule {seed}"));
+        report(&format!("{lie:?} does harm in schedule {seed}"));
     }
 }

@@ -27,7 +27,7 @@ pub fn slicing(seed: u8) -> Driver {
     })
 }
 
-pub fn put_in(key: &str, value: &str, context: Option<Context>) -> Write {
+pub fn put_with_context(key: &str, value: &str, context: Option<Context>) -> Write {
     Write::Put {
         key: Key::from(key),
         value: Value::from(value.as_bytes()),
@@ -36,13 +36,13 @@ pub fn put_in(key: &str, value: &str, context: Option<Context>) -> Write {
 }
 
 /// Links two replicas.
-pub fn join(a: &mut Driver, b: &mut Driver) {
+pub fn connect(a: &mut Driver, b: &mut Driver) {
     a.feed(Input::PeerUp { peer: PEER });
     b.feed(Input::PeerUp { peer: PEER });
 }
 
 /// Cuts the link. Frames in flight are lost.
-pub fn cut(a: &mut Driver, b: &mut Driver) {
+pub fn disconnect(a: &mut Driver, b: &mut Driver) {
     for driver in [a, b] {
         driver.sent.clear();
         driver.feed(Input::PeerDown { peer: PEER });

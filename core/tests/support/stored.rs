@@ -1,10 +1,10 @@
 //! A replica beside a map of records, which serves as its disk.
 
 use gossipstore_core::{
-    disk::{Maintenance, Reading, Sizes, StoragePlanner},
+    disk::{DiskReader, Maintenance, Sizes, StoragePlanner},
     id::StoreId,
     ordered::OrderedMap,
-    replica::{BatchId, Command, CommandId, Config, Input, Key, Opened, Opening, RequestId, Value, ValueRef, Write},
+    replica::{BatchId, Command, CommandId, Config, Input, Key, Opened, Opener, RequestId, Value, ValueRef, Write},
     store::ClientId,
 };
 
@@ -18,7 +18,7 @@ pub struct StoredReplica {
     pub planner: StoragePlanner,
     pub records: Records,
     /// How many batches the planner was given.
-    pub batches_taken: usize,
+    pub batches_pushed: usize,
     /// How many bytes were written so far.
     pub bytes_written: usize,
     /// The size of the largest transaction, in bytes.
@@ -33,12 +33,12 @@ pub const SMALL: Sizes = Sizes {
     prepared_bytes: 1_000_000,
     checkpoint_bytes: 500,
     checkpoint_bytes_max: 20_000,
-    journal_bytes_long: 2_000,
+    journal_bytes_soft_max: 2_000,
     journal_bytes_max: 8_000,
 };
 
-pub fn call(n: u64) -> RequestId {
-    RequestId { caller: ClientId(5), n }
+pub fn request(n: u64) -> RequestId {
+    RequestId { client: ClientId(5), n }
 }
 
 pub fn store() -> StoreId {
@@ -55,7 +55,7 @@ impl StoredReplica {
             driver: Driver::with(config),
             planner: StoragePlanner::new(store(), sizes),
             records: Records::new(),
-            batches_taken: 0,
+            batches_pushed: 0,
             bytes_written: 0,
             largest_transaction: 0,
         }
@@ -64,10 +64,10 @@ impl StoredReplica {
     /// Continues with a replica that was opened from the disk.
     pub fn replace(&mut self, opened: Opened) {
         self.driver.replace(opened.replica);
-        self.planner = opened.disk;
+        self.planner = opened.planner;
         // The opened replica numbers its batches from 0.
         self.driver.batches.clear();
-        self.batches_taken = 0;
+        self.batches_pushed = 0;
     }
 
     pub fn transact(&mut self, writes: impl IntoIterator<Item = Write>) {
@@ -75,10 +75,10 @@ impl StoredReplica {
     }
 
     /// Sends a request, which its client could retry without executing it twice.
-    pub fn call(&mut self, n: u64, writes: impl IntoIterator<Item = Write>) {
-        self.driver.feed(Input::Call {
+    pub fn request(&mut self, n: u64, writes: impl IntoIterator<Item = Write>) {
+        self.driver.feed(Input::Request {
             id: CommandId(0),
-            call: call(n),
+            request: request(n),
             command: Command::Transact(writes.into_iter().collect()),
         });
         self.driver.replies.pop().expect("an answer").expect("valid writes");
@@ -88,36 +88,36 @@ impl StoredReplica {
     /// there may be another one.
     pub fn flush(&mut self, idle: bool) -> bool {
         let maintenance = if idle { Maintenance::Full } else { Maintenance::None };
-        for (at, batch) in self.driver.batches.iter().enumerate().skip(self.batches_taken) {
-            self.planner.take(BatchId(at as u64), batch.clone());
+        for (at, batch) in self.driver.batches.iter().enumerate().skip(self.batches_pushed) {
+            self.planner.push(BatchId(at as u64), batch.clone());
         }
-        self.batches_taken = self.driver.batches.len();
-        let next = self.planner.next(self.driver.replica.store(), maintenance);
-        let wanted = self.planner.wants();
-        let is_reading = !wanted.is_empty();
-        if is_reading {
-            let read = |absent: ValueRef| (absent.clone(), self.read(&absent));
-            let read: Vec<_> = wanted.into_iter().map(read).collect();
+        self.batches_pushed = self.driver.batches.len();
+        let next = self.planner.next_transaction(self.driver.replica.store(), maintenance);
+        let loads = self.planner.take_loads();
+        let is_loading = !loads.is_empty();
+        if is_loading {
+            let read = |evicted: ValueRef| (evicted.clone(), self.read(&evicted));
+            let read: Vec<_> = loads.into_iter().map(read).collect();
             let lost = read.iter().filter(|(_, value)| value.is_none());
-            let values = lost.map(|(absent, _)| (absent.dot, None)).collect();
+            let values = lost.map(|(evicted, _)| (evicted.dot, None)).collect();
             self.driver.feed(Input::Loaded { peer: None, values });
             self.planner.supply(read);
         }
         let Some((_, transaction)) = next else {
-            return is_reading || self.planner.is_waiting();
+            return is_loading || self.planner.has_pending();
         };
         self.bytes_written += transaction.bytes();
         self.largest_transaction = self.largest_transaction.max(transaction.bytes());
-        let dots = self.planner.done();
-        self.driver.feed(Input::Kept { dots });
-        transaction.carry_out(&mut self.records)
+        let dots = self.planner.on_committed();
+        self.driver.feed(Input::ValuesPersisted { dots });
+        transaction.apply(&mut self.records)
     }
 
     /// Reads a value that is not in memory.
-    pub fn read(&self, absent: &ValueRef) -> Option<Value> {
-        let found = self.records.range(..=absent.record_key()).next_back();
-        let (place, record) = found?;
-        absent.read((place, record)).expect("an undamaged disk")
+    pub fn read(&self, evicted: &ValueRef) -> Option<Value> {
+        let found = self.records.range(..=evicted.record_key()).next_back();
+        let (record_key, record) = found?;
+        evicted.read((record_key, record)).expect("an undamaged disk")
     }
 
     pub fn settle(&mut self) {
@@ -134,8 +134,8 @@ pub fn opened(records: &Records, config: Config, sizes: Sizes) -> StoredReplica 
     let mut stored = StoredReplica::with(config.clone(), sizes);
     // Large values are read on demand.
     let read = records.iter().filter(|(key, _)| key[0] < 4);
-    let opening = Opening::new(config, stored.driver.now, Reading::new(store(), sizes)).of(read);
-    let opened = opening.expect("an undamaged disk").expect("the disk holds a replica");
+    let opener = Opener::new(config, stored.driver.now, DiskReader::new(store(), sizes)).open_all(read);
+    let opened = opener.expect("an undamaged disk").expect("the disk holds a replica");
     stored.replace(opened);
     stored.records = records.clone();
     stored

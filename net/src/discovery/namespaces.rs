@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use gossipstore_core::{membership::Topics, ordered::OrderedMap, time::Timestamp};
+use gossipstore_core::{membership::NamespaceKey, ordered::OrderedMap, time::Timestamp};
 use libp2p::PeerId;
 
 use crate::discovery::{
@@ -28,7 +28,7 @@ const LINGER: Duration = Duration::from_secs(2 * REGISTERED_FOR_SECONDS);
 /// The namespaces, the relays' cookies, and this node's registrations.
 #[derive(Debug)]
 pub(crate) struct Namespaces {
-    topics: Topics,
+    topics: NamespaceKey,
     cookies: OrderedMap<(PeerId, Namespace), Cookie>,
     registered: OrderedMap<PeerId, Vec<Namespace>>,
 }
@@ -43,7 +43,7 @@ pub(crate) struct Registration {
 }
 
 impl Namespaces {
-    pub(crate) fn new(topics: Topics) -> Self {
+    pub(crate) fn new(topics: NamespaceKey) -> Self {
         Self {
             topics,
             cookies: OrderedMap::new(),
@@ -99,7 +99,7 @@ impl Namespaces {
     /// Returns the namespaces of the days of the two times: one, or two around midnight, the later
     /// first.
     fn between(&self, from: Timestamp, to: Timestamp) -> Vec<Namespace> {
-        let mut names = [to, from].map(|time| self.topics.at(time.0 / 1_000)).to_vec();
+        let mut names = [to, from].map(|time| self.topics.namespace_at(time.0 / 1_000)).to_vec();
         names.dedup();
         names
     }
@@ -121,7 +121,10 @@ mod tests {
     const NOON: Timestamp = Timestamp(MIDNIGHT.0 + DAY / 2);
 
     fn names() -> (Namespaces, PeerId) {
-        (Namespaces::new(Secret::of_name("names").topics()), PeerId::random())
+        (
+            Namespaces::new(Secret::from_name("names").namespace_key()),
+            PeerId::random(),
+        )
     }
 
     fn asked(names: &mut Namespaces, relay: PeerId, now: Timestamp) -> Vec<Namespace> {

@@ -17,7 +17,7 @@ fn links(store: &str, local: PeerId) -> Links {
     Links::new(
         local,
         KnownRelays::default(),
-        Secret::of_name(store).prover(),
+        Secret::from_name(store).prover(),
         random(&local),
     )
 }
@@ -93,7 +93,7 @@ async fn until(sides: &mut [Side; 2], what: &str, is_so: impl Fn(&[Side; 2]) -> 
 #[test]
 fn refuses_a_circuit_to_a_relay() {
     let (local, relay) = (PeerId::random(), PeerId::random());
-    let prover = Secret::of_name("links").prover();
+    let prover = Secret::from_name("links").prover();
     let mut links = Links::new(local, KnownRelays::of(relay), prover, random(&local));
     for (path, is_accepted) in [(Some(Path::Direct), true), (Some(Path::Relayed), false), (None, false)] {
         assert_eq!(links.accept(&relay, path, true).is_ok(), is_accepted);

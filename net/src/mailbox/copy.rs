@@ -121,15 +121,15 @@ impl RelayCopy {
         match outcome {
             Ok(Outcome::Located(relays)) => return Poll::Ready(relays),
             Ok(Outcome::Listed(packs)) => {
-                let held = Arc::new(packs.held().clone());
+                let held = Arc::new(packs.vector().clone());
                 self.held = Some(Arc::clone(&held));
                 if let Some(client) = &self.client {
                     // This fails only if the store is closed.
-                    let _ = client.store.tell(Input::Uploaded { held });
+                    let _ = client.store.tell(Input::Uploaded { vector: held });
                 }
-                if step == Step::Upload || packs.is_mixed() {
+                if step == Step::Upload || packs.has_newer_version() {
                     self.error = packs
-                        .is_mixed()
+                        .has_newer_version()
                         .then(|| "a newer version has written to it; update the app".into());
                 }
                 if step == Step::Upload {
@@ -157,7 +157,7 @@ impl RelayCopy {
         let parting = self.parting.as_ref().map(|((client, packs), _)| (client, packs));
         let (client, packs) = self.client.as_ref().zip(self.packs.as_ref()).or(parting)?;
         let (request, digest) = client.store.read(|replica| {
-            if packs.held().dominates(replica.vector()) || self.last_sent == Some(replica.digest()) {
+            if packs.vector().dominates(replica.vector()) || self.last_sent == Some(replica.digest()) {
                 return None;
             }
             Some((client.last_request(packs, replica)?, replica.digest()))

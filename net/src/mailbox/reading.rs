@@ -27,7 +27,7 @@ impl Client {
                 read => read?,
             }
         }
-        packs.forget_bytes();
+        packs.drop_bytes();
         Ok(packs)
     }
 

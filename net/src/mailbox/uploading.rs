@@ -27,7 +27,7 @@ const REPEATED_BYTES_MAX: u64 = 8 * 1024;
 impl Client {
     /// Uploads one pack, if the mailbox lacks events. Returns the new list.
     pub(super) async fn upload_missing(&self, mut packs: Packs) -> Result<Packs, Failure> {
-        let mut is_whole = self.store.read(|replica| replica.store().deferred() == 0);
+        let mut is_whole = self.store.read(|replica| replica.store().deferred_count() == 0);
         loop {
             match self.upload(&mut packs, is_whole).await {
                 Err(Failure::ValueLost) if is_whole => is_whole = false,
@@ -54,7 +54,7 @@ impl Client {
             if let Some(vector) = self.store.read(step)? {
                 break vector;
             }
-            let lacking = recorder.lacks();
+            let lacking = recorder.take_loads();
             if !lacking.is_empty() {
                 let loaded = self.store.load(lacking).await.map_err(Failure::Storage)?.into_iter();
                 let values: Vec<_> = loaded.map(|(absent, value)| (absent.dot, value)).collect();
@@ -63,7 +63,7 @@ impl Client {
                 }
                 recorder.supply(values);
             }
-            while recorder.recorded() >= PART_BYTES_MAX {
+            while recorder.buffered_bytes() >= PART_BYTES_MAX {
                 self.put(&upload, &mut offset, recorder.take(), None).await?;
             }
             yield_now.take().await;
@@ -72,7 +72,7 @@ impl Client {
         self.until_may_leave().await?;
         let bytes = recorder.take();
         self.put(&upload, &mut offset, bytes, Some(&summary)).await?;
-        packs.uploaded(upload, vector, offset);
+        packs.on_uploaded(upload, vector, offset);
         Ok(())
     }
 
@@ -92,7 +92,7 @@ impl Client {
         while !self.store.read(|replica| replica.has_persisted(batch)) {
             match self.store.check_storage() {
                 Ok(()) => Delay::new(PAUSE).await,
-                Err(error) if self.store.read(Replica::is_withholding) => return Err(error.into()),
+                Err(error) if self.store.read(Replica::is_output_gated) => return Err(error.into()),
                 // With a full disk, the mailbox is the only safe place for the writes.
                 Err(_) => break,
             }
@@ -127,7 +127,7 @@ impl Client {
     /// Returns the request that uploads all missing events, if they fit one.
     pub(super) fn last_request(&self, packs: &Packs, replica: &Replica) -> Option<Vec<u8>> {
         // A withheld write is of another tab, which takes over, and uploads everything.
-        if replica.is_withholding() || packs.would_lack_values(replica.store()) {
+        if replica.is_output_gated() || packs.would_lack_values(replica.store()) {
             return None;
         }
         [REPEATED_BYTES_MAX, 0].into_iter().find_map(|repeated_max| {
@@ -152,7 +152,7 @@ fn record_at_once(recorder: &mut Recorder, replica: &Replica) -> Option<VersionV
         if vector.is_some() {
             return vector;
         }
-        if recorder.recorded() > LAST_BYTES_MAX || !recorder.lacks().is_empty() {
+        if recorder.buffered_bytes() > LAST_BYTES_MAX || !recorder.take_loads().is_empty() {
             return None;
         }
     }

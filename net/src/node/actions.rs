@@ -228,7 +228,7 @@ impl Node {
             self.replica
                 .note_peer(peer, |linked| linked.bytes_out += bytes.len() as u64);
             // Presences get no answer.
-            let is_answered = !Gossip::is_present(message_in(&bytes));
+            let is_answered = !Gossip::is_presence(message_in(&bytes));
             if let Some(connection) = self.swarm.behaviour_mut().links.gossip(member, bytes)
                 && is_answered
             {

@@ -109,7 +109,7 @@ impl Node {
             .note_peer(peer, |linked| linked.bytes_in += frame.len() as u64);
         if is_introduction(&frame) {
             self.on_introduction(peer, &frame, now);
-        } else if Frame::is_present(&frame) && !self.peers.takes_presence(peer, frame.len(), now) {
+        } else if Frame::is_presence(&frame) && !self.peers.takes_presence(peer, frame.len(), now) {
             self.replica.refuse(|refused| refused.rate_limited += 1);
         } else {
             return self.feed_of(peer, Input::Received { peer, frame });
@@ -124,7 +124,7 @@ impl Node {
         let message = message_in(bytes);
         // A message that is refused here is not remembered, so another member can deliver it.
         if !self.peers.is_heard(peer, length, now)
-            || Gossip::is_present(message) && !self.peers.takes_presence(peer, length, now)
+            || Gossip::is_presence(message) && !self.peers.takes_presence(peer, length, now)
         {
             self.replica.refuse(|refused| refused.rate_limited += 1);
             return;

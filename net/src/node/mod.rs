@@ -96,7 +96,7 @@ pub(crate) fn start(
     let replica = Arc::new(SharedReplica::new(replica, clock, storage, shown_relays));
     let now = replica.now();
     let node = Node {
-        namespaces: Namespaces::new(secret.topics()),
+        namespaces: Namespaces::new(secret.namespace_key()),
         registrations: Registrations::default(),
         members: Members::new(*swarm.local_peer_id()),
         upgrades: Upgrades::new(*swarm.local_peer_id(), unable),

@@ -127,7 +127,7 @@ impl State {
                     .map_or(StorageKind::Memory, |storage| storage.kind),
                 persisted: false,
                 used_bytes: self.replica.store().totals().bytes,
-                missing: self.replica.store().deferred(),
+                missing: self.replica.store().deferred_count(),
                 unsaved: self.replica.pending(),
                 quota_bytes: None,
                 problem: self.storage_problem.as_ref().map(|failure| failure.reason.to_string()),
@@ -136,8 +136,8 @@ impl State {
             mailboxes: self.mailbox_status(),
             pending: self.replica.pending().max(self.not_uploaded()),
             refused: Refusals {
-                transactions: self.replica.early_dropped(),
-                presences: self.replica.presences().refused(),
+                transactions: self.replica.dropped_txns(),
+                presences: self.replica.presences().rejected(),
                 ..self.refused
             },
         }

@@ -291,11 +291,11 @@ mod tests {
         let bytes = |byte: u8| Winner {
             dot: Dot::new(AuthorId([1; 16]), 1),
             time: Hlc::default(),
-            body: Value::from([byte].as_slice()).into(),
+            value: Value::from([byte].as_slice()).into(),
         };
         Change {
             key: key.into(),
-            value: value.map(bytes),
+            current: value.map(bytes),
             previous: previous.map(bytes),
             siblings: usize::from(value.is_some()),
             origin: Origin::Local,

@@ -5,9 +5,9 @@ use std::{collections::VecDeque, future::poll_fn, iter, time::Duration};
 
 use gossipstore_core::{
     cache::Limits,
-    disk::{BackupError, DiskError, Import, Reading, Sizes},
+    disk::{DiskError, DiskReader, Import, Sizes, SnapshotError},
     id::{Peer, StoreId},
-    replica::{Config, Input, Opening, Output, Replica, Scan},
+    replica::{Config, Input, Opener, Output, Replica, Scan},
     time::Timestamp,
 };
 
@@ -54,10 +54,10 @@ pub(crate) async fn read(file: Vec<u8>, store: StoreId) -> Result<Replica, Impor
         ..Config::new(store, seed)
     };
     let now = Clock::new().now();
-    let mut opening = Opening::new(config, now, Reading::new(id, Sizes::default()));
+    let mut opening = Opener::new(config, now, DiskReader::new(id, Sizes::default()));
     let (mut entries, mut bytes) = (0, 0);
     for (key, record) in records {
-        entries += opening.take(key, record).map_err(ImportError::Replica)?;
+        entries += opening.push(key, record).map_err(ImportError::Replica)?;
         bytes += record.len();
         if entries >= LOADED_PER_TURN || bytes >= READ_PER_TURN {
             (entries, bytes) = (0, 0);
@@ -69,8 +69,8 @@ pub(crate) async fn read(file: Vec<u8>, store: StoreId) -> Result<Replica, Impor
     let all = Scan::default();
     // A valid export contains every value.
     let mut entries = opened.replica.store().entries(&all);
-    if entries.any(|entry| entry.value.here().is_none()) {
-        return Err(ImportError::File(BackupError::Damaged));
+    if entries.any(|entry| entry.value.loaded().is_none()) {
+        return Err(ImportError::File(SnapshotError::Damaged));
     }
     drop(entries);
     Ok(opened.replica)

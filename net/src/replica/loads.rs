@@ -67,7 +67,7 @@ impl SharedReplica {
             let mut state = self.lock();
             let values = dots.iter().map(|dot| (*dot, None)).collect();
             state.feed(Input::Loaded { peer: None, values });
-            state.feed(Input::Await { dots: dots.clone() });
+            state.feed(Input::AwaitValues { dots: dots.clone() });
             state.wait_for(Lacking::Some(dots))
         };
         self.node.wake();

@@ -177,7 +177,11 @@ impl SharedReplica {
             state.next_command += 1;
             state.replies.insert(id, reply);
             state.feed(match call {
-                Some(call) => Input::Call { id, call, command },
+                Some(call) => Input::Request {
+                    id,
+                    request: call,
+                    command,
+                },
                 None => Input::Command { id, command },
             });
             // Alone and in memory, a write leaves nothing to do. Waking the node would take longer
@@ -434,7 +438,7 @@ impl State {
                             None => inputs.push_back(Input::Persisted { id }),
                         }
                     }
-                    Output::Load { peer, absent } => self.load(peer, absent),
+                    Output::Load { peer, evicted: absent } => self.load(peer, absent),
                     Output::Emit(event) => self.emit(event),
                     Output::Reply { id, result } => {
                         if let Some(reply) = self.replies.remove(&id) {
@@ -469,7 +473,7 @@ impl State {
             Event::Forked(fork) => Some(NodeEvent::Forked(fork)),
             Event::PresenceChanged => Some(NodeEvent::PresenceChanged),
             Event::SessionFailed { peer, error } => {
-                if error != SessionError::Silent {
+                if error != SessionError::Timeout {
                     self.faults.push(peer);
                 }
                 self.name(peer).map(|peer| NodeEvent::SessionFailed { peer, error })

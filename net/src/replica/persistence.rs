@@ -30,11 +30,11 @@ impl SharedReplica {
             StorageEvent::Written { last, values: dots } => {
                 let mut state = self.lock();
                 if state.storage_problem.take().is_some() {
-                    state.feed(Input::StorageWorks);
+                    state.feed(Input::StorageRecovered);
                     state.subscribers.tell(&NodeEvent::StatusChanged);
                 }
                 if !dots.is_empty() {
-                    state.feed(Input::Kept { dots });
+                    state.feed(Input::ValuesPersisted { dots });
                 }
                 if let Some(id) = last {
                     state.feed(Input::Persisted { id });

@@ -96,7 +96,7 @@ pub async fn check<S: Storage>(mut open: impl AsyncFnMut() -> S) {
             changes: changes.into_iter().chain(long.into_iter().flatten()).collect(),
             guard: Some(guard.into()),
         };
-        assert_eq!(transaction.clone().carry_out(&mut model), !is_heeded);
+        assert_eq!(transaction.clone().apply(&mut model), !is_heeded);
         let expected = if is_heeded {
             Err(StorageError::Superseded)
         } else {
@@ -158,7 +158,7 @@ pub async fn check_connection<S: Storage>(mut storage: S, mut lose: impl FnMut()
                     "the transaction can be repeated"
                 );
             }
-            Transaction::clone(&transaction).carry_out(&mut model);
+            Transaction::clone(&transaction).apply(&mut model);
         }
     }
     same(&mut storage, &model, "a transaction is atomic").await;

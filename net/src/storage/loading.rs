@@ -4,7 +4,7 @@ use std::vec;
 
 use gossipstore_core::{
     budget::Budget,
-    replica::{Opened, Opening, OpeningError},
+    replica::{Opened, Opener, OpeningError},
 };
 
 use crate::{
@@ -47,20 +47,20 @@ impl Records {
 
 /// The replica loaded so far, and the records still to be read.
 pub(crate) struct Loading {
-    opening: Opening,
+    opening: Opener,
     records: Records,
 }
 
 impl Loading {
     /// Starts to load: reads until the journal, or the whole storage, has been read.
-    pub(crate) async fn begin(storage: &mut dyn Storage, opening: Opening) -> Result<Self, OpenError> {
+    pub(crate) async fn begin(storage: &mut dyn Storage, opening: Opener) -> Result<Self, OpenError> {
         let records = Records::of(storage);
         let mut loading = Self { opening, records };
         while !loading.opening.is_past_commits() && loading.take(storage).await?.is_some() {}
         Ok(loading)
     }
 
-    pub(crate) fn opening(&self) -> &Opening {
+    pub(crate) fn opening(&self) -> &Opener {
         &self.opening
     }
 
@@ -86,15 +86,15 @@ impl Loading {
         let Some((key, record)) = self.records.next(storage).await? else {
             return Ok(None);
         };
-        let entries = self.opening.take(&key, &record);
+        let entries = self.opening.push(&key, &record);
         entries.map(Some).map_err(|error| unreadable(&error))
     }
 }
 
 /// Builds the replica after all records were loaded. Returns `None` if there were none.
-pub(crate) async fn finish(mut opening: Opening) -> Result<Option<Opened>, OpeningError> {
+pub(crate) async fn finish(mut opening: Opener) -> Result<Option<Opened>, OpeningError> {
     let mut yield_now = YieldNow::default();
-    while !opening.work(&mut Budget::of(LOADED_PER_TURN))? {
+    while !opening.step(&mut Budget::of(LOADED_PER_TURN))? {
         yield_now.take().await;
     }
     opening.finish()

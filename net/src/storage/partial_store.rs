@@ -33,11 +33,11 @@ impl PartialStore {
     /// # Errors
     /// Fails if the stored data cannot be read. Loading the store then fails too.
     pub async fn get(&self, key: &str) -> Result<Option<Value>, OpenError> {
-        let page = self.last(&PointReader::place(key)).await?;
+        let page = self.last(&PointReader::page_key(key)).await?;
         let page = page.as_ref().map(|(place, record)| (&place[..], &record[..]));
         match self.points.read(key, page).map_err(|error| unreadable(&error))? {
             PointRead::Value(value) => Ok(value),
-            PointRead::Away(absent) => {
+            PointRead::Evicted(absent) => {
                 let found = self.last(&absent.record_key()).await?;
                 let value = found.and_then(|(place, record)| absent.read((&place, &record)).ok()?);
                 value.map(Some).ok_or_else(|| unreadable(&"a value is missing"))

@@ -57,7 +57,7 @@ fn lanes(absent: Vec<ValueRef>) -> Vec<Vec<ValueRef>> {
     let count = absent.len().div_ceil(READ_CONCURRENCY).max(LANE_VALUES_MIN);
     let (mut lanes, mut lane, mut bytes) = (Vec::new(), Vec::new(), 0);
     for (_, absent) in absent {
-        bytes += absent.print.length as usize;
+        bytes += absent.content_id.length as usize;
         lane.push(absent);
         if lane.len() >= count || bytes >= LANE_BYTES {
             lanes.push(std::mem::take(&mut lane));
@@ -78,7 +78,7 @@ async fn load_in_order(reader: Arc<dyn StorageReader>, absent: Vec<ValueRef>) ->
             // A damaged record counts as missing.
             page = disk::values(&place, &record).unwrap_or_default().into_iter().collect();
         }
-        let value = page.remove(&absent.dot).and_then(|value| absent.checked(value));
+        let value = page.remove(&absent.dot).and_then(|value| absent.verify(value));
         loaded.push((absent, value));
     }
     Ok(loaded)

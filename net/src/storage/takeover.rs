@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use gossipstore_core::{
-    disk::{Reading, Sizes},
+    disk::{DiskReader, Sizes},
     id::StoreId,
 };
 
@@ -49,13 +49,13 @@ pub(crate) async fn take_over(storage: &mut dyn Storage, store: StoreId) -> Resu
     ))
 }
 
-async fn read_commits(storage: &mut dyn Storage, store: StoreId) -> Result<Reading, OpenError> {
-    let mut reading = Reading::new(store, Sizes::default());
+async fn read_commits(storage: &mut dyn Storage, store: StoreId) -> Result<DiskReader, OpenError> {
+    let mut reading = DiskReader::new(store, Sizes::default());
     let mut records = Records::of(storage);
     while !reading.is_past_commits()
         && let Some((key, record)) = records.next(storage).await?
     {
-        reading.take(&key, &record).map_err(|error| unreadable(&error))?;
+        reading.push(&key, &record).map_err(|error| unreadable(&error))?;
     }
     Ok(reading)
 }

@@ -12,7 +12,7 @@ use std::{
 use futures::{FutureExt as _, TryFutureExt as _};
 use futures_timer::Delay;
 use gossipstore_core::{
-    disk::{Fate, Maintenance, StoragePlanner, Transaction},
+    disk::{Maintenance, Outcome, StoragePlanner, Transaction},
     id::Dot,
     replica::{BatchId, ValueRef},
     store::{Batch, Store},
@@ -67,7 +67,7 @@ struct CurrentTransaction {
 enum Step {
     /// It starts at the next poll.
     Planned,
-    Running(Pending<Result<Fate, StorageError>>),
+    Running(Pending<Result<Outcome, StorageError>>),
     /// It is retried at this time. `None` if a retry cannot succeed.
     Failed(Option<Timestamp>),
 }
@@ -137,7 +137,7 @@ impl StorageWriter {
     /// Returns `false` if the batches are so long that encoding them takes another turn.
     pub(crate) fn plan(&mut self, batches: Vec<(BatchId, Batch)>, store: &Store, now: Timestamp) -> bool {
         for (id, batch) in batches {
-            self.planner.take(id, batch);
+            self.planner.push(id, batch);
         }
         if !self.planner.prepare() {
             return false;
@@ -146,7 +146,7 @@ impl StorageWriter {
             None => {
                 let is_idle = self.written_at + IDLE_AFTER <= now;
                 let maintenance = if is_idle { Maintenance::Full } else { Maintenance::None };
-                if let Some((last, transaction)) = self.planner.next(store, maintenance) {
+                if let Some((last, transaction)) = self.planner.next_transaction(store, maintenance) {
                     if last.is_some() {
                         self.written_at = now;
                     }
@@ -157,16 +157,16 @@ impl StorageWriter {
                 // Add later changes: if they delete data, there may be enough space for both. But a
                 // transaction that may have been applied stays as it is.
                 if !current.is_in_doubt
-                    && let Some((last, more)) = self.planner.next(store, Maintenance::OnRetry)
+                    && let Some((last, more)) = self.planner.next_transaction(store, Maintenance::OnRetry)
                 {
                     current.last = last.or(current.last);
-                    Arc::make_mut(&mut current.transaction).join(more);
+                    Arc::make_mut(&mut current.transaction).merge(more);
                 }
                 current.step = Step::Planned;
             }
             Some(_) => {}
         }
-        let wanted = self.planner.wants();
+        let wanted = self.planner.take_loads();
         if !wanted.is_empty() {
             self.reading = Some(Box::pin(read(self.storage.reader().into(), wanted)));
         }
@@ -223,18 +223,18 @@ impl StorageWriter {
                 Step::Failed(_) => return Poll::Pending,
             };
             let error = match result {
-                Ok(Fate::Done) => {
+                Ok(Outcome::Committed) => {
                     let last = current.last;
                     self.current = None;
-                    let values = self.planner.done();
+                    let values = self.planner.on_committed();
                     return Poll::Ready(StorageEvent::Written { last, values });
                 }
-                Ok(Fate::Undone) => {
+                Ok(Outcome::NotCommitted) => {
                     current.is_in_doubt = false;
                     current.step = Step::Planned;
                     continue;
                 }
-                Ok(Fate::Superseded) => StorageError::Superseded,
+                Ok(Outcome::Fenced) => StorageError::Superseded,
                 // Usually it is enough to connect again.
                 Err(StorageError::Disconnected { .. }) if current.failures == 0 => {
                     current.failures = 1;
@@ -261,15 +261,15 @@ impl CurrentTransaction {
     }
 
     /// Writes the transaction. If it may have been applied already, this only reads whether it was.
-    fn start(&self, storage: &mut dyn Storage) -> Pending<Result<Fate, StorageError>> {
+    fn start(&self, storage: &mut dyn Storage) -> Pending<Result<Outcome, StorageError>> {
         let transaction = Arc::clone(&self.transaction);
         if !self.is_in_doubt {
-            return Box::pin(storage.write(transaction).map_ok(|()| Fate::Done));
+            return Box::pin(storage.write(transaction).map_ok(|()| Outcome::Committed));
         }
         let reader = storage.reader();
         Box::pin(async move {
-            let last = reader.last(&Transaction::last_commit()).await?;
-            Ok(transaction.fate(last.as_ref().map(|(key, record)| (&key[..], &record[..]))))
+            let last = reader.last(&Transaction::last_commit_key()).await?;
+            Ok(transaction.outcome(last.as_ref().map(|(key, record)| (&key[..], &record[..]))))
         })
     }
 

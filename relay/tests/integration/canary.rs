@@ -247,11 +247,11 @@ async fn a_relay_and_the_network_learn_nothing_about_a_store() {
     ben.close().await;
     let seen = observed.end(memory);
 
-    let topics = secret.topics();
+    let topics = secret.namespace_key();
     // The relay has to know the namespaces. Finding them shows that the search covers the right
     // data. Two days are checked, because midnight may have passed.
     let now = unix_seconds();
-    let names = [now, now - 24 * 60 * 60].map(|time| topics.at(time));
+    let names = [now, now - 24 * 60 * 60].map(|time| topics.namespace_at(time));
     let known = |bytes| names.iter().any(|name| holds(bytes, name.as_bytes()));
     assert!(known(&seen.log), "the log does not contain the registrations");
     assert!(known(&seen.memory), "the memory was not read");

@@ -2,7 +2,7 @@
 
 use gossipstore_core::{
     id::{PresenceHost, PresenceId},
-    presence::News,
+    presence::PresenceDiff,
     replica::Value,
 };
 use js_sys::{Array, Uint8Array};
@@ -32,8 +32,8 @@ impl WasmStore {
     /// Returns the ids of all present tabs, and the presences that have changed since an earlier
     /// call: `since` is the `changes` that it returned, or 0.
     pub fn presences(&self, since: f64) -> Result<JsValue, Failure> {
-        let News {
-            changes,
+        let PresenceDiff {
+            version: changes,
             present,
             changed,
         } = self.handle()?.presences(since as u64);
@@ -42,7 +42,7 @@ impl WasmStore {
             let pair = [JsValue::from(id.to_string()), Uint8Array::from(&value[..]).into()];
             JsValue::from(pair.into_iter().collect::<Array>())
         });
-        let home = self.read(|replica| replica.presences().home())?;
+        let home = self.read(|replica| replica.presences().host())?;
         Ok(convert::object([
             ("home", home.0.to_string().into()),
             ("changes", (changes as f64).into()),

@@ -53,7 +53,7 @@ impl WasmStore {
             let siblings = replica.siblings(&key);
             let read = siblings.values.iter();
             let read = read
-                .map(|sibling| values.of(sibling.dot, &key, &sibling.body))
+                .map(|sibling| values.of(sibling.dot, &key, &sibling.value))
                 .collect();
             (siblings, read)
         });

@@ -91,7 +91,7 @@ impl WasmStore {
         match caller.zip(n) {
             Some((caller, n)) => {
                 let (caller, n) = (ClientId(caller as u64), n as u64);
-                settle(handle.call(RequestId { caller, n }, command))
+                settle(handle.call(RequestId { client: caller, n }, command))
             }
             None => settle(handle.command(command)),
         }

@@ -10,7 +10,7 @@ import type { TabId } from './names.js';
 
 /**
  * The highest number of unanswered writes with a request id. The engine's idempotency log remembers
- * so many of a tab's requests (`CALLS_WAITING_MAX` in core; this must not be higher). Later calls
+ * so many of a tab's requests (`REQUEST_WINDOW` in core; this must not be higher). Later calls
  * wait here, reads too, so that they see the earlier writes.
  */
 const NAMED_WAITING_MAX = 64;

@@ -10,7 +10,7 @@ use core::time::Duration;
 use super::{
     Config, Event, Output, Replica,
     link::{HAVE_BLOCKS_MAX, Link},
-    missing_values::ASKED_MAX,
+    missing_values::REQUESTED_VALUES_MAX,
     random::Random,
 };
 use crate::{
@@ -27,21 +27,21 @@ pub(super) const SESSIONS_MAX: usize = 2;
 
 /// How long the stage of an interrupted session is kept. A laptop that was closed for a moment can
 /// resume from it. Keeping it longer would only take memory.
-const STAGE_KEPT: Duration = Duration::from_secs(600);
+const STAGE_TIME_TO_LIVE: Duration = Duration::from_secs(600);
 
 impl Replica {
-    pub(super) fn peer_up(&mut self, peer: Peer, value_bytes_max: usize, now: Timestamp) {
+    pub(super) fn on_peer_up(&mut self, peer: Peer, value_bytes_max: usize, now: Timestamp) {
         self.links.insert(peer, Link::new(value_bytes_max, now));
-        self.hope();
-        self.note_frontier(now);
+        self.reset_fetch_backoff();
+        self.schedule_join(now);
         self.open_sessions(now);
-        self.introduce(peer, now);
+        self.sync_presences(peer, now);
     }
 
-    pub(super) fn peer_down(&mut self, peer: Peer, has_left: bool, now: Timestamp) {
-        self.give_up_reissue(peer);
+    pub(super) fn on_peer_down(&mut self, peer: Peer, has_left: bool, now: Timestamp) {
+        self.cancel_reissue(peer);
         if let Some(link) = self.links.remove(&peer) {
-            self.depart(link.home, has_left, now);
+            self.on_host_lost(link.host, has_left, now);
             self.keep_stage(link.incoming, now);
             self.fetch(now);
             self.open_sessions(now);
@@ -49,15 +49,17 @@ impl Replica {
     }
 
     /// Keeps the stage of an interrupted session, so that later sessions resume from it.
-    pub(super) fn keep_stage(&mut self, cut: Option<Incoming>, now: Timestamp) {
+    pub(super) fn keep_stage(&mut self, interrupted: Option<Incoming>, now: Timestamp) {
         // The next HELLO has to name all staged blocks, and peers refuse more than
         // `HAVE_BLOCKS_MAX`. With a larger stage, no session could succeed.
-        let can_be_named = |kept: &Staged| kept.blocks() + 2 * ASKED_MAX <= HAVE_BLOCKS_MAX;
-        let Some(kept) = cut.map(Incoming::keep) else { return };
+        let fits_hello = |kept: &Staged| kept.blocks() + 2 * REQUESTED_VALUES_MAX <= HAVE_BLOCKS_MAX;
+        let Some(kept) = interrupted.map(Incoming::into_staged) else {
+            return;
+        };
         // A session resumes from the kept stage and adds to it. If two sessions did so, keep the
         // larger stage.
-        let counts = |(staged, _): &(Staged, Timestamp)| staged.bytes() <= kept.bytes();
-        if !kept.is_empty() && can_be_named(&kept) && self.staged.as_ref().is_none_or(counts) {
+        let is_smaller = |(staged, _): &(Staged, Timestamp)| staged.bytes() <= kept.bytes();
+        if !kept.is_empty() && fits_hello(&kept) && self.staged.as_ref().is_none_or(is_smaller) {
             self.discard_stage();
             self.staged = Some((kept, now));
         } else {
@@ -67,16 +69,16 @@ impl Replica {
 
     /// Returns when the kept stage is discarded.
     pub(super) fn stage_expires_at(&self) -> Option<Timestamp> {
-        self.staged.as_ref().map(|(_, kept_at)| *kept_at + STAGE_KEPT)
+        self.staged.as_ref().map(|(_, kept_at)| *kept_at + STAGE_TIME_TO_LIVE)
     }
 
     /// Requests a session with this peer if it is connected, else with a random one.
-    pub(super) fn want_session(&mut self, peer: Option<Peer>, now: Timestamp) {
+    pub(super) fn request_session(&mut self, peer: Option<Peer>, now: Timestamp) {
         let known = peer.filter(|peer| self.links.contains_key(peer));
         if let Some(peer) = known.or_else(|| self.random_peer())
             && let Some(link) = self.links.get_mut(&peer)
         {
-            link.wanted = true;
+            link.wants_session = true;
             self.open_sessions(now);
         }
     }
@@ -95,15 +97,15 @@ impl Replica {
             return;
         }
         let open = self.links.values().filter(|link| link.incoming.is_some()).count();
-        let wanted = self
+        let candidates = self
             .links
             .iter_mut()
-            .filter(|(_, link)| link.wanted && link.incoming.is_none());
-        let mut wanted: Vec<_> = wanted.collect();
-        ordered::sort_by(&mut wanted, |(peer, link), (other, later)| {
-            (link.heard_at, *peer) < (later.heard_at, *other)
+            .filter(|(_, link)| link.wants_session && link.incoming.is_none());
+        let mut candidates: Vec<_> = candidates.collect();
+        ordered::sort_by(&mut candidates, |(peer, link), (other, other_link)| {
+            (link.active_at, *peer) < (other_link.active_at, *other)
         });
-        let opened: Vec<Peer> = wanted
+        let opened: Vec<Peer> = candidates
             .into_iter()
             .take(SESSIONS_MAX.saturating_sub(open))
             .map(|(peer, _)| *peer)
@@ -113,127 +115,127 @@ impl Replica {
         }
     }
 
-    pub(super) fn received(&mut self, peer: Peer, frame: &[u8], now: Timestamp) {
+    pub(super) fn on_frame(&mut self, peer: Peer, frame: &[u8], now: Timestamp) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let outcome = match Frame::parse(frame) {
-            Ok(Frame::Hello(hello)) => self.hello(peer, &hello, now),
+            Ok(Frame::Hello(hello)) => self.on_hello(peer, &hello, now),
             Ok(Frame::Have {
                 tag,
                 more,
                 lost,
                 leaves,
-            }) => match link.have(tag, (more, lost), leaves) {
-                Ok(Some(request)) => self.requested(peer, request, now),
+            }) => match link.on_have(tag, (more, lost), leaves) {
+                Ok(Some(request)) => self.on_request(peer, request, now),
                 Ok(None) => Ok(()),
                 Err(error) => Err(error),
             },
-            Ok(Frame::Digest(digest, contents)) => {
+            Ok(Frame::Digest(digest, content_digest)) => {
                 link.digest = Some((digest, now));
-                link.contents = Some(contents & !LACKS_VALUES);
-                self.note_lacking(peer, contents & LACKS_VALUES != 0, now);
-                self.report_sync(now);
+                link.content_digest = Some(content_digest & !LACKS_VALUES);
+                self.set_lacks_values(peer, content_digest & LACKS_VALUES != 0, now);
+                self.update_sync_state(now);
                 Ok(())
             }
             Ok(Frame::Ack(tag)) => {
                 // The peer now holds the state that our END described.
-                if let Some((_, digest, contents)) = link.last_end.filter(|(ended, ..)| *ended == tag) {
+                if let Some((_, digest, content_digest)) = link.last_end.filter(|(ended, ..)| *ended == tag) {
                     link.digest = Some((digest, now));
-                    link.contents = Some(contents);
-                    self.note_lacking(peer, false, now);
-                    self.report_sync(now);
+                    link.content_digest = Some(content_digest);
+                    self.set_lacks_values(peer, false, now);
+                    self.update_sync_state(now);
                 }
                 Ok(())
             }
-            Ok(Frame::Present { home, presences }) => self.introduced(peer, home, presences, now),
-            Ok(Frame::Nothing(tag)) => self.nothing_told(peer, tag, false, now),
-            Ok(Frame::Equal(tag)) => self.nothing_told(peer, tag, true, now),
-            Ok(Frame::Vector { tag, more, nodes }) => self.vector_told(peer, tag, nodes, more, now),
-            Ok(Frame::Want { tag, which, offset }) => {
+            Ok(Frame::Present { host, presences }) => self.on_present_frame(peer, host, presences, now),
+            Ok(Frame::Nothing(tag)) => self.on_nothing(peer, tag, false, now),
+            Ok(Frame::Equal(tag)) => self.on_nothing(peer, tag, true, now),
+            Ok(Frame::Vector { tag, more, nodes }) => self.on_vector(peer, tag, nodes, more, now),
+            Ok(Frame::Want { tag, index, offset }) => {
                 let outgoing = link.outgoing.as_mut().filter(|outgoing| outgoing.tag() == tag);
-                let outcome = outgoing.map_or(Ok(()), |outgoing| outgoing.want(which, offset));
-                self.go_on(peer, outcome)
+                let outcome = outgoing.map_or(Ok(()), |outgoing| outgoing.on_want(index, offset));
+                self.continue_answer(peer, outcome)
             }
             Ok(Frame::Enough(tag)) => {
                 if let Some(outgoing) = link.outgoing.as_mut().filter(|outgoing| outgoing.tag() == tag) {
-                    outgoing.enough();
+                    outgoing.on_enough();
                 }
                 Ok(())
             }
             Ok(Frame::Expand { tag, more, choices }) => {
                 let outgoing = link.outgoing.as_mut().filter(|outgoing| outgoing.tag() == tag);
-                let outcome = outgoing.map_or(Ok(()), |outgoing| outgoing.expand(choices, more));
-                self.go_on(peer, outcome)
+                let outcome = outgoing.map_or(Ok(()), |outgoing| outgoing.on_expand(choices, more));
+                self.continue_answer(peer, outcome)
             }
-            Ok(frame) => self.answered(peer, frame, now),
+            Ok(frame) => self.on_answer_frame(peer, frame, now),
             Err(error) => Err(error.into()),
         };
         match outcome {
             Ok(()) => {}
-            Err(SessionError::UnknownKey(_)) if self.links.get(&peer).is_some_and(|link| !link.spelled) => {
+            Err(SessionError::UnknownKey(_)) if self.links.get(&peer).is_some_and(|link| !link.has_full_keys) => {
                 self.retry_with_full_keys(peer, now);
             }
-            Err(error) => self.fail(peer, error, now),
+            Err(error) => self.fail_session(peer, error, now),
         }
     }
 
     /// Continues the answer to a peer after one of its frames was processed.
-    fn go_on(&mut self, peer: Peer, outcome: Result<(), SessionError>) -> Result<(), SessionError> {
+    fn continue_answer(&mut self, peer: Peer, outcome: Result<(), SessionError>) -> Result<(), SessionError> {
         match outcome {
-            Ok(()) => self.fill(peer),
+            Ok(()) => self.send_answer(peer),
             // The peer has violated the protocol and cannot use the rest of the answer.
             Err(_) => drop(self.links.get_mut(&peer).and_then(|link| link.outgoing.take())),
         }
         outcome
     }
 
-    fn fail(&mut self, peer: Peer, error: SessionError, now: Timestamp) {
-        let silent = error == SessionError::Silent;
-        let mut cut = None;
+    fn fail_session(&mut self, peer: Peer, error: SessionError, now: Timestamp) {
+        let is_timeout = error == SessionError::Timeout;
+        let mut interrupted = None;
         if let Some(link) = self.links.get_mut(&peer) {
-            cut = link.incoming.take();
+            interrupted = link.incoming.take();
             // A timeout has delayed the next attempt already, so it does not add to the backoff.
-            link.failures += u32::from(!silent);
-            link.heard_at = now;
+            link.failures += u32::from(!is_timeout);
+            link.active_at = now;
         }
-        if silent {
-            self.keep_stage(cut, now);
+        if is_timeout {
+            self.keep_stage(interrupted, now);
         } else {
-            self.discard_session(cut);
+            self.discard_session(interrupted);
             // The error may come from the stage that the session resumed from.
             self.discard_stage();
         }
         self.outputs
             .push_back(Output::Emit(Event::SessionFailed { peer, error }));
-        self.note_failed(peer);
+        self.on_fetch_failed(peer);
         self.fetch(now);
         self.open_sessions(now);
     }
 
     /// Returns when the session with this peer times out.
-    pub(super) fn silent_at(&self, link: &Link) -> Option<Timestamp> {
+    pub(super) fn session_deadline(&self, link: &Link) -> Option<Timestamp> {
         link.incoming
             .as_ref()
             // The driver ends a replay itself. It may wait long for the next part of a download.
             .filter(|_| !link.is_replay)
-            .map(|_| link.heard_at + self.config.session_timeout)
+            .map(|_| link.active_at + self.config.session_timeout)
     }
 
-    pub(super) fn tick(&mut self, now: Timestamp) {
+    pub(super) fn on_tick(&mut self, now: Timestamp) {
         let due = |at: Option<Timestamp>| at.is_some_and(|at| at <= now);
-        let mut silent = Vec::new();
+        let mut timed_out = Vec::new();
         let mut differing = Vec::new();
         for (peer, link) in &self.links {
-            if due(self.silent_at(link)) {
-                silent.push(*peer);
+            if due(self.session_deadline(link)) {
+                timed_out.push(*peer);
             } else if due(self.repair_at(link)) {
                 differing.push(*peer);
             }
         }
-        for peer in silent {
-            self.fail(peer, SessionError::Silent, now);
+        for peer in timed_out {
+            self.fail_session(peer, SessionError::Timeout, now);
         }
         for peer in differing {
-            self.want_session(Some(peer), now);
+            self.request_session(Some(peer), now);
         }
         if due(self.stage_expires_at()) {
             self.discard_stage();
@@ -245,39 +247,39 @@ impl Replica {
         }
         if due(self.digest_due_at) {
             self.digest_due_at = None;
-            self.report_sync(now);
+            self.update_sync_state(now);
             for peer in self.links.keys().copied().collect::<Vec<_>>() {
                 self.send_digest(peer);
             }
         }
-        if due(self.lost.again_at) {
-            self.ask_again(now);
+        if due(self.missing_values.retry_at) {
+            self.retry_lost(now);
         }
-        if due(self.deferred.again_at) {
+        if due(self.fetcher.retry_at) {
             self.fetch(now);
         }
-        self.attend_presence(now);
+        self.flush_presences(now);
         if self.anti_entropy_at <= now {
-            self.anti_entropy_at = anti_entropy_after(&self.config, &mut self.random, now);
+            self.anti_entropy_at = next_anti_entropy(&self.config, &mut self.random, now);
             if let Some(peer) = self.random_peer() {
                 if let Some(link) = self.links.get_mut(&peer) {
-                    link.audit = true;
+                    link.wants_audit = true;
                 }
-                self.want_session(Some(peer), now);
+                self.request_session(Some(peer), now);
             }
         }
     }
 }
 
 /// Wraps frames into outputs for a peer, in order.
-pub(super) fn sends(peer: Peer, frames: Vec<Vec<u8>>) -> impl Iterator<Item = Output> {
+pub(super) fn send_outputs(peer: Peer, frames: Vec<Vec<u8>>) -> impl Iterator<Item = Output> {
     frames.into_iter().map(move |frame| Output::Send { peer, frame })
 }
 
 /// Returns when to open the next session for anti-entropy.
-pub(super) fn anti_entropy_after(config: &Config, random: &mut Random, now: Timestamp) -> Timestamp {
+pub(super) fn next_anti_entropy(config: &Config, random: &mut Random, now: Timestamp) -> Timestamp {
     // Draws between half and one and a half periods, so that replicas that started together do not
     // stay in step.
-    let period = u64::try_from(config.anti_entropy_every.as_millis()).unwrap_or(u64::MAX);
+    let period = u64::try_from(config.anti_entropy_interval.as_millis()).unwrap_or(u64::MAX);
     Timestamp(now.0.saturating_add(period / 2 + random.below(period.max(1))))
 }

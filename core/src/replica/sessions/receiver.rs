@@ -4,7 +4,7 @@ use alloc::{sync::Arc, vec::Vec};
 
 use super::{
     super::{Event, Output, Replica, merge::Merge},
-    sends,
+    send_outputs,
 };
 use crate::{
     causality::VersionVector,
@@ -18,15 +18,19 @@ use crate::{
 
 impl Replica {
     pub(super) fn open_session(&mut self, peer: Peer, now: Timestamp) {
-        let (digest, vector, mut lacking) = (self.digest(), self.snapshot(), self.lost_values());
-        let deferred = self.deferred_values(now);
-        let asked = deferred.len();
-        lacking.extend(deferred);
-        let (contents, told, share) = (self.content_digest(), self.contents_told(), self.share());
-        let doubt = self
+        let (digest, vector, mut missing) = (self.digest(), self.snapshot(), self.lost_values());
+        let deferred = self.next_deferred_values(now);
+        let requested = deferred.len();
+        missing.extend(deferred);
+        let (content_digest, announced_digest, sample_rate) = (
+            self.content_digest(),
+            self.announced_content_digest(),
+            self.sample_rate(),
+        );
+        let audit = self
             .links
             .get(&peer)
-            .and_then(|link| Some((self.needs_audit(link), self.compared(link)?)));
+            .and_then(|link| Some((self.needs_audit(link), self.audit_state(link)?)));
         let Some(link) = self.links.get_mut(&peer) else { return };
         let tag = self.next_tag;
         self.next_tag = Tag(tag.0.wrapping_add(1));
@@ -37,7 +41,7 @@ impl Replica {
             .unwrap_or_default();
         // Choose the base from which HELLO describes our vector: the peer's HELLO that this one
         // replies to, the last vector that both sides held, or the empty vector.
-        let (base, base_vector) = match (link.their_hello.take(), self.bases.agreed(peer)) {
+        let (base, base_vector) = match (link.their_hello.take(), self.known_vectors.agreed(peer)) {
             (Some((tag, theirs)), _) => (Base::Hello(tag), theirs),
             (None, Some((agreed, theirs))) => (Base::Digest(agreed), Arc::clone(theirs)),
             (None, None) => (Base::Empty, Arc::default()),
@@ -52,91 +56,85 @@ impl Replica {
         } else {
             (base, base_vector)
         };
-        let asks_back = |outgoing: &Outgoing| outgoing.has_lost_values() || outgoing.is_audit();
-        let asks_back = link.outgoing.as_ref().is_some_and(asks_back);
+        let needs_answer = |outgoing: &Outgoing| outgoing.has_lost_values() || outgoing.is_audit();
+        let needs_answer = link.outgoing.as_ref().is_some_and(needs_answer);
         // With `nothing`, this HELLO also ends the peer's session: it tells that the peer lacks no
         // event. This is not enough for a peer that requested values or an audit.
-        let wishes = HelloFlags {
-            spell: link.spell,
-            have: !staged.is_empty() || !lacking.is_empty(),
-            nothing: matches!(base, Base::Hello(_)) && !asks_back && base_vector.dominates(&vector),
-            audit: link.audit || doubt.is_some_and(|(in_doubt, _)| in_doubt),
+        let flags = HelloFlags {
+            full_keys: link.wants_full_keys,
+            have: !staged.is_empty() || !missing.is_empty(),
+            nothing: matches!(base, Base::Hello(_)) && !needs_answer && base_vector.dominates(&vector),
+            audit: link.wants_audit || audit.is_some_and(|(is_needed, _)| is_needed),
         };
-        link.inconclusive_audits += u32::from(doubt.is_some_and(|(in_doubt, _)| in_doubt));
+        link.inconclusive_audits += u32::from(audit.is_some_and(|(is_needed, _)| is_needed));
         // Entries are only compared if both vectors are equal.
-        let compares = wishes.audit && link.same_vector == Some(true);
-        link.comparing = doubt.map(|(_, compared)| compared).filter(|_| compares);
+        let compares = flags.audit && link.same_vector == Some(true);
+        link.current_audit = audit.map(|(_, compared)| compared).filter(|_| compares);
         // A vector that is named by its digest only needs no counts.
         let named = (!Arc::ptr_eq(&vector, &base_vector)).then_some(&base_vector);
         let authors = named.map(|base| AuthorTable::new(base)).unwrap_or_default();
         let counts = named.into_iter().flat_map(|base| vector.differing(base));
-        let mut frames = Hello::frames(self.config.store, tag, wishes, (base, told), authors, counts);
-        if wishes.have {
-            frames.extend(staged.frames(tag, &lacking));
+        let mut frames = Hello::frames(self.config.store, tag, flags, (base, announced_digest), authors, counts);
+        if flags.have {
+            frames.extend(staged.have_frames(tag, &missing));
         }
-        self.outputs.extend(sends(peer, frames));
-        if wishes.nothing {
+        self.outputs.extend(send_outputs(peer, frames));
+        if flags.nothing {
             // This HELLO has also answered the peer's.
             link.outgoing = None;
         }
-        let announced = (Arc::clone(&vector), contents);
-        let incoming = Incoming::new(tag, announced, (staged, lacking), link.value_bytes_max, share);
+        let announced = (Arc::clone(&vector), content_digest);
+        let incoming = Incoming::new(tag, announced, (staged, missing), link.value_bytes_max, sample_rate);
         link.incoming = Some(incoming);
-        (link.asked, link.fetched) = (asked, 0);
+        (link.values_requested, link.values_fetched) = (requested, 0);
         link.our_hello = Some((tag, vector));
-        link.wanted = false;
-        link.audits = core::mem::take(&mut link.audit);
-        link.spelled = core::mem::take(&mut link.spell);
-        link.heard_at = now;
-        link.last_digest_sent = Some((digest, told));
+        link.wants_session = false;
+        link.is_auditing = core::mem::take(&mut link.wants_audit);
+        link.has_full_keys = core::mem::take(&mut link.wants_full_keys);
+        link.active_at = now;
+        link.last_digest_sent = Some((digest, announced_digest));
     }
 
     /// Expects the frames of a recorded session from a guest. The session answers a HELLO that
     /// announced `since`.
-    pub(in crate::replica) fn replay(&mut self, peer: Peer, since: Arc<VersionVector>, now: Timestamp) {
+    pub(in crate::replica) fn on_replay(&mut self, peer: Peer, since: Arc<VersionVector>, now: Timestamp) {
         if !self.store.vector().dominates(&since) {
             return;
         }
         if let Some(link) = self.links.get_mut(&peer) {
-            let nothing = (Staged::default(), OrderedSet::new());
+            let empty = (Staged::default(), OrderedSet::new());
             let (announced, rate) = ((since, 0), SampleRate::default());
             link.incoming = Some(Incoming::new(
                 Tag::RECORDED,
                 announced,
-                nothing,
+                empty,
                 link.value_bytes_max,
                 rate,
             ));
             link.is_replay = true;
-            link.heard_at = now;
+            link.active_at = now;
         }
     }
 
     /// Ends our session after NOTHING (the peer has no events that we lack) or EQUAL (the peer has
     /// exactly the vector that we announced).
-    pub(super) fn nothing_told(
-        &mut self,
-        peer: Peer,
-        tag: Tag,
-        equal: bool,
-        now: Timestamp,
-    ) -> Result<(), SessionError> {
+    pub(super) fn on_nothing(&mut self, peer: Peer, tag: Tag, equal: bool, now: Timestamp) -> Result<(), SessionError> {
         let Some(link) = self.links.get_mut(&peer) else {
             return Ok(());
         };
         if let Some(incoming) = link.incoming.take_if(|incoming| incoming.tag() == tag) {
             link.failures = 0;
             if equal {
-                link.digest = Some((incoming.asked().digest(), now));
-                link.contents = Some(incoming.contents());
+                link.digest = Some((incoming.announced().digest(), now));
+                link.content_digest = Some(incoming.content_digest());
             }
-            self.merged(peer, None, now, now);
+            self.finish_session(peer, None, now, now);
         }
         Ok(())
     }
 
     /// Processes a VECTOR frame, a part of the vector that the peer's HELLO has left open.
-    pub(super) fn vector_told(
+    pub(super) fn on_vector(
         &mut self,
         peer: Peer,
         tag: Tag,
@@ -152,7 +150,7 @@ impl Replica {
         };
         let mut replies = Vec::new();
         let vector = descent.receive(nodes, more, &mut replies)?;
-        self.outputs.extend(sends(peer, replies));
+        self.outputs.extend(send_outputs(peer, replies));
         match vector {
             Some(vector) => self.answer(peer, &request, Arc::new(vector), now),
             None => {
@@ -163,7 +161,7 @@ impl Replica {
     }
 
     /// Processes a frame of the answer to our HELLO.
-    pub(super) fn answered(&mut self, peer: Peer, frame: Frame<'_>, now: Timestamp) -> Result<(), SessionError> {
+    pub(super) fn on_answer_frame(&mut self, peer: Peer, frame: Frame<'_>, now: Timestamp) -> Result<(), SessionError> {
         let Some(link) = self.links.get_mut(&peer) else {
             return Ok(());
         };
@@ -180,23 +178,23 @@ impl Replica {
         {
             return Err(SessionError::WrongStore);
         }
-        link.heard_at = now;
+        link.active_at = now;
         let mut replies = Vec::new();
         let received = incoming.receive(frame, &self.store, &mut replies);
         let (tag, progress, fetched) = (incoming.tag(), incoming.progress(), incoming.take_fetched());
         if !fetched.is_empty() {
-            self.take_values(peer, fetched, now);
+            self.store_fetched(peer, fetched, now);
         }
         let delta = received?;
-        self.outputs.extend(sends(peer, replies));
+        self.outputs.extend(send_outputs(peer, replies));
         let Some(link) = self.links.get_mut(&peer) else {
             return Ok(());
         };
         if let Some(mut delta) = delta {
             link.incoming = None;
-            let fetched = (link.asked, link.fetched);
-            self.note_fetched(peer, fetched);
-            self.doubt_sent(&delta.vector);
+            let fetched = (link.values_requested, link.values_fetched);
+            self.on_fetch_done(peer, fetched);
+            self.unmark_unconfirmed(&delta.vector);
             if self.claims_unsent(&delta.vector) {
                 // Merging now would remove our unsent events. They are written again first, and a
                 // later session brings the peer's events again.
@@ -208,9 +206,9 @@ impl Replica {
             }
             // Check the bounds before anything is merged: tips of the frontier, then the rate limit
             // of new authors.
-            self.note_brought(progress.expected);
-            let here = self.store.vector();
-            let new = delta.vector.beyond(here).filter(|(author, _)| here.get(author) == 0);
+            self.add_expected_events(progress.expected);
+            let ours = self.store.vector();
+            let new = delta.vector.beyond(ours).filter(|(author, _)| ours.get(author) == 0);
             let new = new.count();
             self.admit_frontier(&delta)?;
             self.admit_authors(Some(peer), new, now)?;
@@ -222,14 +220,18 @@ impl Replica {
             if let Some(link) = self.links.get_mut(&peer) {
                 link.failures = 0;
                 link.digest = Some((digest, now));
-                link.contents = Some(delta.contents & !LACKS_VALUES);
+                link.content_digest = Some(delta.content_digest & !LACKS_VALUES);
             }
-            self.abandon_author_id(&delta.vector);
-            delta.frontier.tips().iter().for_each(|tip| self.recent.note(*tip));
+            self.check_vector_collision(&delta.vector);
+            delta
+                .frontier
+                .tips()
+                .iter()
+                .for_each(|tip| self.recent_hashes.insert(*tip));
             // A peer that has applied nothing new cannot have removed anything new, unless there is
             // an equivocation. Its deletions need no comparison then.
             if !knows_forks && self.store.vector().dominates(&delta.vector) {
-                delta.judged = None;
+                delta.deletions = None;
             }
             self.merge = Some(Merge::of_session(peer, tag, delta, now));
         } else {
@@ -250,13 +252,13 @@ impl Replica {
     /// should know it from the event that is overwritten. The receiver may have removed that event
     /// in the meantime, or two events may have overwritten it.
     pub(super) fn retry_with_full_keys(&mut self, peer: Peer, now: Timestamp) {
-        let mut given_up = None;
+        let mut aborted = None;
         if let Some(link) = self.links.get_mut(&peer) {
-            given_up = link.incoming.take();
-            link.spell = true;
-            link.wanted = true;
+            aborted = link.incoming.take();
+            link.wants_full_keys = true;
+            link.wants_session = true;
         }
-        self.discard_session(given_up);
+        self.discard_session(aborted);
         self.open_sessions(now);
     }
 }

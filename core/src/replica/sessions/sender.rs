@@ -3,8 +3,8 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    super::{DESCRIBED_AS_EVENT, Origin, Output, Replica, forked::PRINTED_EVERY, link::Request},
-    sends,
+    super::{ENCODED_PER_UNIT, Origin, Output, Replica, forked::FINGERPRINT_INTERVAL, link::SessionRequest},
+    send_outputs,
 };
 use crate::{
     budget::Budget,
@@ -19,7 +19,7 @@ use crate::{
 impl Replica {
     /// Processes a HELLO frame: the peer announces its version vector and requests the events
     /// beyond it.
-    pub(super) fn hello(&mut self, peer: Peer, hello: &Hello<'_>, now: Timestamp) -> Result<(), SessionError> {
+    pub(super) fn on_hello(&mut self, peer: Peer, hello: &Hello<'_>, now: Timestamp) -> Result<(), SessionError> {
         if hello.store.is_some_and(|store| store != self.config.store) {
             return Err(SessionError::WrongStore);
         }
@@ -29,12 +29,12 @@ impl Replica {
             return Ok(());
         };
         let empty = Arc::default();
-        // The vector that the counts of HELLO refer to. If it is unknown here, `requested` starts a
-        // descent to find out the peer's vector.
+        // The vector that the counts of HELLO refer to. If it is unknown here, `on_request` starts
+        // a descent to find out the peer's vector.
         let base = match hello.base {
             Base::Empty => Some(&empty),
             Base::Digest(digest) if digest == own_digest => Some(&own),
-            Base::Digest(digest) => self.bases.get(&digest),
+            Base::Digest(digest) => self.known_vectors.get(&digest),
             Base::Hello(tag) => link
                 .our_hello
                 .as_ref()
@@ -42,15 +42,20 @@ impl Replica {
                 .map(|(_, vector)| vector),
         };
         let base = base.cloned();
-        match link.hello(hello, base.as_ref())? {
-            Some(request) => self.requested(peer, request, now),
+        match link.on_hello(hello, base.as_ref())? {
+            Some(request) => self.on_request(peer, request, now),
             None => Ok(()),
         }
     }
 
     /// Starts the answer to a complete request. If HELLO has left the peer's vector open, a descent
     /// finds it out first.
-    pub(super) fn requested(&mut self, peer: Peer, mut request: Request, now: Timestamp) -> Result<(), SessionError> {
+    pub(super) fn on_request(
+        &mut self,
+        peer: Peer,
+        mut request: SessionRequest,
+        now: Timestamp,
+    ) -> Result<(), SessionError> {
         let ours = self.snapshot();
         let Some(link) = self.links.get_mut(&peer) else {
             return Ok(());
@@ -60,7 +65,7 @@ impl Replica {
         if let Some(vector) = request.vector.take() {
             return self.answer(peer, &request, vector, now);
         }
-        let (descent, frame) = VectorDescent::new(request.tag, self.config.store, self.random.number(), ours);
+        let (descent, frame) = VectorDescent::new(request.tag, self.config.store, self.random.next_u64(), ours);
         link.vector_query = Some((descent, request));
         self.outputs.push_back(Output::Send { peer, frame });
         Ok(())
@@ -71,53 +76,63 @@ impl Replica {
     pub(super) fn answer(
         &mut self,
         peer: Peer,
-        request: &Request,
+        request: &SessionRequest,
         vector: Arc<VersionVector>,
         now: Timestamp,
     ) -> Result<(), SessionError> {
         let ours = self.snapshot();
-        let lacking = !ours.dominates(&vector);
+        let is_behind = !ours.dominates(&vector);
         let digest = self.digest_of(&vector);
-        let is_same = self.content_digest() == request.contents;
-        let share = self.share();
+        let is_same = self.content_digest() == request.content_digest;
+        let sample_rate = self.sample_rate();
         let Some(link) = self.links.get_mut(&peer) else {
             return Ok(());
         };
         link.digest = Some((digest, now));
-        link.contents = Some(request.contents);
-        let replied = request.reply_to.filter(|_| request.wishes.nothing);
+        link.content_digest = Some(request.content_digest);
+        let replied = request.reply_to.filter(|_| request.flags.nothing);
         // A HELLO with the flag `nothing` ends our session: the peer has no events that we lack.
-        let over = link.incoming.take_if(|incoming| replied == Some(incoming.tag()));
-        if over.is_some_and(|incoming| !incoming.asked().dominates(&vector)) {
-            return Err(SessionError::OutOfPlace(
+        let ended = link.incoming.take_if(|incoming| replied == Some(incoming.tag()));
+        if ended.is_some_and(|incoming| !incoming.announced().dominates(&vector)) {
+            return Err(SessionError::Protocol(
                 "a HELLO that ends the session announces new events",
             ));
         }
         // The peer has events that are missing here. Request them, unless a session is open
         // already, or has failed and is retried later.
-        link.wanted |= lacking && link.incoming.is_none() && link.failures == 0;
+        link.wants_session |= is_behind && link.incoming.is_none() && link.failures == 0;
         // Different content digests call for an audit. It compares fingerprints only now and then,
         // because both sides have to hash values for them.
-        let audit = request.wishes.audit || !is_same;
-        let prints = audit && link.printed_at.is_none_or(|at| at + PRINTED_EVERY <= now);
-        if prints {
-            link.printed_at = Some(now);
+        let audit = request.flags.audit || !is_same;
+        let sends_fingerprints = audit && link.fingerprinted_at.is_none_or(|at| at + FINGERPRINT_INTERVAL <= now);
+        if sends_fingerprints {
+            link.fingerprinted_at = Some(now);
         }
-        let manner = AnswerOptions {
-            spell: request.wishes.spell,
+        let options = AnswerOptions {
+            full_keys: request.flags.full_keys,
             audit,
-            share: if prints { share } else { SampleRate::default() },
+            sample_rate: if sends_fingerprints {
+                sample_rate
+            } else {
+                SampleRate::default()
+            },
             event_bytes_max: self.config.event_bytes_max,
             leaves_bytes_max: self.config.leaves_bytes_max,
-            salt: self.random.number(),
+            salt: self.random.next_u64(),
             mutated: self.config.mutated,
         };
-        let (asked, there) = (Arc::clone(&vector), (request.have.clone(), request.lost.clone()));
-        link.outgoing = Some(Outgoing::new(request.tag, asked, there, Arc::clone(&ours), manner));
+        let (announced, peer_dots) = (Arc::clone(&vector), (request.have.clone(), request.lost.clone()));
+        link.outgoing = Some(Outgoing::new(
+            request.tag,
+            announced,
+            peer_dots,
+            Arc::clone(&ours),
+            options,
+        ));
         link.their_hello = Some((request.tag, Arc::clone(&vector)));
-        self.note_lacking(peer, request.lacks_values, now);
-        self.doubt_sent(&vector);
-        self.abandon_author_id(&vector);
+        self.set_lacks_values(peer, request.lacks_values, now);
+        self.unmark_unconfirmed(&vector);
+        self.check_vector_collision(&vector);
         if self.claims_unsent(&vector) {
             self.begin_reissue(peer);
         }
@@ -125,15 +140,15 @@ impl Replica {
             let mut edit = self.store.edit();
             vector.iter().for_each(|(author, n)| edit.advance(author, n));
             edit.finish(Origin::Remote);
-            self.vector_changed();
+            self.invalidate_digests();
         }
         if replied.is_some() {
             if let Some(link) = self.links.get_mut(&peer) {
                 link.failures = 0;
             }
-            self.merged(peer, None, now, now);
+            self.finish_session(peer, None, now, now);
         } else {
-            self.report_sync(now);
+            self.update_sync_state(now);
             self.open_sessions(now);
         }
         if let Some(link) = self.links.get_mut(&peer) {
@@ -141,75 +156,75 @@ impl Replica {
             // may have announced another one.
             link.their_hello = None;
         }
-        self.fill_later(peer);
+        self.schedule_answer(peer);
         Ok(())
     }
 
-    pub(in crate::replica) fn drained(&mut self, peer: Peer) {
+    pub(in crate::replica) fn on_drained(&mut self, peer: Peer) {
         if let Some(link) = self.links.get_mut(&peer) {
-            link.drained = true;
-            self.fill(peer);
+            link.is_drained = true;
+            self.send_answer(peer);
         }
     }
 
     /// Sends the next frames of the answer to a peer, if the driver's queue for it is empty.
-    pub(in crate::replica) fn fill(&mut self, peer: Peer) {
+    pub(in crate::replica) fn send_answer(&mut self, peer: Peer) {
         // The end of a link waits in the queue of inputs. Until then nothing may be sent on it: own
         // events would count as sent and would not be protected from false claims any more.
-        if !self.reached.contains(&peer) {
+        if !self.gossip_peers.contains(&peer) {
             return;
         }
         let Some(link) = self.links.get_mut(&peer) else { return };
-        let Some(outgoing) = link.outgoing.as_mut().filter(|_| link.drained) else {
+        let Some(outgoing) = link.outgoing.as_mut().filter(|_| link.is_drained) else {
             return;
         };
         let (mut frames, frames_max) = (Vec::new(), self.config.frames_per_turn.max(1));
         let events = self.config.slice_events.max(1);
-        let mut budget = Budget::of(events.saturating_mul(DESCRIBED_AS_EVENT));
+        let mut budget = Budget::of(events.saturating_mul(ENCODED_PER_UNIT));
         let (tag, mut ended) = (outgoing.tag(), None);
         let mut sent = Vec::new();
         if outgoing.fill(&self.store, &mut frames, frames_max, &mut budget) {
             // Unsent events that the peer claimed to have were not part of the answer, so they stay
             // unsent.
             let own = self.store.own_authors().unsent();
-            let has_left = own.filter(|(author, sent)| outgoing.asked().get(author) <= *sent);
-            sent.extend(has_left.map(|(author, _)| author));
+            let delivered = own.filter(|(author, sent)| outgoing.announced().get(author) <= *sent);
+            sent.extend(delivered.map(|(author, _)| author));
             link.outgoing = None;
             ended = Some(tag);
         }
-        let absent = link.outgoing.as_mut().map(Outgoing::lacks).unwrap_or_default();
-        if !absent.is_empty() {
-            self.outputs.push_back(Output::Load { peer, absent });
+        let evicted = link.outgoing.as_mut().map(Outgoing::take_loads).unwrap_or_default();
+        if !evicted.is_empty() {
+            self.outputs.push_back(Output::Load { peer, evicted });
         }
-        link.drained = frames.is_empty();
-        if budget.is_spent() && link.drained {
+        link.is_drained = frames.is_empty();
+        if budget.is_spent() && link.is_drained {
             // Nothing was sent, so the driver will not report an empty queue. Continue in a later
             // turn.
-            self.fill_later(peer);
+            self.schedule_answer(peer);
         }
-        self.outputs.extend(sends(peer, frames));
+        self.outputs.extend(send_outputs(peer, frames));
         if let Some(tag) = ended {
             if !sent.is_empty() {
-                self.note_sent(sent);
+                self.mark_sent(sent);
             }
-            let (digest, contents) = (self.digest(), self.content_digest());
+            let (digest, content_digest) = (self.digest(), self.content_digest());
             if let Some(link) = self.links.get_mut(&peer) {
-                link.last_end = Some((tag, digest, contents));
+                link.last_end = Some((tag, digest, content_digest));
             }
         }
     }
 
     /// Takes values that were read for the answer to a peer. `None` marks a lost value.
-    pub(in crate::replica) fn supply(&mut self, peer: Peer, values: Vec<(Dot, Option<Value>)>) {
+    pub(in crate::replica) fn supply_answer(&mut self, peer: Peer, values: Vec<(Dot, Option<Value>)>) {
         if let Some(link) = self.links.get_mut(&peer)
             && let Some(outgoing) = &mut link.outgoing
         {
             outgoing.supply(values);
-            self.fill_later(peer);
+            self.schedule_answer(peer);
         }
     }
 
-    pub(super) fn fill_later(&mut self, peer: Peer) {
+    pub(super) fn schedule_answer(&mut self, peer: Peer) {
         if !self.ready_to_send.contains(&peer) {
             self.ready_to_send.push_back(peer);
         }

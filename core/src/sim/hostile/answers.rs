@@ -8,7 +8,7 @@ use super::{
         profile::{Hostility, Lie},
         random::Random,
     },
-    Hostile, Own, accused, author,
+    Hostile, OwnEvent, author, forged_tip,
 };
 use crate::{
     causality::{Entry, Op, Tip},
@@ -18,23 +18,23 @@ use crate::{
 };
 
 impl Hostile {
-    /// Answers a HELLO that announced the vector `asked` with the hostile member's own events.
+    /// Answers a HELLO that announced the vector `announced` with the hostile member's own events.
     pub(super) fn session(
         &self,
         tag: Tag,
-        asked: &VersionVector,
+        announced: &VersionVector,
         random: &mut Random,
         oracle: &Oracle,
     ) -> Vec<Vec<u8>> {
-        let tells = |lie, random: &mut Random| match self.kind {
-            Hostility::Forger => random.percent(20),
+        let uses = |lie, random: &mut Random| match self.kind {
+            Hostility::Forger => random.chance(20),
             kind => kind == Hostility::One(lie),
         };
-        let mut writer = EventWriter::new(AuthorTable::new(asked), STAMP_ORIGIN);
-        let (mut vector, mut events) = (asked.clone(), Vec::new());
-        let held = asked.get(&self.author);
-        for (n, own) in (held + 1..).zip(self.own.iter().skip(held as usize)) {
-            let Own { event, deps, hlc } = own;
+        let mut writer = EventWriter::new(AuthorTable::new(announced), STAMP_ORIGIN);
+        let (mut vector, mut events) = (announced.clone(), Vec::new());
+        let known = announced.get(&self.author);
+        for (n, own) in (known + 1..).zip(self.own.iter().skip(known as usize)) {
+            let OwnEvent { event, deps, hlc } = own;
             let deps = deps.iter().map(|tip| &tip.dot);
             // Stop at the first event with dependencies that the receiver would not cover.
             if !deps.chain(&event.removes).all(|dot| vector.covers(dot)) {
@@ -72,25 +72,25 @@ impl Hostile {
             frontier: oracle
                 .frontier(&vector)
                 .into_iter()
-                .map(|dot| accused(dot, random))
+                .map(|dot| forged_tip(dot, random))
                 .collect(),
             ..End::default()
         };
         // An honest END covers exactly the events that were described.
-        if vector.get(&self.author) > held {
+        if vector.get(&self.author) > known {
             end.vector.push((self.author, vector.get(&self.author)));
         }
-        if tells(Lie::FalseEnd, random)
-            && let Some(last) = self.known(random)
+        if uses(Lie::FalseEnd, random)
+            && let Some(last) = self.known_dot(random)
         {
             end.judged = true;
             end.vector.push((last.author, last.n + random.below(3) as u64));
         }
-        if tells(Lie::FalseFrontier, random) {
+        if uses(Lie::FalseFrontier, random) {
             let first = vector.iter().take(1).map(|(author, _)| Dot::new(author, 1));
-            end.frontier = first.map(|dot| accused(dot, random)).collect();
+            end.frontier = first.map(|dot| forged_tip(dot, random)).collect();
         }
-        if tells(Lie::FalseLeaves, random) {
+        if uses(Lie::FalseLeaves, random) {
             end.named = true;
             let (sequence, leaves) = (frames.len() as u64, &[][..]);
             frames.push(Frame::Leaves { tag, sequence, leaves }.encode());
@@ -102,18 +102,18 @@ impl Hostile {
 
     /// Answers a HELLO with an END that covers events that were never made, by known authors and by
     /// invented ones, and declares them removed.
-    pub(super) fn claim(&self, tag: Tag, asked: &VersionVector, random: &mut Random) -> Vec<Vec<u8>> {
-        let mut authors = AuthorTable::new(asked);
+    pub(super) fn claim(&self, tag: Tag, announced: &VersionVector, random: &mut Random) -> Vec<Vec<u8>> {
+        let mut authors = AuthorTable::new(announced);
         let mut frames = Vec::new();
         let mut end = End {
             judged: true,
-            named: random.percent(30),
-            contents: random.number(),
+            named: random.chance(30),
+            content_digest: random.next_u64(),
             ..End::default()
         };
-        for (author, n) in self.seen.iter().filter(|_| random.percent(50)).collect::<Vec<_>>() {
+        for (author, n) in self.observed.iter().filter(|_| random.chance(50)).collect::<Vec<_>>() {
             let beyond = random.pick(&[0, 1, 5, 1_000]);
-            end.vector.push((author, asked.get(&author).max(n) + beyond));
+            end.vector.push((author, announced.get(&author).max(n) + beyond));
         }
         for _ in 0..random.pick(&self.invented) {
             end.vector.push((author(random), 1 + random.below(5) as u64));
@@ -122,7 +122,7 @@ impl Hostile {
             // State that nothing is live, either as an empty list or in a form that is not
             // canonical.
             let empty_block = [&[0][..], &[7; 16], &[0, 0]].concat();
-            let leaves = if random.percent(20) { &empty_block[..] } else { &[] };
+            let leaves = if random.chance(20) { &empty_block[..] } else { &[] };
             frames.push(
                 Frame::Leaves {
                     tag,

@@ -26,7 +26,7 @@ use alloc::{
 };
 
 use super::{
-    oracle::{Made, Moment, Oracle, Put},
+    oracle::{EventInfo, Moment, Oracle, Put},
     profile::{Hostility, Lie, Profile},
     random::Random,
 };
@@ -41,25 +41,25 @@ use crate::{
 
 /// A message that the hostile member sends.
 #[derive(Debug)]
-pub(super) enum Act {
+pub(super) enum Action {
     /// A frame on a link.
     Send(Peer, Vec<u8>),
     /// A gossip message to all members.
     Gossip(Vec<u8>),
     /// A gossip message to one member.
-    Whisper(usize, Vec<u8>),
+    Unicast(usize, Vec<u8>),
 }
 
 /// An event by the hostile member's own author.
 #[derive(Clone, Debug)]
-struct Own {
+struct OwnEvent {
     event: Event,
     deps: Tips,
     hlc: Hlc,
 }
 
 /// How many recorded messages are kept, and how many recorded entries.
-const HEARD_MAX: usize = 64;
+const RECORDED_MAX: usize = 64;
 
 /// The maximum number of frames in a flood.
 const FLOOD_FRAMES: usize = 40;
@@ -72,16 +72,16 @@ pub(super) struct Hostile {
     /// How many authors a claimant invents for an answer. It picks one of these numbers.
     invented: [usize; 3],
     author: AuthorId,
-    own: Vec<Own>,
+    own: Vec<OwnEvent>,
     /// Recorded frames and gossip messages, for replays.
-    heard: VecDeque<Vec<u8>>,
+    recorded: VecDeque<Vec<u8>>,
     /// Recorded entries with their keys, as targets for removals.
     entries: VecDeque<(Dot, Key)>,
     /// The merged vectors of all members, as far as they were observed. Each of its counts is the
     /// end of a transaction.
-    seen: VersionVector,
+    observed: VersionVector,
     /// The last HELLO on each link: its tag and its vector.
-    asked: BTreeMap<Peer, (Tag, VersionVector)>,
+    hellos: BTreeMap<Peer, (Tag, VersionVector)>,
 }
 
 impl Hostile {
@@ -101,22 +101,22 @@ impl Hostile {
             invented,
             author: author(random),
             own: Vec::new(),
-            heard: VecDeque::new(),
+            recorded: VecDeque::new(),
             entries: VecDeque::new(),
-            seen: VersionVector::new(),
-            asked: BTreeMap::new(),
+            observed: VersionVector::new(),
+            hellos: BTreeMap::new(),
         })
     }
 
     /// Returns how many of the hostile member's events a replica with this vector shows.
-    pub(super) fn accepted(&self, seen: &VersionVector) -> u64 {
-        seen.get(&self.author)
+    pub(super) fn accepted(&self, vector: &VersionVector) -> u64 {
+        vector.get(&self.author)
     }
 
     /// Records a frame that is sent to the hostile member's replica. `own` is the vector of that
     /// replica.
-    pub(super) fn hear_frame(&mut self, peer: Peer, frame: &[u8], own: &VersionVector) {
-        self.hear(frame);
+    pub(super) fn record_frame(&mut self, peer: Peer, frame: &[u8], own: &VersionVector) {
+        self.record(frame);
         if let Ok(Frame::Hello(hello)) = Frame::parse(frame) {
             let base = match hello.base {
                 Base::Empty => VersionVector::new(),
@@ -124,7 +124,7 @@ impl Hostile {
                 // The vector is relative to an unknown base. The honest replica answers this HELLO
                 // itself.
                 Base::Digest(_) | Base::Hello(_) => {
-                    self.asked.remove(&peer);
+                    self.hellos.remove(&peer);
                     return;
                 }
             };
@@ -133,64 +133,64 @@ impl Hostile {
             for (author, n) in counts {
                 vector.set(author, n);
             }
-            self.seen.merge(&vector);
-            self.asked.insert(peer, (hello.tag, vector));
+            self.observed.merge(&vector);
+            self.hellos.insert(peer, (hello.tag, vector));
         }
     }
 
     /// Records a gossip message.
-    pub(super) fn hear_message(&mut self, message: &[u8]) {
-        self.hear(message);
+    pub(super) fn record_gossip(&mut self, message: &[u8]) {
+        self.record(message);
         if let Ok(Gossip::Txn(txn)) = Gossip::decode(message) {
             let last = txn.last();
-            self.seen.advance(last.author, last.n);
-            for (dot, event) in txn.dotted() {
+            self.observed.advance(last.author, last.n);
+            for (dot, event) in txn.events_with_dots() {
                 if let Op::Put { key, .. } = &event.op {
                     self.entries.push_back((dot, key.clone()));
-                    self.entries.drain(..self.entries.len().saturating_sub(HEARD_MAX));
+                    self.entries.drain(..self.entries.len().saturating_sub(RECORDED_MAX));
                 }
             }
         }
     }
 
-    fn hear(&mut self, bytes: &[u8]) {
-        self.heard.push_back(bytes.to_vec());
-        self.heard.drain(..self.heard.len().saturating_sub(HEARD_MAX));
+    fn record(&mut self, bytes: &[u8]) {
+        self.recorded.push_back(bytes.to_vec());
+        self.recorded.drain(..self.recorded.len().saturating_sub(RECORDED_MAX));
     }
 
     /// Returns a message to send while the other replicas synchronise at the end of a run. It makes
     /// no events, because the others could not become idle otherwise.
-    pub(super) fn pester(&mut self, links: &[(Peer, usize)], random: &mut Random) -> Vec<Act> {
+    pub(super) fn noise(&mut self, links: &[(Peer, usize)], random: &mut Random) -> Vec<Action> {
         if links.is_empty() {
             return Vec::new();
         }
         let (peer, _) = random.pick(links);
         match random.below(4) {
-            0 => self.hello(random).map(|frame| Act::Send(peer, frame)).collect(),
+            0 => self.hello(random).map(|frame| Action::Send(peer, frame)).collect(),
             1 => [self.digest(peer, random)].into(),
-            2 => self.out_of_place(peer, random).into_iter().collect(),
-            _ => [Act::Gossip(Gossip::encode(&self.impossible(random), usize::MAX))].into(),
+            2 => self.stray_frame(peer, random).into_iter().collect(),
+            _ => [Action::Gossip(Gossip::encode(&self.impossible_txn(random), usize::MAX))].into(),
         }
     }
 
     /// Answers a HELLO in place of the honest replica. Returns `None` if the replica is to answer
     /// itself.
-    pub(super) fn answer(&mut self, peer: Peer, random: &mut Random, oracle: &Oracle) -> Option<Vec<Act>> {
+    pub(super) fn answer(&mut self, peer: Peer, random: &mut Random, oracle: &Oracle) -> Option<Vec<Action>> {
         let claims = self.kind == Hostility::Claimant;
-        if !claims && !random.percent(40) {
+        if !claims && !random.chance(40) {
             return None;
         }
-        let (tag, asked) = self.asked.get(&peer)?;
+        let (tag, announced) = self.hellos.get(&peer)?;
         if claims {
-            let frames = self.claim(*tag, asked, random).into_iter();
-            return Some(frames.map(|frame| Act::Send(peer, frame)).collect());
+            let frames = self.claim(*tag, announced, random).into_iter();
+            return Some(frames.map(|frame| Action::Send(peer, frame)).collect());
         }
-        let mut frames = self.session(*tag, asked, random, oracle);
-        if self.kind == Hostility::Liar && random.percent(30) {
+        let mut frames = self.session(*tag, announced, random, oracle);
+        if self.kind == Hostility::Liar && random.chance(30) {
             // Go silent after a random frame.
             frames.truncate(random.below(frames.len()));
         }
-        Some(frames.into_iter().map(|frame| Act::Send(peer, frame)).collect())
+        Some(frames.into_iter().map(|frame| Action::Send(peer, frame)).collect())
     }
 
     /// Returns unsolicited messages. `links` are the links of the hostile member's replica.
@@ -200,57 +200,57 @@ impl Hostile {
         at: Moment,
         random: &mut Random,
         oracle: &mut Oracle,
-    ) -> Vec<Act> {
+    ) -> Vec<Action> {
         if links.is_empty() {
             return Vec::new();
         }
         let (peer, to) = random.pick(links);
         match self.kind {
-            Hostility::Liar => self.mislead(peer, at, random, oracle),
-            Hostility::Forger if random.percent(40) => self.mislead(peer, at, random, oracle),
-            Hostility::Forger if random.percent(30) => {
+            Hostility::Liar => self.harmless_lie(peer, at, random, oracle),
+            Hostility::Forger if random.chance(40) => self.harmless_lie(peer, at, random, oracle),
+            Hostility::Forger if random.chance(30) => {
                 let lie = random.pick(&Lie::ALL);
                 self.lie(lie, links, at, random, oracle)
             }
             Hostility::Forger => self.forge(peer, to, random),
-            Hostility::Equivocator if random.percent(50) => self.lie(Lie::Equivocation, links, at, random, oracle),
+            Hostility::Equivocator if random.chance(50) => self.lie(Lie::Equivocation, links, at, random, oracle),
             Hostility::Claimant => Vec::new(),
             Hostility::Equivocator => {
-                let txn = self.make(false, at, random, oracle);
-                [Act::Gossip(Gossip::encode(&txn, usize::MAX))].into()
+                let txn = self.make_txn(false, at, random, oracle);
+                [Action::Gossip(Gossip::encode(&txn, usize::MAX))].into()
             }
             Hostility::One(lie) => self.lie(lie, links, at, random, oracle),
         }
     }
 
     /// Returns lies that the engine must withstand.
-    fn mislead(&mut self, peer: Peer, at: Moment, random: &mut Random, oracle: &mut Oracle) -> Vec<Act> {
+    fn harmless_lie(&mut self, peer: Peer, at: Moment, random: &mut Random, oracle: &mut Oracle) -> Vec<Action> {
         match random.below(11) {
-            10 => [self.crowd(peer, random)].into(),
+            10 => [self.fake_presences(peer, random)].into(),
             0..3 => {
-                let txn = self.make(false, at, random, oracle);
+                let txn = self.make_txn(false, at, random, oracle);
                 // Events that are not gossiped reach the others in sessions.
-                let told = random.percent(70).then(|| Gossip::encode(&txn, usize::MAX));
-                told.into_iter().map(Act::Gossip).collect()
+                let message = random.chance(70).then(|| Gossip::encode(&txn, usize::MAX));
+                message.into_iter().map(Action::Gossip).collect()
             }
-            3 => [Act::Gossip(Gossip::encode(&self.impossible(random), usize::MAX))].into(),
+            3 => [Action::Gossip(Gossip::encode(&self.impossible_txn(random), usize::MAX))].into(),
             4 => [self.announce(random)].into(),
-            5 => self.hello(random).map(|frame| Act::Send(peer, frame)).collect(),
+            5 => self.hello(random).map(|frame| Action::Send(peer, frame)).collect(),
             6 => [self.digest(peer, random)].into(),
             7 => {
-                let replay = self.heard.get(random.below(self.heard.len())).cloned();
-                replay.map(|bytes| Act::Send(peer, bytes)).into_iter().collect()
+                let replay = self.recorded.get(random.below(self.recorded.len())).cloned();
+                replay.map(|bytes| Action::Send(peer, bytes)).into_iter().collect()
             }
-            8 => self.out_of_place(peer, random).into_iter().collect(),
+            8 => self.stray_frame(peer, random).into_iter().collect(),
             _ => {
                 let mut flood = Vec::new();
                 for _ in 0..random.below(FLOOD_FRAMES) {
                     match random.below(5) {
-                        4 => flood.push(self.crowd(peer, random)),
+                        4 => flood.push(self.fake_presences(peer, random)),
                         0 => flood.push(self.announce(random)),
                         1 => flood.push(self.digest(peer, random)),
-                        2 => flood.push(Act::Gossip(Gossip::encode(&self.impossible(random), usize::MAX))),
-                        _ => flood.extend(self.hello(random).map(|frame| Act::Send(peer, frame))),
+                        2 => flood.push(Action::Gossip(Gossip::encode(&self.impossible_txn(random), usize::MAX))),
+                        _ => flood.extend(self.hello(random).map(|frame| Action::Send(peer, frame))),
                     }
                 }
                 flood
@@ -267,43 +267,43 @@ impl Hostile {
         at: Moment,
         random: &mut Random,
         oracle: &mut Oracle,
-    ) -> Vec<Act> {
-        let mut txn = self.make(lie == Lie::ForeignKey, at, random, oracle);
+    ) -> Vec<Action> {
+        let mut txn = self.make_txn(lie == Lie::ForeignKey, at, random, oracle);
         // An equivocator sends different events only in place of a put. With deletes, one replica
         // would have the entry and another would have seen it removed. Then a fork could not be
         // told apart from damaged storage.
-        let shows = self.kind != Hostility::Equivocator || matches!(txn.events[0].op, Op::Put { .. });
+        let may_differ = self.kind != Hostility::Equivocator || matches!(txn.events[0].op, Op::Put { .. });
         match lie {
-            Lie::Equivocation if !shows => [Act::Gossip(Gossip::encode(&txn, usize::MAX))].into(),
+            Lie::Equivocation if !may_differ => [Action::Gossip(Gossip::encode(&txn, usize::MAX))].into(),
             Lie::Equivocation => {
-                let mut acts = Vec::new();
+                let mut actions = Vec::new();
                 for (_, to) in links {
                     txn.events[0].op = self.put(random);
-                    acts.push(Act::Whisper(*to, Gossip::encode(&txn, usize::MAX)));
+                    actions.push(Action::Unicast(*to, Gossip::encode(&txn, usize::MAX)));
                 }
-                acts
+                actions
             }
             Lie::ForeignAuthor => {
-                if let Some(last) = self.known(random) {
+                if let Some(last) = self.known_dot(random) {
                     (txn.author, txn.first) = (last.author, last.n + 1);
                     txn.events[0].removes = Dots::default();
                 }
-                [Act::Gossip(Gossip::encode(&txn, usize::MAX))].into()
+                [Action::Gossip(Gossip::encode(&txn, usize::MAX))].into()
             }
-            _ => [Act::Gossip(Gossip::encode(&txn, usize::MAX))].into(),
+            _ => [Action::Gossip(Gossip::encode(&txn, usize::MAX))].into(),
         }
     }
 
     /// Returns an altered recording or random bytes.
-    fn forge(&mut self, peer: Peer, to: usize, random: &mut Random) -> Vec<Act> {
+    fn forge(&mut self, peer: Peer, to: usize, random: &mut Random) -> Vec<Action> {
         let mut bytes = self
-            .heard
-            .get(random.below(self.heard.len()))
+            .recorded
+            .get(random.below(self.recorded.len()))
             .cloned()
             .unwrap_or_default();
         match random.below(4) {
             0 => {
-                bytes = (0..random.below(60)).map(|_| random.number() as u8).collect();
+                bytes = (0..random.below(60)).map(|_| random.next_u64() as u8).collect();
                 if let Some(kind) = bytes.first_mut() {
                     *kind = random.pick(&[1, 2, 3, 4, 5, 6, 16, 17]);
                 }
@@ -311,8 +311,8 @@ impl Hostile {
             1 => bytes.truncate(random.below(bytes.len())),
             2 => {
                 // Put the tag of the current session into a frame of another session.
-                if let (Some((tag, _)), Some(place)) = (self.asked.get(&peer), bytes.get_mut(1..3)) {
-                    place.copy_from_slice(&tag.0.to_le_bytes());
+                if let (Some((tag, _)), Some(target)) = (self.hellos.get(&peer), bytes.get_mut(1..3)) {
+                    target.copy_from_slice(&tag.0.to_le_bytes());
                 }
             }
             _ => {}
@@ -323,22 +323,22 @@ impl Hostile {
                 *byte ^= 1 << random.below(8);
             }
         }
-        [if random.percent(30) {
-            Act::Whisper(to, bytes)
+        [if random.chance(30) {
+            Action::Unicast(to, bytes)
         } else {
-            Act::Send(peer, bytes)
+            Action::Send(peer, bytes)
         }]
         .into()
     }
 
     /// Makes an event by the hostile member's author and adds it to the oracle. The event may
     /// remove entries that the author has not seen.
-    fn make(&mut self, foreign_key: bool, at: Moment, random: &mut Random, oracle: &mut Oracle) -> Txn {
+    fn make_txn(&mut self, foreign_key: bool, at: Moment, random: &mut Random, oracle: &mut Oracle) -> Txn {
         let n = self.own.len() as u64 + 1;
-        let deps: Dots = (0..random.below(2)).filter_map(|_| self.known(random)).collect();
-        let tips: Tips = deps.iter().map(|dot| accused(*dot, random)).collect();
+        let deps: Dots = (0..random.below(2)).filter_map(|_| self.known_dot(random)).collect();
+        let tips: Tips = deps.iter().map(|dot| forged_tip(*dot, random)).collect();
         let mut removes: Vec<Dot> = Vec::new();
-        let op = if foreign_key || random.percent(60) {
+        let op = if foreign_key || random.chance(60) {
             let op = self.put(random);
             if let Op::Put { key, .. } = &op {
                 let fits = |entry: &&(Dot, Key)| (entry.1 == *key) != foreign_key;
@@ -356,7 +356,7 @@ impl Hostile {
         let removes: Dots = removes.into_iter().collect();
         let mut past = oracle.closure(&deps);
         past.merge(&oracle.closure(&[Dot::new(self.author, n - 1)]));
-        let made = Made {
+        let event_info = EventInfo {
             put: match &op {
                 Op::Put { key, value, kind } => Some(Put::new(key, value, *kind)),
                 Op::Delete => None,
@@ -366,10 +366,10 @@ impl Hostile {
             past: Arc::new(past),
             at,
         };
-        oracle.made_up(Dot::new(self.author, n), made);
+        oracle.record_forged(Dot::new(self.author, n), event_info);
         let hlc = Hlc::at(Timestamp(1_700_000_000_000 + random.below(20_000_000) as u64));
         let event = Event { op, removes };
-        self.own.push(Own {
+        self.own.push(OwnEvent {
             event: event.clone(),
             deps: tips.clone(),
             hlc,
@@ -386,24 +386,24 @@ impl Hostile {
 
     /// Returns a transaction that no replica may ever apply: a dependency, a predecessor or a
     /// removed event does not exist.
-    fn impossible(&self, random: &mut Random) -> Txn {
-        let nowhere = Dot::new(author(random), 1 + random.below(1_000) as u64);
+    fn impossible_txn(&self, random: &mut Random) -> Txn {
+        let unknown = Dot::new(author(random), 1 + random.below(1_000) as u64);
         let op = self.put(random);
         let mut txn = Txn {
             author: author(random),
             first: 1,
-            hlc: Hlc(random.number()),
+            hlc: Hlc(random.next_u64()),
             deps: Tips::default(),
             events: Vec::new(),
         };
         let mut removes = Dots::default();
         match random.below(4) {
-            0 => txn.deps = Tips::from([accused(nowhere, random)]),
+            0 => txn.deps = Tips::from([forged_tip(unknown, random)]),
             1 => txn.first += 1 + random.below(1_000) as u64,
-            2 => removes = Dots::from([nowhere]),
+            2 => removes = Dots::from([unknown]),
             // A dot far beyond the last event of an existing author.
             _ => {
-                let last = self.known(random).unwrap_or(nowhere);
+                let last = self.known_dot(random).unwrap_or(unknown);
                 (txn.author, txn.first) = (last.author, last.n + 100_000);
             }
         }
@@ -412,10 +412,10 @@ impl Hostile {
     }
 
     fn put(&self, random: &mut Random) -> Op {
-        let (value, kind) = if random.percent(30) {
-            (counter::encode(random.number() as i64), Kind::Counter)
+        let (value, kind) = if random.chance(30) {
+            (counter::encode(random.next_u64() as i64), Kind::Counter)
         } else {
-            (Value::from(random.number().to_le_bytes().as_slice()), Kind::Value)
+            (Value::from(random.next_u64().to_le_bytes().as_slice()), Kind::Value)
         };
         Op::Put {
             key: Key::from(format!("key {}", random.below(self.keys))),
@@ -425,9 +425,9 @@ impl Hostile {
     }
 
     /// Returns a dot at which a transaction of some member ends.
-    fn known(&self, random: &mut Random) -> Option<Dot> {
-        let at = random.below(self.seen.len());
-        let (author, n) = self.seen.iter().nth(at)?;
+    fn known_dot(&self, random: &mut Random) -> Option<Dot> {
+        let at = random.below(self.observed.len());
+        let (author, n) = self.observed.iter().nth(at)?;
         Some(Dot::new(author, n))
     }
 }
@@ -439,8 +439,8 @@ fn author(random: &mut Random) -> AuthorId {
 }
 
 /// Returns a tip with a random hash, which accuses the author of equivocation.
-fn accused(dot: Dot, random: &mut Random) -> Tip {
+fn forged_tip(dot: Dot, random: &mut Random) -> Tip {
     let mut hash = TxnHash::default();
-    hash.0[..8].copy_from_slice(&random.number().to_le_bytes());
+    hash.0[..8].copy_from_slice(&random.next_u64().to_le_bytes());
     Tip { dot, hash }
 }

@@ -18,36 +18,38 @@ use crate::{
 impl Outgoing {
     /// Whether the receiver must still learn which of its dots are dead here, or compare its
     /// entries in an audit.
-    pub(super) fn has_to_judge(&self) -> bool {
-        let begun = !matches!(self.descent, Descent::None);
-        self.lost || !begun && (self.manner.audit || !self.described && !self.asked.is_empty())
+    pub(super) fn needs_deletions(&self) -> bool {
+        let has_started = !matches!(self.descent, Descent::None);
+        self.has_late_gap
+            || !has_started && (self.options.audit || !self.is_fully_described && !self.announced.is_empty())
     }
 
     /// Tells the receiver which of the dots that it covers are dead here, if that is necessary.
     /// Returns whether this is complete.
-    pub(super) fn judge(&mut self, source: &impl Source, frames: &mut Vec<Vec<u8>>) -> bool {
+    pub(super) fn send_deletions(&mut self, source: &impl Source, frames: &mut Vec<Vec<u8>>) -> bool {
         let mut nodes = Vec::new();
         match &self.descent {
-            _ if self.lost => {
-                // An event after `began` was not described (flag *named*): name all live dots.
-                let payloads = self.leaves(source, None).unwrap_or_default();
+            _ if self.has_late_gap => {
+                // An event after `start_vector` was not described (flag *named*): name all live
+                // dots.
+                let payloads = self.encode_leaves(source, None).unwrap_or_default();
                 self.push_leaves(payloads, frames);
                 return true;
             }
-            Descent::None if self.manner.audit => self.descend(source, frames),
-            Descent::None if self.described || self.asked.is_empty() => return true,
-            Descent::None => match self.leaves(source, Some(self.manner.leaves_bytes_max)) {
+            Descent::None if self.options.audit => self.start_descent(source, frames),
+            Descent::None if self.is_fully_described || self.announced.is_empty() => return true,
+            Descent::None => match self.encode_leaves(source, Some(self.options.leaves_bytes_max)) {
                 Some(payloads) => {
                     self.push_leaves(payloads, frames);
                     return true;
                 }
-                None => self.descend(source, frames),
+                None => self.start_descent(source, frames),
             },
             Descent::Running(_) => {}
             Descent::Done => return true,
         }
-        while let Descent::Running(holder) = &mut self.descent
-            && let Some(more) = holder.tell(Frame::PAYLOAD_BYTES_MAX, &mut nodes)
+        while let Descent::Running(responder) = &mut self.descent
+            && let Some(more) = responder.write_nodes(Frame::PAYLOAD_BYTES_MAX, &mut nodes)
         {
             let frame = Frame::Nodes {
                 tag: self.tag,
@@ -62,29 +64,29 @@ impl Outgoing {
     }
 
     /// Begins a descent through the live dots with JUDGE.
-    pub(super) fn descend(&mut self, source: &impl Source, frames: &mut Vec<Vec<u8>>) {
+    pub(super) fn start_descent(&mut self, source: &impl Source, frames: &mut Vec<Vec<u8>>) {
         // The table of authors begins with those of the announced vector, which the keys of the
         // trie refer to.
-        let (salt, share) = (self.manner.salt, self.share());
+        let (salt, sample_rate) = (self.options.salt, self.sample_rate());
         let table = self.writer.authors();
-        let trie = Trie::of_leaves((salt, share), source, table, &self.asked, &OrderedMap::new());
+        let trie = Trie::of_leaves((salt, sample_rate), source, table, &self.announced, &OrderedMap::new());
         self.descent = Descent::Running(Responder::new(trie));
         // Events that the receiver has and this replica does not have yet are not judged.
-        let asked = Arc::clone(&self.asked);
+        let announced = Arc::clone(&self.announced);
         let mut limits = Vec::new();
-        for (author, _) in asked.beyond(source.vector()) {
+        for (author, _) in announced.beyond(source.vector()) {
             if limits.len() + LIMIT_BYTES_MAX > Frame::PAYLOAD_BYTES_MAX {
                 self.push_limits(&mut limits, frames);
             }
-            let place = self.writer.authors().number(&author).unwrap_or(0);
-            write_limit(place, source.vector().get(&author), &mut limits);
+            let number = self.writer.authors().number(&author).unwrap_or(0);
+            write_limit(number, source.vector().get(&author), &mut limits);
         }
         self.push_limits(&mut limits, frames);
     }
 
-    pub(super) fn share(&self) -> SampleRate {
-        if self.manner.audit {
-            self.manner.share
+    pub(super) fn sample_rate(&self) -> SampleRate {
+        if self.options.audit {
+            self.options.sample_rate
         } else {
             SampleRate::default()
         }
@@ -94,8 +96,8 @@ impl Outgoing {
         let frame = Frame::Judge {
             tag: self.tag,
             sequence: self.next_sequence(),
-            salt: self.manner.salt,
-            share: self.share(),
+            salt: self.options.salt,
+            sample_rate: self.sample_rate(),
             limits,
         };
         frames.push(frame.encode());
@@ -104,14 +106,14 @@ impl Outgoing {
 
     /// Encodes the live dots that the receiver has announced, as payloads of LEAVES. Returns `None`
     /// if they take more than `bytes_max` bytes. Without `bytes_max`, encodes all live dots.
-    pub(super) fn leaves(&mut self, source: &impl Source, bytes_max: Option<usize>) -> Option<Vec<Vec<u8>>> {
+    pub(super) fn encode_leaves(&mut self, source: &impl Source, bytes_max: Option<usize>) -> Option<Vec<Vec<u8>>> {
         let mut writer = LeafWriter::default();
         let mut last = None;
         for mut leaf in source.leaves() {
             let upto = match (last, bytes_max) {
                 (_, None) => u64::MAX,
                 (Some((author, upto)), _) if author == leaf.author => upto,
-                _ => self.asked.get(&leaf.author),
+                _ => self.announced.get(&leaf.author),
             };
             last = Some((leaf.author, upto));
             leaf.live = masked(&leaf.live, leaf.block, source.block_dots(), upto);

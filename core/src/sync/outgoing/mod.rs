@@ -5,7 +5,7 @@ mod values;
 
 use alloc::{collections::VecDeque, sync::Arc, vec::Vec};
 
-use self::values::{is_lacking, lacking};
+use self::values::{needs_load, values_to_load};
 use super::{SessionError, Source, descent::Responder, raised::VectorOverlay};
 use crate::{
     budget::Budget,
@@ -17,16 +17,16 @@ use crate::{
 };
 
 /// How many authors are compared in the time that it takes to describe one event.
-const AUTHORS_AS_EVENT: usize = 8;
+const AUTHORS_PER_UNIT: usize = 8;
 
 /// How many bytes are hashed in the time that it takes to describe one event.
-const HASHED_AS_EVENT: usize = 512;
+const HASHED_BYTES_PER_UNIT: usize = 512;
 
 /// Options for the answer to a HELLO.
 #[derive(Clone, Copy, Debug)]
 pub struct AnswerOptions {
     /// Whether every key is spelled out, even where the receiver should know it.
-    pub spell: bool,
+    pub full_keys: bool,
     /// Whether the live dots are compared even if no events are missing (an audit).
     pub audit: bool,
     /// The most bytes of events in a frame. An event that is longer gets a frame of its own.
@@ -36,7 +36,7 @@ pub struct AnswerOptions {
     /// The random salt for the fingerprints of a descent.
     pub salt: u64,
     /// The share of blocks whose event fingerprints are compared in an audit.
-    pub share: SampleRate,
+    pub sample_rate: SampleRate,
     /// A deliberate bug, which the tests must find.
     pub mutated: Mutated,
 }
@@ -47,58 +47,57 @@ pub struct AnswerOptions {
 pub struct Outgoing {
     tag: Tag,
     /// The receiver's vector, as HELLO announced it.
-    asked: Arc<VersionVector>,
+    announced: Arc<VersionVector>,
     /// The announced vector, raised by all events processed so far.
-    sent: VectorOverlay,
+    processed: VectorOverlay,
     /// The announced vector, raised by the events that were described. The receiver computes the
     /// same one.
-    told: VectorOverlay,
+    described: VectorOverlay,
     /// The last event that was described.
     last: Option<Dot>,
     /// Whether the receiver takes no more values in this session.
-    is_enough: bool,
+    defers_values: bool,
     /// The events that the receiver has already staged.
-    have: LiveDots,
+    peer_staged: LiveDots,
     /// The live events whose values the receiver lacks.
-    lost_there: LiveDots,
-    /// The last dot of `lost_there` that was processed.
-    restored: Option<Dot>,
+    peer_missing: LiveDots,
+    /// The last dot of `peer_missing` that was processed.
+    missing_cursor: Option<Dot>,
     writer: EventWriter,
     sequence: u64,
     /// Authors that still have unsent events, as of the last look at the vector.
-    plan: VecDeque<AuthorId>,
+    pending_authors: VecDeque<AuthorId>,
     /// The vector at the beginning of the answer. Events that it covers have removed nothing that
     /// is sent as live in this session.
-    began: Arc<VersionVector>,
-    /// Whether every event that `began` covers was described. If not, the receiver must learn which
-    /// of its dots are dead here.
-    described: bool,
-    /// Whether to describe dead events that `began` covers. That is useless if the dots are judged
-    /// anyway, or if the receiver has none.
-    records: bool,
-    /// Whether an event after `began` was not described. It may have removed an entry that was sent
-    /// as live, so LEAVES must name all live dots.
-    lost: bool,
+    start_vector: Arc<VersionVector>,
+    /// Whether every event that `start_vector` covers was described. If not, the receiver must
+    /// learn which of its dots are dead here.
+    is_fully_described: bool,
+    /// Whether to describe dead events that `start_vector` covers. That is useless if the dots are
+    /// judged anyway, or if the receiver has none.
+    sends_records: bool,
+    /// Whether an event after `start_vector` was not described. It may have removed an entry that
+    /// was sent as live, so LEAVES must name all live dots.
+    has_late_gap: bool,
     /// The number of events still to be sent, as counted once at the beginning.
     remaining: u64,
-    counted: bool,
-    manner: AnswerOptions,
+    has_started: bool,
+    options: AnswerOptions,
     /// The only vector that is sent if the deliberate bug [`Mutation::NoCatchUp`] is active.
     frozen: Option<VersionVector>,
     /// The events for the next frame.
     events: Vec<u8>,
     /// Large values that were named and wait for the receiver's WANT.
-    named: OrderedMap<u64, Value>,
-    /// The number of large values that were named.
-    names: u64,
+    offered: OrderedMap<u64, Value>,
+    offered_count: u64,
     /// Values that the receiver has requested, with the offset of the next byte to send.
-    wanted: VecDeque<(u64, Value, usize)>,
+    send_queue: VecDeque<(u64, Value, usize)>,
     /// Evicted values that must be read before the answer continues.
-    lacking: Vec<ValueRef>,
+    pending_loads: Vec<ValueRef>,
     /// The first of the values that are being read.
-    reading: Option<Dot>,
+    loading: Option<Dot>,
     /// The values that were read; `None` for those that are lost.
-    read: OrderedMap<Dot, Option<Value>>,
+    loaded: OrderedMap<Dot, Option<Value>>,
     descent: Descent,
 }
 
@@ -110,45 +109,45 @@ enum Descent {
 }
 
 impl Outgoing {
-    /// Begins the answer to a HELLO that announced the vector `asked`. The receiver has staged the
-    /// events `have` and lacks the values of `lost_there`. `began` is the present vector of this
-    /// replica.
+    /// Begins the answer to a HELLO that announced the vector `announced`. The receiver has staged
+    /// the events `peer_staged` and lacks the values of `peer_missing`. `start_vector` is the
+    /// present vector of this replica.
     pub fn new(
         tag: Tag,
-        asked: Arc<VersionVector>,
-        (have, lost_there): (LiveDots, LiveDots),
-        began: Arc<VersionVector>,
-        manner: AnswerOptions,
+        announced: Arc<VersionVector>,
+        (peer_staged, peer_missing): (LiveDots, LiveDots),
+        start_vector: Arc<VersionVector>,
+        options: AnswerOptions,
     ) -> Self {
-        let writer = EventWriter::new(AuthorTable::new(&asked), STAMP_ORIGIN);
+        let writer = EventWriter::new(AuthorTable::new(&announced), STAMP_ORIGIN);
         Self {
             tag,
-            sent: VectorOverlay::new(Arc::clone(&asked)),
-            told: VectorOverlay::new(Arc::clone(&asked)),
+            processed: VectorOverlay::new(Arc::clone(&announced)),
+            described: VectorOverlay::new(Arc::clone(&announced)),
             last: None,
-            records: !asked.is_empty(),
-            asked,
-            is_enough: false,
-            have,
-            lost_there,
-            restored: None,
+            sends_records: !announced.is_empty(),
+            announced,
+            defers_values: false,
+            peer_staged,
+            peer_missing,
+            missing_cursor: None,
             writer,
             sequence: 0,
-            plan: VecDeque::new(),
-            began,
-            described: true,
-            lost: false,
+            pending_authors: VecDeque::new(),
+            start_vector,
+            is_fully_described: true,
+            has_late_gap: false,
             remaining: 0,
-            counted: false,
-            manner,
+            has_started: false,
+            options,
             frozen: None,
             events: Vec::new(),
-            named: OrderedMap::new(),
-            names: 0,
-            wanted: VecDeque::new(),
-            lacking: Vec::new(),
-            reading: None,
-            read: OrderedMap::new(),
+            offered: OrderedMap::new(),
+            offered_count: 0,
+            send_queue: VecDeque::new(),
+            pending_loads: Vec::new(),
+            loading: None,
+            loaded: OrderedMap::new(),
             descent: Descent::None,
         }
     }
@@ -159,34 +158,34 @@ impl Outgoing {
     }
 
     /// Returns the vector that the HELLO announced.
-    pub fn asked(&self) -> &VersionVector {
-        &self.asked
+    pub fn announced(&self) -> &VersionVector {
+        &self.announced
     }
 
     /// Handles ENOUGH: the receiver takes no more values in this session.
-    pub fn enough(&mut self) {
-        self.is_enough = true;
+    pub fn on_enough(&mut self) {
+        self.defers_values = true;
     }
 
     /// Whether the receiver compares live entries with this replica (an audit).
     pub fn is_audit(&self) -> bool {
-        self.manner.audit
+        self.options.audit
     }
 
     /// Whether the receiver requests missing values.
     pub fn has_lost_values(&self) -> bool {
-        !self.lost_there.is_empty()
+        !self.peer_missing.is_empty()
     }
 
     /// Handles EXPAND: the receiver requests children of the nodes that were sent last.
     ///
     /// # Errors
     /// If no such request is valid at this point.
-    pub fn expand(&mut self, choices: &[u8], more: bool) -> Result<(), SessionError> {
-        let Descent::Running(holder) = &mut self.descent else {
-            return Err(SessionError::OutOfPlace("choice outside a descent"));
+    pub fn on_expand(&mut self, choices: &[u8], more: bool) -> Result<(), SessionError> {
+        let Descent::Running(responder) = &mut self.descent else {
+            return Err(SessionError::Protocol("choice outside a descent"));
         };
-        if holder.choose(choices, more)? {
+        if responder.on_choices(choices, more)? {
             self.descent = Descent::Done;
         }
         Ok(())
@@ -202,27 +201,27 @@ impl Outgoing {
         frames_max: usize,
         budget: &mut Budget,
     ) -> bool {
-        if !self.counted {
-            self.counted = true;
+        if !self.has_started {
+            self.has_started = true;
             self.frozen = self
-                .manner
+                .options
                 .mutated
                 .is(Mutation::NoCatchUp)
                 .then(|| source.vector().clone());
             // A receiver with events that are unknown here may have removed entries that its vector
             // covers. Then it may not know their keys, so every key must be spelled out.
             let mut equal = true;
-            for (author, n) in source.vector().differing(&self.asked) {
+            for (author, n) in source.vector().differing(&self.announced) {
                 equal = false;
-                let asked = self.asked.get(&author);
-                self.manner.spell |= n < asked;
-                if n > asked {
-                    self.remaining = self.remaining.saturating_add(n - asked);
-                    self.plan.push_back(author);
+                let announced = self.announced.get(&author);
+                self.options.full_keys |= n < announced;
+                if n > announced {
+                    self.remaining = self.remaining.saturating_add(n - announced);
+                    self.pending_authors.push_back(author);
                 }
             }
-            self.manner.audit &= equal;
-            let is_plain = !self.manner.audit && !self.has_lost_values();
+            self.options.audit &= equal;
+            let is_plain = !self.options.audit && !self.has_lost_values();
             if equal && is_plain {
                 frames.push(Frame::Equal(self.tag).encode());
                 return true;
@@ -231,37 +230,37 @@ impl Outgoing {
                 frames.push(Frame::Nothing(self.tag).encode());
                 return true;
             }
-            budget.take(self.asked.len() / AUTHORS_AS_EVENT);
+            budget.spend(self.announced.len() / AUTHORS_PER_UNIT);
         }
-        let turn = budget.left();
+        let initial_budget = budget.remaining();
         while frames.len() < frames_max && !budget.is_spent() {
-            if let Some((which, value, offset)) = self.wanted.pop_front() {
-                self.body(which, value, offset, frames);
-            } else if self.reading.is_some() || self.has_named_enough() {
+            if let Some((index, value, offset)) = self.send_queue.pop_front() {
+                self.write_body(index, value, offset, frames);
+            } else if self.loading.is_some() || self.is_offer_window_full() {
                 // The remaining events wait until the values are read, or until the receiver has
                 // sent WANT for those that are named.
                 self.flush(frames);
                 return false;
-            } else if !self.is_enough && self.restore(source, frames, budget) {
-                // `restore` has taken from the budget.
+            } else if !self.defers_values && self.send_missing(source, frames, budget) {
+                // `send_missing` has taken from the budget.
             } else if let Some(author) = self.next_author(source.vector()) {
                 let upto = self.frozen.as_ref().unwrap_or(source.vector()).get(&author);
-                self.author(source, author, upto, (frames, frames_max), budget);
+                self.write_author(source, author, upto, (frames, frames_max), budget);
             } else {
                 // All events are described. The receiver may still have to learn which of its dots
                 // are dead here: see PROTOCOL.md, section 3, Deletions without a record.
                 self.flush(frames);
-                if self.has_to_judge() && budget.left() < turn / 2 {
+                if self.needs_deletions() && budget.remaining() < initial_budget / 2 {
                     // This goes through all blocks, so it gets a turn of its own.
                     *budget = Budget::of(0);
                     return false;
                 }
-                if !self.named.is_empty() || !self.judge(source, frames) {
+                if !self.offered.is_empty() || !self.send_deletions(source, frames) {
                     return false;
                 }
                 // Nothing can change in the source between here and END, so the dots named are
                 // those of the state at END.
-                self.end(source, frames);
+                self.write_end(source, frames);
                 return true;
             }
         }
@@ -269,19 +268,19 @@ impl Outgoing {
     }
 
     fn next_author(&mut self, vector: &VersionVector) -> Option<AuthorId> {
-        if self.plan.is_empty() {
+        if self.pending_authors.is_empty() {
             let vector = self.frozen.as_ref().unwrap_or(vector);
             // Both vectors are ordered by author, so one pass finds the differences.
-            let differing = vector.beyond(&self.asked);
-            let unsent = differing.filter(|(author, n)| *n > self.sent.get(author));
-            self.plan = unsent.map(|(author, _)| author).collect();
+            let differing = vector.beyond(&self.announced);
+            let unsent = differing.filter(|(author, n)| *n > self.processed.get(author));
+            self.pending_authors = unsent.map(|(author, _)| author).collect();
         }
-        self.plan.pop_front()
+        self.pending_authors.pop_front()
     }
 
     /// Describes the author's events up to number `upto`, or as many as the frames and `budget`
     /// allow.
-    fn author(
+    fn write_author(
         &mut self,
         source: &impl Source,
         author: AuthorId,
@@ -289,108 +288,116 @@ impl Outgoing {
         (frames, frames_max): (&mut Vec<Vec<u8>>, usize),
         budget: &mut Budget,
     ) {
-        let after = self.sent.get(&author);
+        let after = self.processed.get(&author);
         let mut live = source.live(author, after, upto).peekable();
         let mut at = after;
         let mut event = Vec::new();
-        let began = self.began.get(&author);
-        while at < upto && frames.len() < frames_max && !self.has_named_enough() && !budget.is_spent() {
-            budget.take(1);
+        let start = self.start_vector.get(&author);
+        while at < upto && frames.len() < frames_max && !self.is_offer_window_full() && !budget.is_spent() {
+            budget.spend(1);
             let next_live = live.peek().map_or(upto + 1, |event| event.dot.n);
             let dot = Dot::new(author, at + 1);
-            let have = self.have.contains(&dot);
+            let is_staged = self.peer_staged.contains(&dot);
             event.clear();
             if dot.n == next_live {
                 // A live event. It is skipped if the receiver has staged it.
-                let is_lacking = |live: &EntryRef<'_>| !have && !self.is_enough && is_lacking(live, &self.read);
-                if live.peek().is_some_and(is_lacking) {
-                    let lacking = lacking(live.filter(|live| !self.have.contains(&live.dot)), &self.read);
-                    self.lack(lacking);
+                let must_load =
+                    |live: &EntryRef<'_>| !is_staged && !self.defers_values && needs_load(live, &self.loaded);
+                if live.peek().is_some_and(must_load) {
+                    let to_load =
+                        values_to_load(live.filter(|live| !self.peer_staged.contains(&live.dot)), &self.loaded);
+                    self.request_loads(to_load);
                     break;
                 }
                 if let Some(live) = live.next()
-                    && !have
+                    && !is_staged
                 {
-                    if self.is_enough && live.value.here().is_some() {
+                    if self.defers_values && live.value.loaded().is_some() {
                         // The value is sent as a hash, which must be computed.
-                        budget.take(live.value.len() / HASHED_AS_EVENT);
+                        budget.spend(live.value.len() / HASHED_BYTES_PER_UNIT);
                     }
-                    let known = !self.manner.spell && live.removes.first().is_some_and(|dot| self.asked.covers(dot));
-                    self.live(live, known, &mut event);
+                    let is_key_known =
+                        !self.options.full_keys && live.removes.first().is_some_and(|dot| self.announced.covers(dot));
+                    self.write_live(live, is_key_known, &mut event);
                 }
-            } else if let Some(removes) = self.wants_record(dot.n > began).then(|| source.record(&dot)).flatten() {
+            } else if let Some(removes) = self.wants_record(dot.n > start).then(|| source.record(&dot)).flatten() {
                 self.writer.dead(dot, &removes, &mut event);
             } else {
                 // A dead event without a record. It cannot be described, so the receiver learns of
                 // the deletion by LEAVES or a descent.
-                if self.manner.mutated.is(Mutation::RingOfDeletes) {
+                if self.options.mutated.is(Mutation::RingOfDeletes) {
                     // The deliberate bug omits the event without any notice.
-                } else if dot.n > began {
-                    self.lost = true;
+                } else if dot.n > start {
+                    self.has_late_gap = true;
                 } else {
                     // The dots will be judged, so further records are useless.
-                    (self.described, self.records) = (false, false);
+                    (self.is_fully_described, self.sends_records) = (false, false);
                 }
-                if !have && !self.wants_record(dot.n > began) {
+                if !is_staged && !self.wants_record(dot.n > start) {
                     // A vector may claim very many events. So skip at once all dead events that the
                     // receiver has not staged.
-                    let next_have = self.have.next_after(&author, at).unwrap_or(u64::MAX);
-                    let turn = if dot.n > began { u64::MAX } else { began + 1 };
-                    let passed = next_live.min(next_have).min(turn) - 1;
-                    self.remaining = self.remaining.saturating_sub(passed - at);
-                    at = passed;
+                    let next_have = self.peer_staged.next_after(&author, at).unwrap_or(u64::MAX);
+                    let boundary = if dot.n > start { u64::MAX } else { start + 1 };
+                    let skipped_to = next_live.min(next_have).min(boundary) - 1;
+                    self.remaining = self.remaining.saturating_sub(skipped_to - at);
+                    at = skipped_to;
                     continue;
                 }
             }
-            if have && event.is_empty() && dot.n != next_live {
+            if is_staged && event.is_empty() && dot.n != next_live {
                 // The receiver has staged this event as live. It must learn that the event is dead.
                 self.writer.forgotten(dot, &mut event);
             }
             self.push(&event, frames);
             at = dot.n;
             if !event.is_empty() {
-                self.told.advance(author, dot.n);
+                self.described.advance(author, dot.n);
                 self.last = Some(dot);
             }
             self.remaining = self.remaining.saturating_sub(1);
         }
-        self.sent.advance(author, at);
+        self.processed.advance(author, at);
         if at < upto {
-            self.plan.push_front(author);
+            self.pending_authors.push_front(author);
         }
     }
 
     /// Encodes a live event, with its value if that was read. The value is deferred if it is
     /// missing here, or if the receiver takes no more values.
-    fn live(&mut self, live: EntryRef<'_>, known: bool, event: &mut Vec<u8>) {
-        let read = self.read.remove(&live.dot).flatten().map(StoredValue::from);
-        let value = read.as_ref().unwrap_or(live.value);
-        let deferred = value.here().is_none() || self.is_enough && live.kind == Kind::Value && value.can_leave();
+    fn write_live(&mut self, live: EntryRef<'_>, is_key_known: bool, event: &mut Vec<u8>) {
+        let loaded = self.loaded.remove(&live.dot).flatten().map(StoredValue::from);
+        let value = loaded.as_ref().unwrap_or(live.value);
+        let deferred =
+            value.loaded().is_none() || self.defers_values && live.kind == Kind::Value && value.is_evictable();
         let live = EntryRef {
             value,
             deferred,
             ..live
         };
-        if self.writer.live(&live, known, event)
-            && let Some(value) = live.value.here()
+        if self.writer.live(&live, is_key_known, event)
+            && let Some(value) = live.value.loaded()
         {
-            self.named.insert(self.names, Value::clone(value));
-            self.names += 1;
+            self.offered.insert(self.offered_count, Value::clone(value));
+            self.offered_count += 1;
         }
     }
 
     /// Appends an encoded event to the next frame.
     fn push(&mut self, event: &[u8], frames: &mut Vec<Vec<u8>>) {
-        if self.events.len() + event.len() > self.manner.event_bytes_max.min(Frame::PAYLOAD_BYTES_MAX) {
+        if self.events.len() + event.len() > self.options.event_bytes_max.min(Frame::PAYLOAD_BYTES_MAX) {
             self.flush(frames);
         }
         self.events.extend_from_slice(event);
     }
 
-    /// Whether to describe dead events: those after the beginning of the answer if `later`, else
+    /// Whether to describe dead events: those after the beginning of the answer if `is_late`, else
     /// those before it.
-    fn wants_record(&self, later: bool) -> bool {
-        if later { !self.lost } else { self.records }
+    fn wants_record(&self, is_late: bool) -> bool {
+        if is_late {
+            !self.has_late_gap
+        } else {
+            self.sends_records
+        }
     }
 
     fn flush(&mut self, frames: &mut Vec<Vec<u8>>) {
@@ -406,11 +413,11 @@ impl Outgoing {
         }
     }
 
-    fn end(&mut self, source: &impl Source, frames: &mut Vec<Vec<u8>>) {
+    fn write_end(&mut self, source: &impl Source, frames: &mut Vec<Vec<u8>>) {
         // The receiver already knows the counts that it can derive from HELLO and the events
         // described.
-        let differing = source.vector().differing(&self.asked);
-        let untold = differing.filter(|(author, n)| *n != self.told.get(author));
+        let differing = source.vector().differing(&self.announced);
+        let counts = differing.filter(|(author, n)| *n != self.described.get(author));
         let frontier = source.frontier().tips();
         let last = match frontier {
             [tip] if self.last == Some(tip.dot) => Some(tip.hash),
@@ -419,12 +426,12 @@ impl Outgoing {
         let forks = source.forks();
         let end = End {
             more: false,
-            contents: source.contents(),
+            content_digest: source.content_digest(),
             last,
             forks: forks.copied().collect(),
-            judged: !self.described,
-            named: self.lost,
-            vector: untold.collect(),
+            judged: !self.is_fully_described,
+            named: self.has_late_gap,
+            vector: counts.collect(),
             frontier: if last.is_some() { Vec::new() } else { frontier.to_vec() },
         };
         frames.extend(end.frames(self.tag, self.sequence, self.writer.authors()));

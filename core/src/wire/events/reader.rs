@@ -44,22 +44,22 @@ impl EventReader {
         &mut self.authors
     }
 
-    /// Reads the events of one frame and passes each to `take`. `key_of` returns the key of a live
-    /// dot.
+    /// Reads the events of one frame and passes each to `on_event`. `key_of` returns the key of a
+    /// live dot.
     ///
     /// # Errors
-    /// If the bytes are malformed or a key is unknown, or any error that `take` returns. The stream
-    /// cannot be continued after an error.
+    /// If the bytes are malformed or a key is unknown, or any error that `on_event` returns. The
+    /// stream cannot be continued after an error.
     pub fn read<E: From<WireError>>(
         &mut self,
         bytes: &[u8],
         key_of: impl Fn(&Dot) -> Option<Key>,
-        mut take: impl FnMut(EventRecord) -> Result<(), E>,
+        mut on_event: impl FnMut(EventRecord) -> Result<(), E>,
     ) -> Result<(), E> {
-        let mut from = Reader::new(bytes);
-        while !from.is_empty() {
-            if let Some(event) = self.event(&mut from, &key_of)? {
-                take(event)?;
+        let mut reader = Reader::new(bytes);
+        while !reader.is_empty() {
+            if let Some(event) = self.event(&mut reader, &key_of)? {
+                on_event(event)?;
             }
         }
         Ok(())
@@ -68,15 +68,15 @@ impl EventReader {
     /// Reads one event. Returns `None` where a run begins.
     fn event(
         &mut self,
-        from: &mut Reader<'_>,
+        reader: &mut Reader<'_>,
         key_of: &impl Fn(&Dot) -> Option<Key>,
     ) -> Result<Option<EventRecord>, WireError> {
-        let mut header = from.varint()?;
+        let mut header = reader.varint()?;
         let (mut by_hash, mut counter, mut forgotten, mut deferred) = (false, false, false, false);
         if header & 3 == kind::MARK {
             match header >> 2 {
                 mark::RUN => {
-                    self.begin_run(from)?;
+                    self.begin_run(reader)?;
                     return Ok(None);
                 }
                 mark::BY_HASH => by_hash = true,
@@ -85,7 +85,7 @@ impl EventReader {
                 mark::DEFERRED => (by_hash, deferred) = (true, true),
                 _ => return Err(WireError::OutOfRange("mark")),
             }
-            header = from.varint()?;
+            header = reader.varint()?;
         }
         let (kind, count, steady, gap) = (header & 3, header >> 2 & 3, header >> 4 & 1 == 1, header >> 5);
         let dead = kind == kind::DEAD;
@@ -98,29 +98,29 @@ impl EventReader {
             .ok_or(WireError::OutOfRange("event before any run"))?;
         let dot = checked_dot(previous.author, previous.n.saturating_add(gap).saturating_add(1))?;
         self.previous.event = Some(dot);
-        let removes = self.removes(dot, count, from)?;
+        let removes = self.removes(dot, count, reader)?;
         if forgotten {
             return Ok(Some(EventRecord::Forgotten { dot }));
         }
         if dead {
             return Ok(Some(EventRecord::Dead { dot, removes }));
         }
-        let hlc = self.stamp(steady, from)?;
+        let hlc = self.stamp(steady, reader)?;
         let key = if kind == kind::KNOWN {
             let known = removes.first().ok_or(WireError::OutOfRange("key of a removed dot"))?;
             key_of(known).ok_or(WireError::UnknownKey(*known))?
         } else {
-            self.key(from)?
+            self.key(reader)?
         };
         let value = if by_hash {
-            let length = from.length("value", VALUE_BYTES_MAX)?;
+            let length = reader.length("value", VALUE_BYTES_MAX)?;
             if length == 0 {
                 return Err(WireError::OutOfRange("length of a value by hash"));
             }
-            StoredValue::away(ContentHash(from.array()?), length as u32)
+            StoredValue::evicted(ContentHash(reader.array()?), length as u32)
         } else {
-            let length = from.length("inline value", self.inline_max)?;
-            StoredValue::Loaded(Value::from(from.take(length)?))
+            let length = reader.length("inline value", self.inline_max)?;
+            StoredValue::Loaded(Value::from(reader.take(length)?))
         };
         let kind = match &value {
             StoredValue::Loaded(value) if counter && counter::decode(value).is_none() => {
@@ -140,9 +140,9 @@ impl EventReader {
         })))
     }
 
-    fn begin_run(&mut self, from: &mut Reader<'_>) -> Result<(), WireError> {
-        let author = self.authors.read(from)?;
-        let before = from.varint()?;
+    fn begin_run(&mut self, reader: &mut Reader<'_>) -> Result<(), WireError> {
+        let author = self.authors.read(reader)?;
+        let before = reader.varint()?;
         if before >= DOT_NUMBER_MAX {
             return Err(WireError::OutOfRange("start of a run"));
         }
@@ -150,20 +150,20 @@ impl EventReader {
         Ok(())
     }
 
-    fn removes(&mut self, dot: Dot, count: u64, from: &mut Reader<'_>) -> Result<Dots, WireError> {
+    fn removes(&mut self, dot: Dot, count: u64, reader: &mut Reader<'_>) -> Result<Dots, WireError> {
         let count = match count {
-            REMOVES_COUNTED => from.length("removed dots", REMOVES_MAX)?,
-            few => few as usize,
+            REMOVES_COUNTED => reader.length("removed dots", REMOVES_MAX)?,
+            count => count as usize,
         };
         // Collected one by one, without allocating for `count` in advance: each dot takes at least
         // one byte, so the length of the frame bounds them.
         let removed = (0..count).map(|_| {
-            let first = from.varint()?;
+            let first = reader.varint()?;
             let previous = self.previous.removed.unwrap_or(dot);
             let (author, base) = if first & 1 == 0 {
                 (previous.author, previous.n)
             } else {
-                let author = self.authors.read(from)?;
+                let author = self.authors.read(reader)?;
                 (author, if author == dot.author { dot.n } else { 0 })
             };
             let removed = checked_dot(author, base.wrapping_add(unzigzag(first >> 1) as u64))?;
@@ -177,15 +177,15 @@ impl EventReader {
         removed.collect()
     }
 
-    fn stamp(&mut self, steady: bool, from: &mut Reader<'_>) -> Result<Hlc, WireError> {
+    fn stamp(&mut self, steady: bool, reader: &mut Reader<'_>) -> Result<Hlc, WireError> {
         let form = if steady {
             self.previous.form
         } else {
-            StampForm(from.varint()?)
+            StampForm(reader.varint()?)
         };
         let counter = match form.is_counted() {
             true if steady => return Err(WireError::OutOfRange("steady stamp")),
-            true => from.varint()?,
+            true => reader.varint()?,
             false => 0,
         };
         let hlc = form
@@ -195,13 +195,13 @@ impl EventReader {
         Ok(hlc)
     }
 
-    fn key(&mut self, from: &mut Reader<'_>) -> Result<Key, WireError> {
-        let shared = from.length("shared part of a key", self.previous.key.len())?;
+    fn key(&mut self, reader: &mut Reader<'_>) -> Result<Key, WireError> {
+        let shared = reader.length("shared part of a key", self.previous.key.len())?;
         if !self.previous.key.is_char_boundary(shared) {
             return Err(WireError::NotUtf8);
         }
-        let rest = from.length("key", KEY_BYTES_MAX - shared.min(KEY_BYTES_MAX))?;
-        let rest = core::str::from_utf8(from.take(rest)?).map_err(|_| WireError::NotUtf8)?;
+        let rest = reader.length("key", KEY_BYTES_MAX - shared.min(KEY_BYTES_MAX))?;
+        let rest = core::str::from_utf8(reader.take(rest)?).map_err(|_| WireError::NotUtf8)?;
         self.previous.key.truncate(shared);
         self.previous.key.push_str(rest);
         if self.previous.key.is_empty() {

@@ -60,10 +60,10 @@ impl EventWriter {
     /// removes, and the key is omitted. Returns whether the value must follow in BODY frames.
     pub fn live(&mut self, entry: &EntryRef<'_>, key_known: bool, out: &mut Vec<u8>) -> bool {
         let fits = |value: &&Value| value.len() <= self.inline_max && !entry.deferred;
-        let inline = entry.value.here().filter(fits);
+        let inline = entry.value.loaded().filter(fits);
         let follows = inline.is_none() && !entry.deferred;
         let known = key_known && !entry.removes.is_empty();
-        let gap = self.place(entry.dot, out);
+        let gap = self.seek(entry.dot, out);
         if entry.deferred {
             out.varint(mark::DEFERRED << 2 | kind::MARK);
         } else if follows {
@@ -88,27 +88,27 @@ impl EventWriter {
         out.varint(entry.value.len() as u64);
         match inline {
             Some(value) => out.put(value),
-            None => out.put(&entry.value.print().hash.0),
+            None => out.put(&entry.value.content_id().hash.0),
         }
         follows
     }
 
     /// Appends a dead event.
     pub fn dead(&mut self, dot: Dot, removes: &[Dot], out: &mut Vec<u8>) {
-        let gap = self.place(dot, out);
+        let gap = self.seek(dot, out);
         self.head(dot, gap, false, removes, kind::DEAD, out);
     }
 
     /// Appends a dead event without a record of the dots that it removed.
     pub fn forgotten(&mut self, dot: Dot, out: &mut Vec<u8>) {
-        let gap = self.place(dot, out);
+        let gap = self.seek(dot, out);
         out.varint(mark::FORGOTTEN << 2 | kind::MARK);
         self.head(dot, gap, false, &[], kind::DEAD, out);
     }
 
     /// Begins a run if the event does not continue the present one. Returns how many numbers are
     /// skipped.
-    fn place(&mut self, dot: Dot, out: &mut Vec<u8>) -> u64 {
+    fn seek(&mut self, dot: Dot, out: &mut Vec<u8>) -> u64 {
         let before = match self.previous.event {
             Some(previous) if previous.author == dot.author && previous.n < dot.n => previous.n,
             _ => {

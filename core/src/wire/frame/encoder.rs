@@ -44,11 +44,11 @@ impl Frame<'_> {
             Self::Body {
                 tag,
                 sequence,
-                which,
+                index,
                 bytes,
             } => {
                 let mut out = head(BODY, tag, sequence, VARINT_BYTES_MAX + bytes.len());
-                out.varint(which);
+                out.varint(index);
                 out.put(bytes);
                 out
             }
@@ -62,12 +62,12 @@ impl Frame<'_> {
                 tag,
                 sequence,
                 salt,
-                share,
+                sample_rate,
                 limits,
             } => {
                 let mut out = head(JUDGE, tag, sequence, SALT_BYTES + 1 + limits.len());
                 out.put(&salt.to_le_bytes());
-                out.byte(share.0);
+                out.byte(sample_rate.0);
                 out.put(limits);
                 out
             }
@@ -92,9 +92,9 @@ impl Frame<'_> {
                 out.put(end);
                 out
             }
-            Self::Want { tag, which, offset } => {
+            Self::Want { tag, index, offset } => {
                 let mut out = start(WANT, tag, 2 * VARINT_BYTES_MAX);
-                out.varint(which);
+                out.varint(index);
                 out.varint(offset);
                 out
             }
@@ -102,17 +102,17 @@ impl Frame<'_> {
             Self::Equal(tag) => start(EQUAL, tag, 0),
             Self::Enough(tag) => start(ENOUGH, tag, 0),
             Self::Ack(tag) => start(ACK, tag, 0),
-            Self::Digest(digest, frontier) => {
+            Self::Digest(digest, content_digest) => {
                 let mut out = Vec::with_capacity(1 + size_of::<Digest>() + size_of::<u64>());
                 out.byte(DIGEST);
                 out.put(&digest.0);
-                out.put(&frontier.to_le_bytes());
+                out.put(&content_digest.to_le_bytes());
                 out
             }
-            Self::Present { home, presences } => {
+            Self::Present { host, presences } => {
                 let mut out = Vec::with_capacity(1 + size_of::<PresenceHost>() + presences.len());
                 out.byte(PRESENT);
-                out.put(&home.0.to_le_bytes());
+                out.put(&host.0.to_le_bytes());
                 out.put(presences);
                 out
             }

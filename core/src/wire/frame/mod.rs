@@ -14,7 +14,7 @@
 //! ACK     7, tag                          NOTHING 18, tag   or   EQUAL 19, tag
 //!
 //! of either: DIGEST   6, digest of the vector (16), digest of the contents (8)
-//!            PRESENT 21, home (8), presences (see the `presence` module) to the end
+//!            PRESENT 21, host (8), presences (see the `presence` module) to the end
 //!
 //! tag      = 2 bytes
 //! sequence = varint
@@ -84,7 +84,7 @@ pub enum Frame<'a> {
         /// The tag of the HELLO.
         tag: Tag,
         /// The index of the value among the large values named in this session, from 0.
-        which: u64,
+        index: u64,
         /// The offset of the first byte wanted. The value's length if none is wanted.
         offset: u64,
     },
@@ -95,7 +95,7 @@ pub enum Frame<'a> {
         /// The position of the frame in the answer.
         sequence: u64,
         /// The index of the value, as in [`Frame::Want`].
-        which: u64,
+        index: u64,
         /// The next bytes, which continue those received so far.
         bytes: &'a [u8],
     },
@@ -149,7 +149,7 @@ pub enum Frame<'a> {
         /// The salt of the fingerprints, as in [`Frame::Ask`].
         salt: u64,
         /// The share of blocks whose event fingerprints are compared as well.
-        share: SampleRate,
+        sample_rate: SampleRate,
         /// The limits, for [`super::read_limits`].
         limits: &'a [u8],
     },
@@ -193,8 +193,8 @@ pub enum Frame<'a> {
     Digest(Digest, u64),
     /// Presences of open tabs.
     Present {
-        /// The home number of the sender's own tabs.
-        home: PresenceHost,
+        /// The host id of the sender's own tabs.
+        host: PresenceHost,
         /// The presences, for [`Frame::presences`].
         presences: &'a [u8],
     },
@@ -261,18 +261,18 @@ impl Frame<'_> {
     }
 
     /// Whether the frame contains presences. Looks only at its kind.
-    pub fn is_present(frame: &[u8]) -> bool {
+    pub fn is_presence(frame: &[u8]) -> bool {
         frame.first() == Some(&PRESENT)
     }
 
     /// Encodes presences as PRESENT frames: at least one, since the frame also names the sender's
-    /// home.
-    pub fn present(home: PresenceHost, presences: impl IntoIterator<Item = Presence>) -> Vec<Vec<u8>> {
+    /// host.
+    pub fn present(host: PresenceHost, presences: impl IntoIterator<Item = Presence>) -> Vec<Vec<u8>> {
         let mut payloads = presence::payloads(presences, Self::PAYLOAD_BYTES_MAX);
         if payloads.is_empty() {
             payloads.push(Vec::new());
         }
-        let frames = payloads.iter().map(|presences| Frame::Present { home, presences });
+        let frames = payloads.iter().map(|presences| Frame::Present { host, presences });
         frames.map(|frame| frame.encode()).collect()
     }
 
@@ -286,8 +286,8 @@ impl Frame<'_> {
 }
 
 impl Tag {
-    pub(super) fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        from.array().map(u16::from_le_bytes).map(Self)
+    pub(super) fn read(reader: &mut Reader<'_>) -> Result<Self, WireError> {
+        reader.array().map(u16::from_le_bytes).map(Self)
     }
 
     pub(super) fn write(self, out: &mut Vec<u8>) {
@@ -296,7 +296,7 @@ impl Tag {
 }
 
 /// Pairs each payload with whether further ones follow it.
-pub fn paged(payloads: &[Vec<u8>]) -> impl Iterator<Item = (bool, &[u8])> {
+pub fn with_more_flag(payloads: &[Vec<u8>]) -> impl Iterator<Item = (bool, &[u8])> {
     let count = payloads.len();
     (1..).zip(payloads).map(move |(at, payload)| (at < count, &payload[..]))
 }

@@ -23,39 +23,39 @@ impl<'a> Frame<'a> {
                 max,
             });
         }
-        let mut from = Reader::new(bytes);
-        let kind = from.byte()?;
+        let mut reader = Reader::new(bytes);
+        let kind = reader.byte()?;
         match kind {
-            HELLO => Hello::decode(from).map(Self::Hello),
+            HELLO => Hello::decode(reader).map(Self::Hello),
             DIGEST => {
-                let (digest, frontier) = (Digest(from.array()?), from.array().map(u64::from_le_bytes)?);
-                from.finish()?;
-                Ok(Self::Digest(digest, frontier))
+                let (digest, content_digest) = (Digest(reader.array()?), reader.array().map(u64::from_le_bytes)?);
+                reader.finish()?;
+                Ok(Self::Digest(digest, content_digest))
             }
             PRESENT => Ok(Self::Present {
-                home: PresenceHost(from.array().map(u64::from_le_bytes)?),
-                presences: from.rest(),
+                host: PresenceHost(reader.array().map(u64::from_le_bytes)?),
+                presences: reader.rest(),
             }),
-            ACK..=CHOOSE | EVENTS..=END | NOTHING | EQUAL | ENOUGH => Self::tagged(kind, from),
+            ACK..=CHOOSE | EVENTS..=END | NOTHING | EQUAL | ENOUGH => Self::tagged(kind, reader),
             other => Err(WireError::UnknownFrame(other)),
         }
     }
 
-    fn tagged(kind: u8, mut from: Reader<'a>) -> Result<Self, WireError> {
-        let tag = Tag::read(&mut from)?;
+    fn tagged(kind: u8, mut reader: Reader<'a>) -> Result<Self, WireError> {
+        let tag = Tag::read(&mut reader)?;
         let sequence = match kind {
-            EVENTS..=END | NODES | JUDGE => from.varint()?,
+            EVENTS..=END | NODES | JUDGE => reader.varint()?,
             _ => 0,
         };
         let flags = match kind {
-            HAVE | VECTOR | NODES | EXPAND | CHOOSE => from.byte()?,
+            HAVE | VECTOR | NODES | EXPAND | CHOOSE => reader.byte()?,
             _ => 0,
         };
         let (more, lost) = (flags & MORE != 0, flags & LOST != 0);
         if flags > MORE | LOST || lost && kind != HAVE {
             return Err(WireError::OutOfRange("flags"));
         }
-        if matches!(kind, CHOOSE | EXPAND) && !from.clone().rest().len().is_multiple_of(CHOICE_BYTES) {
+        if matches!(kind, CHOOSE | EXPAND) && !reader.clone().rest().len().is_multiple_of(CHOICE_BYTES) {
             return Err(WireError::Truncated);
         }
         Ok(match kind {
@@ -64,75 +64,75 @@ impl<'a> Frame<'a> {
                 sequence: sequence >> 1,
                 remaining: match sequence & 1 {
                     0 => 0,
-                    _ => match from.varint()? {
+                    _ => match reader.varint()? {
                         0 => return Err(WireError::OutOfRange("events still to come")),
                         remaining => remaining,
                     },
                 },
-                events: from.rest(),
+                events: reader.rest(),
             },
             BODY => Self::Body {
                 tag,
                 sequence,
-                which: from.varint()?,
-                bytes: from.rest(),
+                index: reader.varint()?,
+                bytes: reader.rest(),
             },
             LEAVES => Self::Leaves {
                 tag,
                 sequence,
-                leaves: from.rest(),
+                leaves: reader.rest(),
             },
             END => Self::End {
                 tag,
                 sequence,
-                end: from.rest(),
+                end: reader.rest(),
             },
             JUDGE => Self::Judge {
                 tag,
                 sequence,
-                salt: from.array().map(u64::from_le_bytes)?,
-                share: SampleRate(from.byte()?),
-                limits: from.rest(),
+                salt: reader.array().map(u64::from_le_bytes)?,
+                sample_rate: SampleRate(reader.byte()?),
+                limits: reader.rest(),
             },
             NODES => Self::Nodes {
                 tag,
                 sequence,
                 more,
-                nodes: from.rest(),
+                nodes: reader.rest(),
             },
             HAVE => Self::Have {
                 tag,
                 more,
                 lost,
-                leaves: from.rest(),
+                leaves: reader.rest(),
             },
             VECTOR => Self::Vector {
                 tag,
                 more,
-                nodes: from.rest(),
+                nodes: reader.rest(),
             },
             ASK => {
-                let (store, salt) = (StoreId(from.array()?), from.array().map(u64::from_le_bytes)?);
-                from.finish()?;
+                let (store, salt) = (StoreId(reader.array()?), reader.array().map(u64::from_le_bytes)?);
+                reader.finish()?;
                 Self::Ask { tag, store, salt }
             }
             CHOOSE => Self::Choose {
                 tag,
                 more,
-                choices: from.rest(),
+                choices: reader.rest(),
             },
             EXPAND => Self::Expand {
                 tag,
                 more,
-                choices: from.rest(),
+                choices: reader.rest(),
             },
             WANT => {
-                let (which, offset) = (from.varint()?, from.varint()?);
-                from.finish()?;
-                Self::Want { tag, which, offset }
+                let (index, offset) = (reader.varint()?, reader.varint()?);
+                reader.finish()?;
+                Self::Want { tag, index, offset }
             }
             _ => {
-                from.finish()?;
+                reader.finish()?;
                 match kind {
                     NOTHING => Self::Nothing(tag),
                     EQUAL => Self::Equal(tag),

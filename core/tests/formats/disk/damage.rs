@@ -1,12 +1,12 @@
 //! Tests of damaged, missing and moved records.
 
 use gossipstore_core::{
-    disk::{DiskError, Reading},
+    disk::{DiskError, DiskReader},
     id::StoreId,
     replica::OpeningError,
 };
 
-use super::{opening, visible};
+use super::{try_open, visible};
 use crate::support::stored::{SMALL, StoredReplica, delete, put, store};
 
 #[test]
@@ -27,7 +27,7 @@ fn reports_damage_of_every_kind_of_record() {
         for at in (0..record.len()).step_by(17) {
             let mut records = stored.records.clone();
             records.get_mut(key).expect("the record exists")[at] ^= 0x20;
-            let error = opening(&records, SMALL).map(|_| ()).expect_err("damage is reported");
+            let error = try_open(&records, SMALL).map(|_| ()).expect_err("damage is reported");
             assert!(
                 matches!(error, OpeningError::Disk(DiskError::Damaged { .. })),
                 "{error}"
@@ -38,7 +38,7 @@ fn reports_damage_of_every_kind_of_record() {
         // A missing last commit looks like one that was never written, and records of old removals
         // may be missing.
         let last = stored.records.keys().rfind(|key| key[0] == 1) == Some(key);
-        match (key[0], opening(&records, SMALL)) {
+        match (key[0], try_open(&records, SMALL)) {
             (0, Err(OpeningError::Disk(DiskError::StateMissing)))
             | (1, Err(OpeningError::Disk(DiskError::CommitMissing(_))))
             | (2, Ok(Some(_)))
@@ -50,8 +50,8 @@ fn reports_damage_of_every_kind_of_record() {
         let mut records = stored.records.clone();
         let moved = records.remove(key).expect("the record exists");
         records.insert([key.as_slice(), b"0"].concat(), moved);
-        assert!(opening(&records, SMALL).is_err());
+        assert!(try_open(&records, SMALL).is_err());
     }
-    let other = Reading::new(StoreId::from_name("other"), SMALL).take(&[0], &stored.records[&[0_u8][..]]);
+    let other = DiskReader::new(StoreId::from_name("other"), SMALL).push(&[0], &stored.records[&[0_u8][..]]);
     assert_eq!(other, Err(DiskError::Store(store())));
 }

@@ -8,13 +8,13 @@ use crate::support::{
 
 #[test]
 fn a_fenced_process_cannot_write_even_after_checkpoints() {
-    for (writes, is_tidied) in [(0, false), (1, false), (50, false), (50, true)] {
+    for (writes, is_checkpointed) in [(0, false), (1, false), (50, false), (50, true)] {
         let mut first = StoredReplica::new(SMALL);
         for n in 0..writes {
             first.transact([put(format!("key {n}"), *b"first")]);
             first.flush(false);
         }
-        if is_tidied {
+        if is_checkpointed {
             first.settle();
         }
         // The first process writes once more after the second has read the disk.
@@ -22,7 +22,7 @@ fn a_fenced_process_cannot_write_even_after_checkpoints() {
         first.transact([put("late", *b"first")]);
         first.flush(false);
         assert!(
-            !late.carry_out(&mut first.records),
+            !late.apply(&mut first.records),
             "a fencing transaction fails if the disk has changed since it was read"
         );
         assert!(first.fence());

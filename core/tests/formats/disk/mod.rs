@@ -14,11 +14,11 @@ mod transactions;
 mod vectors;
 
 use gossipstore_core::{
-    disk::{DiskError, INLINE_BYTES_MAX, Membership, PointRead, PointReader, Reading, Sizes, Transaction},
+    disk::{DiskError, DiskReader, INLINE_BYTES_MAX, Membership, PointRead, PointReader, Sizes, Transaction},
     id::ReplicaId,
     limits::VALUE_BYTES_MAX,
     membership::Secret,
-    replica::{Command, Key, Opened, Opening, OpeningError, Replica, Scan, StoredValue, Value, Write},
+    replica::{Command, Key, Opened, Opener, OpeningError, Replica, Scan, StoredValue, Value, Write},
     store::Totals,
 };
 
@@ -31,33 +31,33 @@ impl StoredReplica {
     /// Fences the disk: takes it over from the process that has it. Returns whether the fencing
     /// transaction succeeded.
     fn fence(&mut self) -> bool {
-        fencing_transaction(&self.records).carry_out(&mut self.records)
+        fencing_transaction(&self.records).apply(&mut self.records)
     }
 
-    /// Checks that the replica on the disk equals the running one. With `again`, continues with the
-    /// replica opened from the disk.
-    fn check(&mut self, sizes: Sizes, again: bool) {
+    /// Checks that the replica on the disk equals the running one. With `continues`, continues with
+    /// the replica opened from the disk.
+    fn check(&mut self, sizes: Sizes, continues: bool) {
         let opened = open(&self.records, sizes).expect("an undamaged disk");
-        let (replica, shown) = (&opened.replica, &self.driver.replica);
-        assert_eq!(replica.digest(), shown.digest());
-        assert_eq!(replica.frontier(), shown.frontier());
-        assert!(replica.live_dots().eq(shown.live_dots()));
-        assert!(visible(replica).eq(&visible(shown)));
-        assert_eq!(stored_totals(&self.records), Some(shown.store().totals()));
-        let read = visible(shown);
-        for (key, body, _) in read.iter().step_by(1 + read.len() / 500) {
+        let (replica, running) = (&opened.replica, &self.driver.replica);
+        assert_eq!(replica.digest(), running.digest());
+        assert_eq!(replica.frontier(), running.frontier());
+        assert!(replica.live_dots().eq(running.live_dots()));
+        assert!(visible(replica).eq(&visible(running)));
+        assert_eq!(stored_totals(&self.records), Some(running.store().totals()));
+        let read = visible(running);
+        for (key, value, _) in read.iter().step_by(1 + read.len() / 500) {
             let read = read_key(&self.records, key).expect("an undamaged disk");
-            assert_eq!(read.map(StoredValue::from).as_ref(), Some(body), "{key:?}");
+            assert_eq!(read.map(StoredValue::from).as_ref(), Some(value), "{key:?}");
         }
         for key in ["0", "never there", "zzz"] {
             assert_eq!(
                 read_key(&self.records, key),
-                Ok(shown.get(key).and_then(StoredValue::here).cloned()),
+                Ok(running.get(key).and_then(StoredValue::loaded).cloned()),
                 "{key:?}"
             );
         }
-        assert_eq!(replica.store().totals(), shown.store().totals());
-        if again {
+        assert_eq!(replica.store().totals(), running.store().totals());
+        if continues {
             self.replace(opened);
         }
     }
@@ -67,56 +67,56 @@ fn visible(replica: &Replica) -> Vec<(Key, StoredValue, usize)> {
     let all = Scan::default();
     let items = replica.scan(&all);
     items
-        .map(|item| (item.key.clone(), item.body.clone(), item.siblings))
+        .map(|item| (item.key.clone(), item.value.clone(), item.siblings))
         .collect()
 }
 
-fn opening(records: &Records, sizes: Sizes) -> Result<Option<Opened>, OpeningError> {
+fn try_open(records: &Records, sizes: Sizes) -> Result<Option<Opened>, OpeningError> {
     let now = Driver::new(1).now;
-    Opening::new(config(2), now, Reading::new(store(), sizes)).of(records)
+    Opener::new(config(2), now, DiskReader::new(store(), sizes)).open_all(records)
 }
 
-fn reading_of(records: &Records) -> Reading {
-    let mut reading = Reading::new(store(), SMALL);
+fn reader_of(records: &Records) -> DiskReader {
+    let mut reader = DiskReader::new(store(), SMALL);
     for (key, record) in records {
-        reading.take(key, record).expect("an undamaged disk");
+        reader.push(key, record).expect("an undamaged disk");
     }
-    reading
+    reader
 }
 
 fn fencing_transaction(records: &Records) -> Transaction {
-    reading_of(records).fencing_transaction()
+    reader_of(records).fencing_transaction()
 }
 
 /// Reads one key as [`PointReader`] does: from the commits and one or two other records.
 fn read_key(records: &Records, key: &str) -> Result<Option<Value>, DiskError> {
-    let mut read = Reading::new(store(), SMALL);
+    let mut read = DiskReader::new(store(), SMALL);
     for (key, record) in records.iter().take_while(|(key, _)| key[0] <= 1) {
-        read.take(key, record)?;
+        read.push(key, record)?;
     }
-    let last = |place: Vec<u8>| records.range(..=place).next_back();
-    let page = last(PointReader::place(key)).map(|(place, record)| (&place[..], &record[..]));
-    match read.glimpse().read(key, page)? {
+    let last = |record_key: Vec<u8>| records.range(..=record_key).next_back();
+    let page = last(PointReader::page_key(key)).map(|(record_key, record)| (&record_key[..], &record[..]));
+    match read.point_reader().read(key, page)? {
         PointRead::Value(value) => Ok(value),
-        PointRead::Away(absent) => {
-            let (place, record) = last(absent.record_key()).expect("there are records");
-            absent.read((place, record))
+        PointRead::Evicted(evicted) => {
+            let (record_key, record) = last(evicted.record_key()).expect("there are records");
+            evicted.read((record_key, record))
         }
     }
 }
 
 /// Returns the totals of the store as the disk states them.
 fn stored_totals(records: &Records) -> Option<Totals> {
-    reading_of(records).totals()
+    reader_of(records).totals()
 }
 
 fn open(records: &Records, sizes: Sizes) -> Result<Opened, String> {
-    let opened = opening(records, sizes).map_err(|error| error.to_string())?;
+    let opened = try_open(records, sizes).map_err(|error| error.to_string())?;
     opened.ok_or("the disk is empty".into())
 }
 
 /// Returns a deterministic sequence of pseudo-random numbers.
-fn walk() -> impl FnMut(usize) -> usize {
+fn random_numbers() -> impl FnMut(usize) -> usize {
     let mut state = 7_u64;
     move |below| {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
@@ -127,7 +127,7 @@ fn walk() -> impl FnMut(usize) -> usize {
 #[test]
 fn stored_state_matches_visible_state_after_any_history() {
     for sizes in [SMALL, Sizes::default()] {
-        let (mut stored, mut random) = (StoredReplica::new(sizes), walk());
+        let (mut stored, mut random) = (StoredReplica::new(sizes), random_numbers());
         for step in 0..3_000 {
             let key = format!("{:x}", random(400));
             match random(100) {
@@ -154,18 +154,18 @@ fn stored_state_matches_visible_state_after_any_history() {
 fn takes_little_more_space_than_live_entries_and_writes_little_more_than_changes() {
     const KEYS: usize = 10_000;
     let entry = |n: usize, round: u8| put(format!("key/{n:08}"), vec![round; 50]);
-    let fair = KEYS * (12 + 50 + 16);
+    let ideal = KEYS * (12 + 50 + 16);
     let mut stored = StoredReplica::new(Sizes::default());
     stored.transact((0..KEYS).map(|n| entry(n, 0)));
     stored.settle();
     println!(
         "{KEYS} entries: {} bytes, {:.2} times key, value and 16 bytes",
         stored.bytes(),
-        stored.bytes() as f64 / fair as f64
+        stored.bytes() as f64 / ideal as f64
     );
-    assert!(stored.bytes() * 100 <= fair * 105, "{} bytes", stored.bytes());
+    assert!(stored.bytes() * 100 <= ideal * 105, "{} bytes", stored.bytes());
 
-    let (mut random, before) = (walk(), stored.bytes_written);
+    let (mut random, before) = (random_numbers(), stored.bytes_written);
     for round in 1..=10 {
         for _ in 0..KEYS / 100 {
             stored.transact((0..100).map(|_| entry(random(KEYS), round)));
@@ -173,14 +173,14 @@ fn takes_little_more_space_than_live_entries_and_writes_little_more_than_changes
         }
     }
     stored.settle();
-    let written = (stored.bytes_written - before) as f64 / (10 * fair) as f64;
+    let written = (stored.bytes_written - before) as f64 / (10 * ideal) as f64;
     println!(
         "overwritten ten times: {} bytes, {written:.2} times the size of the changes",
         stored.bytes()
     );
     let ring = config(1).ring_records * 11;
     assert!(
-        stored.bytes() * 100 <= fair * 105 + ring * 100,
+        stored.bytes() * 100 <= ideal * 105 + ring * 100,
         "{} bytes",
         stored.bytes()
     );
@@ -241,16 +241,16 @@ fn every_kind() -> StoredReplica {
         key: Key::from("likes"),
         amount: 3,
     }]);
-    stored.call(1, [put("called", vec![1])]);
+    stored.request(1, [put("called", vec![1])]);
     stored.settle();
     stored.transact([put("list/00", vec![1, 2, 3]), put("new", vec![])]);
-    stored.call(3, [delete("list/05")]);
+    stored.request(3, [delete("list/05")]);
     stored.flush(false);
     let membership = Membership {
         secret: Secret::new([1; 32]),
         replica: ReplicaId([2; 8]),
         relays: ["/dns4/relay.example.org/tcp/443/wss".into()].into(),
     };
-    assert!(membership.keep().carry_out(&mut stored.records));
+    assert!(membership.insert().apply(&mut stored.records));
     stored
 }

@@ -33,7 +33,7 @@ fn the_record_ring_survives_a_restart() {
 }
 
 /// Feeds a replica two different transactions under the same dot, which is an equivocation.
-fn hear_fork(stored: &mut StoredReplica, author: u8) {
+fn feed_fork(stored: &mut StoredReplica, author: u8) {
     for value in [1, 2] {
         let op = Op::Put {
             key: Key::from("forked"),
@@ -58,9 +58,9 @@ fn known_forks_survive_a_restart() {
     let mut stored = StoredReplica::new(SMALL);
     stored.transact([put("key", vec![1])]);
     // One fork is in the state record, and one in a later commit.
-    hear_fork(&mut stored, 8);
+    feed_fork(&mut stored, 8);
     stored.settle();
-    hear_fork(&mut stored, 9);
+    feed_fork(&mut stored, 9);
     stored.flush(false);
     let forks = |replica: &Replica| replica.store().equivocations().copied().collect::<Vec<_>>();
     let known = forks(&stored.driver.replica);

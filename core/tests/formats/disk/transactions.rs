@@ -9,7 +9,7 @@ use gossipstore_core::{
     time::Hlc,
 };
 
-use super::{open, read_key, reading_of};
+use super::{open, read_key, reader_of};
 use crate::support::{
     Driver, config,
     stored::{Records, SMALL, StoredReplica, put, store},
@@ -45,7 +45,7 @@ fn a_long_batch_is_prepared_over_several_turns_and_written_in_one_transaction() 
     assert_eq!(
         replica
             .get("meanwhile")
-            .and_then(StoredValue::here)
+            .and_then(StoredValue::loaded)
             .map(|value| u64::from(value[0])),
         Some(expected)
     );
@@ -79,7 +79,7 @@ fn an_entry_added_and_removed_by_one_batch_is_removed_in_any_order_of_commits() 
     let entries = [entry(2, Some(1)), entry(3, None), entry(1, None), entry(4, None)];
     let batch = |entries: Vec<Entry>| Batch {
         entries,
-        healed: vec![entry(5, None)],
+        restored: vec![entry(5, None)],
         removed: [1, 4, 5].map(removed).into(),
         vector: vec![(author, 5)],
         ..Batch::default()
@@ -88,19 +88,21 @@ fn an_entry_added_and_removed_by_one_batch_is_removed_in_any_order_of_commits() 
     for batch in [batch(entries.to_vec()), batch(reversed)] {
         for commit_bytes in [1, 1_000_000] {
             let mut disk = StoragePlanner::new(store(), Sizes { commit_bytes, ..SMALL });
-            disk.take(BatchId(0), batch.clone());
+            disk.push(BatchId(0), batch.clone());
             let empty = Driver::with(config(1)).replica;
-            let (last, transaction) = disk.next(empty.store(), Maintenance::None).expect("a transaction");
+            let (last, transaction) = disk
+                .next_transaction(empty.store(), Maintenance::None)
+                .expect("a transaction");
             assert_eq!(last, Some(BatchId(0)));
             let mut records = Records::new();
-            assert!(transaction.carry_out(&mut records));
+            assert!(transaction.apply(&mut records));
             let bodies = records.keys().filter(|key| key[0] == 4).count();
             assert_eq!(bodies, 2, "only live entries keep their large values");
             for n in 1..=5 {
                 let read = read_key(&records, &format!("key {n}")).expect("an undamaged disk");
                 assert_eq!(read.is_some(), [2, 3].contains(&n), "{n}");
             }
-            let stored = reading_of(&records)
+            let stored = reader_of(&records)
                 .finish()
                 .expect("an undamaged disk")
                 .expect("a replica");

@@ -2,7 +2,7 @@
 
 use super::{every_kind, open, stored_totals, visible};
 use crate::golden::{Vectors, hex, recorded};
-use crate::support::stored::{Records, SMALL, StoredReplica, call, delete, put};
+use crate::support::stored::{Records, SMALL, StoredReplica, delete, put, request};
 
 /// The name of the golden vectors.
 const VECTORS: &str = "disk";
@@ -35,7 +35,7 @@ fn reads_and_continues_the_golden_vectors() {
     let opened = open(&stored.records, SMALL).expect("an undamaged disk");
     assert_eq!(visible(&opened.replica), visible(&expected));
     assert_eq!(stored_totals(&stored.records), Some(expected.store().totals()));
-    let known = [1, 2, 3].map(|n| opened.replica.store().calls().contains(&call(n)));
+    let known = [1, 2, 3].map(|n| opened.replica.store().idempotency_log().contains(&request(n)));
     assert_eq!(known, [true, false, true]);
 
     stored.replace(opened);

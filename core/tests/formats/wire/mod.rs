@@ -62,17 +62,17 @@ fn a_hello_round_trips() {
         (Some(StoreId::from_name("vectors")), TAG, Base::Empty)
     );
     assert_eq!(plain.counts(&mut AuthorTable::default()), Ok(vector().iter().collect()));
-    assert!(!plain.more && plain.wishes == HelloFlags::default());
+    assert!(!plain.more && plain.flags == HelloFlags::default());
 
     let relative = read("hello relative to a vector that both have held");
     assert_eq!(relative.base, Base::Digest(vector().digest()));
-    assert!(relative.wishes.spell && relative.wishes.have && relative.wishes.audit && !relative.wishes.nothing);
+    assert!(relative.flags.full_keys && relative.flags.have && relative.flags.audit && !relative.flags.nothing);
     let counts = relative.counts(&mut AuthorTable::new(&vector()));
     assert_eq!(counts, Ok(vec![(author(0xbb), 2), (author(0xcc), 1)]));
 
     let reply = read("hello in reply");
     assert_eq!((reply.store, reply.base), (None, Base::Hello(Tag(9))));
-    assert!(reply.wishes.nothing);
+    assert!(reply.flags.nothing);
     assert_eq!(
         reply.counts(&mut AuthorTable::new(&vector())),
         Ok(vec![(author(0xaa), 0)])
@@ -106,10 +106,13 @@ fn trie_nodes_round_trip() {
     let leaf = nodes.node(&prefix.child(0).expect("a child"));
     assert_eq!(leaf, Ok(Node::Leaf(live_items())));
 
-    let Ok(Frame::Judge { limits, share, .. }) = Frame::parse(&frames["judge"]) else {
+    let Ok(Frame::Judge {
+        limits, sample_rate, ..
+    }) = Frame::parse(&frames["judge"])
+    else {
         panic!("not JUDGE")
     };
-    assert_eq!(share, SampleRate(2));
+    assert_eq!(sample_rate, SampleRate(2));
     assert_eq!(read_limits(limits), Ok(vec![(1, 7), (2, 300)]));
 
     let Ok(Frame::Expand { choices: bytes, .. }) = Frame::parse(&frames["expand"]) else {
@@ -178,7 +181,7 @@ fn gossip_round_trips() {
         Ok(Gossip::Present(presences().into()))
     );
     let Ok(Frame::Present {
-        home: PresenceHost(9),
+        host: PresenceHost(9),
         presences: payload,
     }) = Frame::parse(&frames["present"])
     else {
@@ -191,7 +194,7 @@ fn gossip_round_trips() {
 fn splits_long_lists_of_presences_into_several_frames_and_messages() {
     let many = (0..40).map(|id| Presence {
         id: PresenceId(id),
-        home: PresenceHost(u64::MAX),
+        host: PresenceHost(u64::MAX),
         clock: u64::MAX,
         age: u64::MAX,
         value: Some(Value::from(vec![7; PRESENCE_BYTES_MAX])),
@@ -207,7 +210,7 @@ fn splits_long_lists_of_presences_into_several_frames_and_messages() {
         read.extend(Frame::presences(presences).expect("well formed"));
     }
     assert_eq!(read, many);
-    let messages = Gossip::present(many.clone(), 48 * 1024);
+    let messages = Gossip::encode_presences(many.clone(), 48 * 1024);
     assert!(messages.iter().all(|message| message.len() <= 48 * 1024 + 2));
     let read = messages.iter().map(|message| match Gossip::decode(message) {
         Ok(Gossip::Present(presences)) => presences,
@@ -218,10 +221,10 @@ fn splits_long_lists_of_presences_into_several_frames_and_messages() {
 
 #[test]
 fn refuses_a_truncated_or_oversized_presence() {
-    let whole = &frames()["presence"];
+    let bytes = &frames()["presence"];
     // A message that is cut between two presences is valid, with fewer presences or none.
-    for length in 3..whole.len() {
-        let read = Gossip::decode(&whole[..length]);
+    for length in 3..bytes.len() {
+        let read = Gossip::decode(&bytes[..length]);
         assert!(
             matches!(read, Err(WireError::Truncated) | Ok(Gossip::Present(_))),
             "{length}"
@@ -230,7 +233,7 @@ fn refuses_a_truncated_or_oversized_presence() {
     let mut long = presences();
     long[0].value = Some(Value::from(vec![0; PRESENCE_BYTES_MAX + 1]));
     assert!(matches!(
-        Gossip::decode(&Gossip::present(long, 10_000).remove(0)),
+        Gossip::decode(&Gossip::encode_presences(long, 10_000).remove(0)),
         Err(WireError::TooLong { what: "presence", .. })
     ));
 }

@@ -37,7 +37,7 @@ pub(crate) fn vector() -> VersionVector {
 pub(crate) fn presences() -> [Presence; 2] {
     let presence = |id, value: Option<&str>| Presence {
         id: PresenceId(id),
-        home: PresenceHost(9),
+        host: PresenceHost(9),
         clock: HLC.timestamp().0,
         age: 300,
         value: value.map(|value| Value::from(value.as_bytes())),
@@ -96,7 +96,7 @@ pub(crate) fn events() -> Vec<EventRecord> {
         live(
             dot(0xcc, 2),
             "è",
-            StoredValue::away(ContentHash::of(&large()), large().len() as u32),
+            StoredValue::evicted(ContentHash::of(&large()), large().len() as u32),
             HLC.0,
             &[dot(0xaa, 301)],
         ),
@@ -113,7 +113,7 @@ pub(crate) fn events() -> Vec<EventRecord> {
         EventRecord::Live(Entry {
             dot: dot(0xcc, 6),
             key: Key::from("è/long"),
-            value: StoredValue::away(ContentHash::of(&large()), large().len() as u32),
+            value: StoredValue::evicted(ContentHash::of(&large()), large().len() as u32),
             kind: Kind::Value,
             hlc: HLC,
             removes: [].into(),
@@ -208,7 +208,7 @@ pub(crate) fn live_items() -> Vec<(u128, LiveItem)> {
     vec![
         (0x100, LiveItem::Dots([u64::MAX; 4])),
         (0x106, LiveItem::Dots([3, 0, 0, 0])),
-        (0x107, LiveItem::Prints(vec![7, u64::MAX])),
+        (0x107, LiveItem::Fingerprints(vec![7, u64::MAX])),
     ]
 }
 
@@ -233,7 +233,7 @@ pub(crate) fn end() -> End {
         more: false,
         judged: true,
         named: false,
-        contents: 7,
+        content_digest: 7,
         last: None,
         forks: vec![],
         vector: vec![(author(0xbb), 0), (author(0xcc), 2)],
@@ -241,12 +241,12 @@ pub(crate) fn end() -> End {
     }
 }
 
-fn hello(base: Base, known: &VersionVector, wishes: HelloFlags, counts: &[(AuthorId, u64)]) -> Vec<u8> {
+fn hello(base: Base, known: &VersionVector, flags: HelloFlags, counts: &[(AuthorId, u64)]) -> Vec<u8> {
     let (store, table) = (StoreId::from_name("vectors"), AuthorTable::new(known));
     one(Hello::frames(
         store,
         TAG,
-        wishes,
+        flags,
         (base, 7),
         table,
         counts.iter().copied(),
@@ -280,7 +280,7 @@ pub(crate) fn frames() -> BTreeMap<&'static str, Vec<u8>> {
                 Base::Digest(vector().digest()),
                 &vector(),
                 HelloFlags {
-                    spell: true,
+                    full_keys: true,
                     have: true,
                     audit: true,
                     ..plain
@@ -331,7 +331,7 @@ pub(crate) fn frames() -> BTreeMap<&'static str, Vec<u8>> {
             "want",
             Frame::Want {
                 tag,
-                which: 3,
+                index: 3,
                 offset: 65_500,
             }
             .encode(),
@@ -341,7 +341,7 @@ pub(crate) fn frames() -> BTreeMap<&'static str, Vec<u8>> {
             Frame::Body {
                 tag,
                 sequence: 200,
-                which: 3,
+                index: 3,
                 bytes: b"bytes",
             }
             .encode(),
@@ -388,7 +388,7 @@ pub(crate) fn frames() -> BTreeMap<&'static str, Vec<u8>> {
                 tag,
                 sequence: 3,
                 salt: 0x0102_0304_0506_0708,
-                share: SampleRate(2),
+                sample_rate: SampleRate(2),
                 limits: &limits,
             }
             .encode(),
@@ -435,7 +435,7 @@ pub(crate) fn frames() -> BTreeMap<&'static str, Vec<u8>> {
         ("digest", Frame::Digest(vector().digest(), 8).encode()),
         ("transaction", Gossip::encode(&txn(), 1_000)),
         ("announcement", Gossip::encode(&txn(), 10)),
-        ("presence", Gossip::present(presences(), 10_000).remove(0)),
+        ("presence", Gossip::encode_presences(presences(), 10_000).remove(0)),
         ("present", Frame::present(PresenceHost(9), presences()).remove(0)),
         ("present with nobody", Frame::present(PresenceHost(9), []).remove(0)),
         ("hash of the transaction", TxnHasher::of(&txn()).0.to_vec()),

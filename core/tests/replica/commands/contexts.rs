@@ -2,7 +2,7 @@
 
 use gossipstore_core::replica::{Command, CommandError, Context, Expected, Key, Scan, Write};
 
-use crate::support::{Driver, put, put_in};
+use crate::support::{Driver, put, put_with_context};
 
 /// A step that changes a replica.
 type Change = fn(&mut Driver);
@@ -13,13 +13,15 @@ fn a_write_with_a_context_supersedes_only_the_values_in_it() {
     one.set("a", "seen");
     let context = one.replica.siblings("a").context;
     one.set("a", "unseen");
-    one.transact([put_in("a", "mine", Some(context))]).expect("valid");
+    one.transact([put_with_context("a", "mine", Some(context))])
+        .expect("valid");
     assert_eq!(one.values("a"), ["mine", "unseen"]);
     let context = one.replica.siblings("a").context;
-    one.transact([put_in("a", "merged", Some(context))]).expect("valid");
+    one.transact([put_with_context("a", "merged", Some(context))])
+        .expect("valid");
     assert_eq!(one.values("a"), ["merged"]);
     // An empty context contains no values, so the write supersedes none.
-    one.transact([put_in("a", "blind", Some(Context::default()))])
+    one.transact([put_with_context("a", "blind", Some(Context::default()))])
         .expect("valid");
     assert_eq!(one.values("a"), ["blind", "merged"]);
     let changes = one.changes().concat();
@@ -49,7 +51,7 @@ fn rejects_a_conditional_transaction_if_a_key_that_it_read_has_changed() {
         ("a", |one| one.delete("a")),
         ("missing", |one| one.set("missing", "1")),
         ("a", |one| {
-            one.transact([put_in("a", "sibling", Some(Context::default()))])
+            one.transact([put_with_context("a", "sibling", Some(Context::default()))])
                 .expect("valid");
         }),
     ];
@@ -69,7 +71,7 @@ fn rejects_a_conditional_transaction_if_a_key_that_it_read_has_changed() {
 fn equal_siblings_are_listed_once_and_superseded_together() {
     let mut one = Driver::new(1);
     one.set("a", "same");
-    one.transact([put_in("a", "same", Some(Context::default()))])
+    one.transact([put_with_context("a", "same", Some(Context::default()))])
         .expect("valid");
     let siblings = one.replica.siblings("a");
     assert_eq!((siblings.values.len(), siblings.context.dots().len()), (1, 2));
@@ -80,7 +82,7 @@ fn equal_siblings_are_listed_once_and_superseded_together() {
             .collect::<Vec<_>>(),
         [1]
     );
-    one.transact([put_in("a", "next", Some(siblings.context))])
+    one.transact([put_with_context("a", "next", Some(siblings.context))])
         .expect("valid");
     assert_eq!(one.replica.live_dots().count(), 1);
 }
@@ -89,7 +91,7 @@ fn equal_siblings_are_listed_once_and_superseded_together() {
 fn the_later_of_two_writes_wins_even_if_the_clock_stands_still() {
     let mut one = Driver::new(1);
     for value in ["1", "2", "3"] {
-        one.transact([put_in("a", value, Some(Context::default()))])
+        one.transact([put_with_context("a", value, Some(Context::default()))])
             .expect("valid");
     }
     assert_eq!(one.get("a"), Some("3".into()));

@@ -13,7 +13,7 @@ use crate::support::{Driver, PEER, config, gossip, put};
 #[test]
 fn a_command_is_answered_when_its_batch_is_durable() {
     let mut one = Driver::new(1);
-    one.durable = false;
+    one.auto_persist = false;
     one.feed(Input::Command {
         id: CommandId(1),
         command: Command::Transact(vec![put("a", "1")]),
@@ -46,9 +46,9 @@ fn full() -> StorageFailure {
 #[test]
 fn full_storage_accepts_only_deletes_and_writes_of_peers() {
     let [mut one, mut peer] = [Driver::new(1), Driver::new(2)];
-    one.durable = false;
-    one.set_soon("a");
-    one.set_soon("b");
+    one.auto_persist = false;
+    one.set_unawaited("a");
+    one.set_unawaited("b");
     one.feed(Input::PersistFailed { failure: full() });
     let not_durable = Err(CommandError::NotDurable(full()));
     assert_eq!(one.replies, [not_durable.clone(), not_durable]);
@@ -75,15 +75,15 @@ fn full_storage_accepts_only_deletes_and_writes_of_peers() {
     });
     assert_eq!(one.transact([delete("b")]), Err(CommandError::StorageFails(failure)));
 
-    one.durable = true;
+    one.auto_persist = true;
     one.feed(Input::Persisted { id: BatchId(3) });
     assert_eq!(one.transact([put("c", "1")]), Ok(()));
 }
 
-fn call(n: u64, write: Write) -> Input {
-    Input::Call {
+fn request(n: u64, write: Write) -> Input {
+    Input::Request {
         id: CommandId(n),
-        call: RequestId { caller: ClientId(1), n },
+        request: RequestId { client: ClientId(1), n },
         command: Command::Transact(vec![write]),
     }
 }
@@ -96,16 +96,20 @@ fn a_repeated_request_is_answered_but_not_executed_again() {
         amount: 3,
     };
     for n in [1, 2, 1, 2, 3] {
-        one.feed(call(n, add()));
+        one.feed(request(n, add()));
     }
     assert_eq!(one.replies, vec![Ok(()); 5]);
     assert_eq!(one.batches.len(), 3);
-    let named: Vec<_> = one.batches.iter().map(|batch| batch.call.map(|call| call.n)).collect();
+    let named: Vec<_> = one
+        .batches
+        .iter()
+        .map(|batch| batch.request.map(|request| request.n))
+        .collect();
     assert_eq!(named, [Some(1), Some(2), Some(3)]);
 
     let mut next = Driver::open(config(2), one.now, one.batches).expect("an undamaged disk");
-    next.feed(call(3, add()));
-    next.feed(call(4, add()));
+    next.feed(request(3, add()));
+    next.feed(request(4, add()));
     assert_eq!(next.replies, vec![Ok(()); 2]);
     assert_eq!(next.batches.len(), 3 + 1);
 }
@@ -113,9 +117,9 @@ fn a_repeated_request_is_answered_but_not_executed_again() {
 #[test]
 fn a_request_repeated_before_it_is_durable_waits_for_the_disk() {
     let mut one = Driver::new(1);
-    one.durable = false;
-    one.feed(call(1, put("a", "1")));
-    one.feed(call(1, put("a", "1")));
+    one.auto_persist = false;
+    one.feed(request(1, put("a", "1")));
+    one.feed(request(1, put("a", "1")));
     assert_eq!((one.replies.len(), one.batches.len()), (0, 1));
     one.feed(Input::Persisted { id: BatchId(0) });
     assert_eq!(one.replies, vec![Ok(()); 2]);
@@ -124,16 +128,16 @@ fn a_request_repeated_before_it_is_durable_waits_for_the_disk() {
 #[test]
 fn holds_back_gossip_and_sessions_until_a_request_is_durable() {
     let mut one = Driver::new(1);
-    one.durable = false;
-    one.set_soon("before");
+    one.auto_persist = false;
+    one.set_unawaited("before");
     assert_eq!(one.gossip.len(), 1, "a command is gossiped at once");
-    one.feed(call(1, put("a", "1")));
-    one.set_soon("after");
+    one.feed(request(1, put("a", "1")));
+    one.set_unawaited("after");
     one.feed(Input::PeerUp { peer: PEER });
     assert_eq!((one.gossip.len(), one.sent.len()), (1, 0));
     one.feed(Input::Persisted { id: BatchId(0) });
     assert_eq!((one.gossip.len(), one.sent.len()), (1, 0));
-    one.feed(call(2, put("a", "2")));
+    one.feed(request(2, put("a", "2")));
     one.feed(Input::Persisted { id: BatchId(1) });
     assert_eq!(
         (one.gossip.len(), one.sent.len()),
@@ -142,19 +146,19 @@ fn holds_back_gossip_and_sessions_until_a_request_is_durable() {
     );
     one.feed(Input::Persisted { id: BatchId(3) });
     assert_eq!(one.gossip.len(), 4);
-    one.set_soon("last");
+    one.set_unawaited("last");
     assert_eq!(one.gossip.len(), 5);
 }
 
 #[test]
 fn sends_held_back_gossip_after_storage_has_failed() {
     let mut one = Driver::new(1);
-    one.durable = false;
-    one.feed(call(1, put("a", "1")));
+    one.auto_persist = false;
+    one.feed(request(1, put("a", "1")));
     one.feed(Input::PersistFailed { failure: full() });
     assert_eq!(one.replies, [Err(CommandError::NotDurable(full()))]);
     assert_eq!(one.gossip.len(), 1);
     one.feed(Input::Persisted { id: BatchId(0) });
-    one.feed(call(2, put("a", "2")));
+    one.feed(request(2, put("a", "2")));
     assert_eq!(one.gossip.len(), 1, "held back like the first");
 }

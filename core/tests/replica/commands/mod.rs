@@ -34,13 +34,16 @@ fn changes_carry_the_previous_and_the_new_value() {
     one.set("a", "2");
     one.delete("a");
     let bytes = |text: &str| Some(Value::from(text.as_bytes()));
-    let read = |shown: &Option<Winner>| shown.as_ref().and_then(|shown| shown.body.here().cloned());
+    let read = |winner: &Option<Winner>| winner.as_ref().and_then(|winner| winner.value.loaded().cloned());
     let changes: Vec<_> = one.changes().concat();
-    let seen: Vec<_> = changes
+    let observed: Vec<_> = changes
         .iter()
-        .map(|change| (read(&change.previous), read(&change.value)))
+        .map(|change| (read(&change.previous), read(&change.current)))
         .collect();
-    assert_eq!(seen, [(None, bytes("1")), (bytes("1"), bytes("2")), (bytes("2"), None)]);
+    assert_eq!(
+        observed,
+        [(None, bytes("1")), (bytes("1"), bytes("2")), (bytes("2"), None)]
+    );
     assert!(changes.iter().all(|change| change.origin == Origin::Local));
 }
 
@@ -116,18 +119,18 @@ fn finds_the_keys_created_after_a_given_moment() {
     one.delete("deleted");
     one.set("deleted", "2");
     one.set("new", "1");
-    let younger = |one: &Driver, than| {
+    let created_after = |one: &Driver, moment| {
         let all = Scan::default();
         let items = one.replica.scan(&all);
         items
-            .filter(|item| item.since > than)
+            .filter(|item| item.since > moment)
             .map(|item| item.key.to_string())
             .collect::<Vec<_>>()
     };
-    assert_eq!(younger(&one, before), ["deleted", "new"]);
+    assert_eq!(created_after(&one, before), ["deleted", "new"]);
     let after = one.replica.moment();
     one.set("new", "2");
-    assert!(younger(&one, after).is_empty());
+    assert!(created_after(&one, after).is_empty());
 }
 
 #[test]
@@ -138,12 +141,12 @@ fn each_opening_writes_under_a_new_author_created_at_its_first_write() {
     one.delete("a");
     one.set("b", "3");
     let first = one.replica.author().expect("it has written");
-    let mut again = Driver::open(config(2), one.now, one.batches).expect("an undamaged disk");
-    assert_eq!((again.get("b"), again.replica.author()), (Some("3".into()), None));
-    assert_eq!(again.replica.digest(), one.replica.digest());
-    again.set("a", "4");
-    assert_ne!(again.replica.author(), Some(first));
-    assert_eq!(again.replica.vector().len(), 2);
+    let mut reopened = Driver::open(config(2), one.now, one.batches).expect("an undamaged disk");
+    assert_eq!((reopened.get("b"), reopened.replica.author()), (Some("3".into()), None));
+    assert_eq!(reopened.replica.digest(), one.replica.digest());
+    reopened.set("a", "4");
+    assert_ne!(reopened.replica.author(), Some(first));
+    assert_eq!(reopened.replica.vector().len(), 2);
 }
 
 fn delete(key: &str) -> Write {

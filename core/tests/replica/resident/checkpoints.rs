@@ -5,7 +5,7 @@ use gossipstore_core::{
     replica::{BatchId, Value, ValueRef},
 };
 
-use super::{ROOM, absent, filled, length, read, tight, value};
+use super::{MEMORY_BYTES, evicted_values, filled, length, low_memory, read, value};
 use crate::support::stored::{SMALL, StoredReplica, delete, opened, put};
 
 #[test]
@@ -21,11 +21,11 @@ fn rewritten_pages_keep_evicted_values() {
     }
     stored.settle();
     assert!(read(&stored).values().all(Option::is_some));
-    assert!(absent(&stored).len() > 100);
-    let again = opened(&stored.records, tight(), SMALL);
-    assert_eq!(read(&again), read(&stored));
-    let resident = again.driver.replica.store().resident_bytes();
-    assert!(resident <= ROOM, "{resident}");
+    assert!(evicted_values(&stored).len() > 100);
+    let reopened = opened(&stored.records, low_memory(), SMALL);
+    assert_eq!(read(&reopened), read(&stored));
+    let resident = reopened.driver.replica.store().resident_bytes();
+    assert!(resident <= MEMORY_BYTES, "{resident}");
 }
 
 #[test]
@@ -37,7 +37,7 @@ fn the_journal_stays_bounded_while_evicted_values_are_overwritten() {
         checkpoint_bytes_max: 1_000_000,
         ..SMALL
     };
-    let mut stored = StoredReplica::with(tight(), sizes);
+    let mut stored = StoredReplica::with(low_memory(), sizes);
     for n in 0..2_000 {
         stored.transact([put(format!("key/{n:04}"), value(n, 150))]);
         stored.flush(false);
@@ -67,8 +67,8 @@ fn the_previous_value_of_a_recent_change_is_still_readable() {
     stored.flush(false);
     for (change, n) in stored.driver.changes().concat().iter().zip([3, 57]) {
         let before = change.previous.as_ref().expect("the key had a value");
-        let absent = ValueRef::of(before.dot, &change.key, &before.body).expect("the value was evicted");
-        assert_eq!(stored.read(&absent), Some(Value::from(value(n, length(n)))));
+        let evicted = ValueRef::of(before.dot, &change.key, &before.value).expect("the value was evicted");
+        assert_eq!(stored.read(&evicted), Some(Value::from(value(n, length(n)))));
     }
     stored.settle();
     let bodies = stored.records.keys().filter(|key| key[0] == 4).count();
@@ -80,7 +80,7 @@ fn a_retried_transaction_frees_more_space() {
     let mut stored = filled(SMALL);
     stored.transact([delete("key/057")]);
     let deletion = stored.driver.batches.last().expect("the deletion").clone();
-    stored.planner.take(BatchId(999), deletion);
+    stored.planner.push(BatchId(999), deletion);
     let replica = &stored.driver.replica;
     let bodies = |transaction: &gossipstore_core::disk::Transaction| {
         let changes = transaction.changes.iter();
@@ -88,12 +88,12 @@ fn a_retried_transaction_frees_more_space() {
     };
     let (_, first) = stored
         .planner
-        .next(replica.store(), Maintenance::None)
+        .next_transaction(replica.store(), Maintenance::None)
         .expect("the deletion");
     assert_eq!(bodies(&first), 0);
     let (last, more) = stored
         .planner
-        .next(replica.store(), Maintenance::OnRetry)
+        .next_transaction(replica.store(), Maintenance::OnRetry)
         .expect("a transaction that frees space");
     assert_eq!((last, bodies(&more)), (None, 1));
 }

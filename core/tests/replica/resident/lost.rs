@@ -3,30 +3,30 @@
 use gossipstore_core::replica::{Change, Input, Scan, StoredValue, ValueRef};
 
 use super::{
-    absent, expected, filled, length, read,
+    evicted_values, expected, filled, length, low_memory, read,
     sessions::{is_quiet, load_nothing, sync},
-    tight, value,
+    value,
 };
 use crate::support::{
-    Driver, cut, deliver, join,
+    Driver, connect, deliver, disconnect,
     stored::{SMALL, StoredReplica, delete, opened, put},
 };
 
 /// Synchronises two replicas without disks.
 fn sync_without_disks(one: &mut Driver, other: &mut Driver) {
-    join(one, other);
+    connect(one, other);
     while !is_quiet(one) || !is_quiet(other) {
         deliver(one, other);
         deliver(other, one);
         load_nothing(one);
         load_nothing(other);
     }
-    cut(one, other);
+    disconnect(one, other);
 }
 
 /// Returns how many lost values the replica has fetched again.
-fn healed(driver: &Driver) -> usize {
-    driver.batches.iter().map(|batch| batch.healed.len()).sum()
+fn restored_count(driver: &Driver) -> usize {
+    driver.batches.iter().map(|batch| batch.restored.len()).sum()
 }
 
 /// Returns the record key of the second page.
@@ -37,9 +37,9 @@ fn page(stored: &StoredReplica) -> Vec<u8> {
 
 /// Returns the evicted values that cannot be read.
 fn unreadable(stored: &StoredReplica) -> Vec<ValueRef> {
-    absent(stored)
+    evicted_values(stored)
         .into_iter()
-        .filter(|absent| stored.read(absent).is_none())
+        .filter(|evicted| stored.read(evicted).is_none())
         .collect()
 }
 
@@ -49,7 +49,7 @@ fn a_value_lost_by_the_disk_stays_live_and_is_fetched_from_a_peer() {
     sync(&mut stored, &mut other);
     // The disk loses the large values and a page of evicted small ones.
     stored.records.retain(|key, _| key[0] != 4);
-    let mut stored = opened(&stored.records, tight(), SMALL);
+    let mut stored = opened(&stored.records, low_memory(), SMALL);
     let page = page(&stored);
     stored.records.remove(&page);
     let lost = unreadable(&stored);
@@ -63,7 +63,7 @@ fn a_value_lost_by_the_disk_stays_live_and_is_fetched_from_a_peer() {
     let missing = |driver: &Driver| {
         let all = Scan::default();
         let items = driver.replica.scan(&all);
-        items.filter(|item| item.body.here().is_none()).count()
+        items.filter(|item| item.value.loaded().is_none()).count()
     };
     assert_eq!(missing(&third), lost.len());
 
@@ -71,16 +71,16 @@ fn a_value_lost_by_the_disk_stays_live_and_is_fetched_from_a_peer() {
     stored.driver.changes();
     third.changes();
     sync(&mut stored, &mut other);
-    assert_eq!(healed(&stored.driver), lost.len());
+    assert_eq!(restored_count(&stored.driver), lost.len());
     sync(&mut stored, &mut third);
-    assert_eq!((healed(&third), missing(&third)), (lost.len(), 0));
+    assert_eq!((restored_count(&third), missing(&third)), (lost.len(), 0));
     for changes in [stored.driver.changes(), third.changes()] {
         assert_eq!(
             changes.concat().len(),
             lost.len(),
             "callers are notified of each fetched value"
         );
-        let is_same = |change: &Change| change.value == change.previous;
+        let is_same = |change: &Change| change.current == change.previous;
         assert!(
             changes.concat().iter().all(is_same),
             "fetched values equal the lost ones"
@@ -88,7 +88,7 @@ fn a_value_lost_by_the_disk_stays_live_and_is_fetched_from_a_peer() {
     }
     stored.settle();
     assert_eq!(read(&stored), expected());
-    assert_eq!(read(&opened(&stored.records, tight(), SMALL)), expected());
+    assert_eq!(read(&opened(&stored.records, low_memory(), SMALL)), expected());
     for replica in [&stored.driver.replica, &third.replica] {
         assert_eq!(replica.digest(), other.replica.digest());
     }
@@ -101,7 +101,7 @@ fn a_value_lost_by_the_disk_stays_live_and_is_fetched_from_a_peer() {
 fn a_value_lost_everywhere_does_not_block_synchronisation() {
     let mut stored = filled(SMALL);
     stored.records.retain(|key, _| key[0] != 4);
-    let mut stored = opened(&stored.records, tight(), SMALL);
+    let mut stored = opened(&stored.records, low_memory(), SMALL);
     let (mut third, mut fourth) = (Driver::new(3), Driver::new(4));
     sync(&mut stored, &mut third);
     // The same holds for a peer that never had the value. A large value of its own is not affected.
@@ -128,7 +128,7 @@ fn a_fetched_value_survives_an_immediate_restart() {
     let page = page(&stored);
     stored.records.remove(&page);
     let lost = unreadable(&stored);
-    let values = lost.iter().map(|absent| (absent.dot, None)).collect();
+    let values = lost.iter().map(|evicted| (evicted.dot, None)).collect();
     stored.driver.feed(Input::Loaded { peer: None, values });
     // The page is written again, with the hashes of its missing values.
     let neighbour = format!("{}x", lost[0].key);
@@ -136,9 +136,9 @@ fn a_fetched_value_survives_an_immediate_restart() {
     stored.settle();
     assert_eq!(unreadable(&stored), lost);
     sync(&mut stored, &mut other);
-    assert_eq!(healed(&stored.driver), lost.len());
+    assert_eq!(restored_count(&stored.driver), lost.len());
     stored.flush(false);
-    let mut again = read(&opened(&stored.records, tight(), SMALL));
-    assert!(again.remove(&neighbour).is_some());
-    assert_eq!(again, expected());
+    let mut reopened = read(&opened(&stored.records, low_memory(), SMALL));
+    assert!(reopened.remove(&neighbour).is_some());
+    assert_eq!(reopened, expected());
 }

@@ -21,14 +21,14 @@ use crate::support::{
 };
 
 /// Returns a configuration with memory for a tenth of the values that the tests write.
-fn tight() -> Config {
+fn low_memory() -> Config {
     Config {
-        values: Limits::new(None, Some(ROOM)).expect("the limit is not zero"),
+        values: Limits::new(None, Some(MEMORY_BYTES)).expect("the limit is not zero"),
         ..config(1)
     }
 }
 
-const ROOM: u64 = 4_000;
+const MEMORY_BYTES: u64 = 4_000;
 
 /// Returns a value that identifies its number.
 fn value(n: usize, bytes: usize) -> Vec<u8> {
@@ -41,7 +41,7 @@ fn length(n: usize) -> usize {
 }
 
 fn filled(sizes: Sizes) -> StoredReplica {
-    let mut stored = StoredReplica::with(tight(), sizes);
+    let mut stored = StoredReplica::with(low_memory(), sizes);
     for n in 0..200 {
         stored.transact([put(format!("key/{n:03}"), value(n, length(n)))]);
         stored.flush(false);
@@ -58,8 +58,8 @@ fn read(stored: &StoredReplica) -> Contents {
     let all = Scan::default();
     let items = stored.driver.replica.scan(&all);
     let value = |item: Item<'_>| {
-        let absent = ValueRef::of(item.dot, item.key, item.body);
-        let value = absent.map_or_else(|| item.body.here().cloned(), |absent| stored.read(&absent));
+        let evicted = ValueRef::of(item.dot, item.key, item.value);
+        let value = evicted.map_or_else(|| item.value.loaded().cloned(), |evicted| stored.read(&evicted));
         (item.key.to_string(), value.map(|value| ContentId::of(&value)))
     };
     items.map(value).collect()
@@ -70,35 +70,35 @@ fn expected() -> Contents {
     (0..200).map(entry).collect()
 }
 
-fn absent(stored: &StoredReplica) -> Vec<ValueRef> {
+fn evicted_values(stored: &StoredReplica) -> Vec<ValueRef> {
     let all = Scan::default();
     let items = stored.driver.replica.scan(&all);
     items
-        .filter_map(|item| ValueRef::of(item.dot, item.key, item.body))
+        .filter_map(|item| ValueRef::of(item.dot, item.key, item.value))
         .collect()
 }
 
 #[test]
 fn reads_evicted_values_from_the_disk() {
-    for sizes in [SMALL, Sizes::within(&tight().values)] {
+    for sizes in [SMALL, Sizes::for_limits(&low_memory().values)] {
         let stored = filled(sizes);
         assert_eq!(read(&stored), expected());
         let resident = stored.driver.replica.store().resident_bytes();
-        assert!(resident <= ROOM, "{resident}");
-        assert!(absent(&stored).len() > 150, "{}", absent(&stored).len());
+        assert!(resident <= MEMORY_BYTES, "{resident}");
+        assert!(evicted_values(&stored).len() > 150, "{}", evicted_values(&stored).len());
     }
 }
 
 #[test]
 fn values_not_yet_on_the_disk_stay_in_memory() {
     let mut stored = filled(Sizes::default());
-    let before = absent(&stored).len();
+    let before = evicted_values(&stored).len();
     for n in 0..10 {
         stored.transact([put(format!("new/{n}"), value(n, 1_000))]);
     }
     let resident = |stored: &StoredReplica| stored.driver.replica.store().resident_bytes();
     assert_eq!(
-        absent(&stored).len(),
+        evicted_values(&stored).len(),
         200,
         "all older values are evicted; {before} were before"
     );
@@ -107,44 +107,50 @@ fn values_not_yet_on_the_disk_stay_in_memory() {
     stored.flush(false);
     assert!(resident(&stored) > 10_000);
     stored.settle();
-    assert!(resident(&stored) <= ROOM, "{}", resident(&stored));
+    assert!(resident(&stored) <= MEMORY_BYTES, "{}", resident(&stored));
 }
 
 #[test]
 fn evicts_the_least_recently_read_values_first() {
     let mut stored = filled(SMALL);
-    let wanted: Vec<ValueRef> = absent(&stored).into_iter().take(5).collect();
-    let values = wanted.iter().map(|absent| (absent.dot, stored.read(absent))).collect();
+    let wanted: Vec<ValueRef> = evicted_values(&stored).into_iter().take(5).collect();
+    let values = wanted
+        .iter()
+        .map(|evicted| (evicted.dot, stored.read(evicted)))
+        .collect();
     stored.driver.feed(Input::Loaded { peer: None, values });
-    let here = |stored: &StoredReplica, absent: &ValueRef| {
+    let is_loaded = |stored: &StoredReplica, evicted: &ValueRef| {
         stored
             .driver
             .replica
-            .get(&absent.key)
-            .is_some_and(|body| body.here().is_some())
+            .get(&evicted.key)
+            .is_some_and(|value| value.loaded().is_some())
     };
-    assert!(wanted.iter().all(|absent| here(&stored, absent)));
+    assert!(wanted.iter().all(|evicted| is_loaded(&stored, evicted)));
     for n in 0..100 {
         stored
             .driver
             .replica
-            .touch(wanted[..2].iter().map(|absent| &absent.dot));
+            .touch(wanted[..2].iter().map(|evicted| &evicted.dot));
         stored.transact([put(format!("new/{n}"), value(n, 300))]);
         stored.settle();
     }
-    let stayed: Vec<bool> = wanted.iter().map(|absent| here(&stored, absent)).collect();
+    let stayed: Vec<bool> = wanted.iter().map(|evicted| is_loaded(&stored, evicted)).collect();
     assert_eq!(stayed, [true, true, false, false, false]);
 }
 
 #[test]
 fn short_values_and_counters_are_never_evicted() {
-    let mut stored = StoredReplica::with(tight(), SMALL);
+    let mut stored = StoredReplica::with(low_memory(), SMALL);
     for n in 0..500 {
         stored.transact([put(format!("{n}"), value(n, 36))]);
     }
     stored.settle();
     assert_eq!(
-        (absent(&stored).len(), stored.driver.replica.store().resident_bytes()),
+        (
+            evicted_values(&stored).len(),
+            stored.driver.replica.store().resident_bytes()
+        ),
         (0, 0)
     );
     assert!(
@@ -152,6 +158,6 @@ fn short_values_and_counters_are_never_evicted() {
             .driver
             .replica
             .get("7")
-            .is_some_and(|body| matches!(body, StoredValue::Loaded(_)))
+            .is_some_and(|value| matches!(value, StoredValue::Loaded(_)))
     );
 }

@@ -4,18 +4,21 @@ use std::collections::BTreeMap;
 
 use gossipstore_core::replica::{ContentId, Input, Scan};
 
-use super::{ROOM, expected, filled, length, value};
+use super::{MEMORY_BYTES, expected, filled, length, value};
 use crate::support::{
-    Driver, cut, deliver, join,
+    Driver, connect, deliver, disconnect,
     stored::{SMALL, StoredReplica, delete, put},
 };
 
 /// Reads the values that the replica's sessions need. Returns how many there were.
 fn load(stored: &mut StoredReplica) -> usize {
     let loads = std::mem::take(&mut stored.driver.loads);
-    let count = loads.iter().map(|(_, absent)| absent.len()).sum();
-    for (peer, absent) in loads {
-        let values = absent.iter().map(|absent| (absent.dot, stored.read(absent))).collect();
+    let count = loads.iter().map(|(_, evicted)| evicted.len()).sum();
+    for (peer, evicted) in loads {
+        let values = evicted
+            .iter()
+            .map(|evicted| (evicted.dot, stored.read(evicted)))
+            .collect();
         let peer = Some(peer);
         stored.driver.feed(Input::Loaded { peer, values });
     }
@@ -33,7 +36,7 @@ pub(crate) struct Cost {
 
 /// Synchronises a replica with another one that has no disk.
 pub(crate) fn sync(stored: &mut StoredReplica, other: &mut Driver) -> Cost {
-    join(&mut stored.driver, other);
+    connect(&mut stored.driver, other);
     let mut cost = Cost::default();
     while !is_quiet(&stored.driver) || !is_quiet(other) {
         cost.bytes += sent_bytes(&stored.driver) + sent_bytes(other);
@@ -42,7 +45,7 @@ pub(crate) fn sync(stored: &mut StoredReplica, other: &mut Driver) -> Cost {
         cost.loaded += load(stored);
         load_nothing(other);
     }
-    cut(&mut stored.driver, other);
+    disconnect(&mut stored.driver, other);
     cost
 }
 
@@ -56,8 +59,8 @@ fn sent_bytes(driver: &Driver) -> usize {
 
 /// Answers all reads as a disk that has lost the values.
 pub(crate) fn load_nothing(driver: &mut Driver) {
-    for (peer, absent) in std::mem::take(&mut driver.loads) {
-        let values = absent.iter().map(|absent| (absent.dot, None)).collect();
+    for (peer, evicted) in std::mem::take(&mut driver.loads) {
+        let values = evicted.iter().map(|evicted| (evicted.dot, None)).collect();
         let peer = Some(peer);
         driver.feed(Input::Loaded { peer, values });
     }
@@ -71,16 +74,21 @@ fn a_session_sends_evicted_values() {
     let items = Scan::default();
     let items = other.replica.scan(&items);
     let read: BTreeMap<_, _> = items
-        .map(|item| (item.key.to_string(), item.body.here().map(|value| ContentId::of(value))))
+        .map(|item| {
+            (
+                item.key.to_string(),
+                item.value.loaded().map(|value| ContentId::of(value)),
+            )
+        })
         .collect();
     assert_eq!(read, expected());
-    assert!(stored.driver.replica.store().resident_bytes() <= ROOM);
+    assert!(stored.driver.replica.store().resident_bytes() <= MEMORY_BYTES);
 }
 
 #[test]
 fn a_session_continues_if_an_evicted_value_is_deleted_meanwhile() {
     let (mut stored, mut other) = (filled(SMALL), Driver::new(2));
-    join(&mut stored.driver, &mut other);
+    connect(&mut stored.driver, &mut other);
     while stored.driver.loads.is_empty() {
         deliver(&mut stored.driver, &mut other);
         deliver(&mut other, &mut stored.driver);
@@ -111,7 +119,7 @@ fn equal_siblings_count_once_even_if_one_is_evicted() {
                 .driver
                 .replica
                 .get(&key)
-                .is_some_and(|body| body.here().is_none())
+                .is_some_and(|value| value.loaded().is_none())
         );
         stored.driver.changes();
         sync(&mut stored, &mut other);

@@ -1,15 +1,15 @@
 //! Tests of the cost of a session, in bytes.
 
 use super::filled;
-use crate::support::{Driver, cut, join, put, settle};
+use crate::support::{Driver, connect, disconnect, put, settle};
 
 #[test]
 fn a_session_between_equal_stores_takes_less_than_400_bytes() {
     let (mut a, mut b) = (filled(1, 1_000), Driver::new(2));
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
-    cut(&mut a, &mut b);
-    join(&mut a, &mut b);
+    disconnect(&mut a, &mut b);
+    connect(&mut a, &mut b);
     let bytes = settle(&mut a, &mut b);
     assert!(bytes < 400, "{bytes} bytes");
 }
@@ -17,14 +17,14 @@ fn a_session_between_equal_stores_takes_less_than_400_bytes() {
 #[test]
 fn a_session_sends_only_the_changes() {
     let (mut a, mut b) = (filled(1, 1_000), Driver::new(2));
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
-    cut(&mut a, &mut b);
+    disconnect(&mut a, &mut b);
     for at in 0..10 {
         a.set(&format!("key {at:08}"), &format!("{:050}", at + 1));
         a.delete(&format!("key {:08}", at + 500));
     }
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     let bytes = settle(&mut a, &mut b);
     let bound = 10 * (12 + 50 + 16) + 10 * 8 + 400;
     assert!(bytes < bound, "{bytes} bytes, expected at most {bound}");
@@ -39,11 +39,11 @@ fn an_overwrite_omits_a_key_that_the_receiver_knows() {
     let long = "a key of some length ".repeat(20);
     let (mut a, mut b) = (Driver::new(1), Driver::new(2));
     a.set(&long, "1");
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
-    cut(&mut a, &mut b);
+    disconnect(&mut a, &mut b);
     a.set(&long, "2");
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     let bytes = settle(&mut a, &mut b);
     assert_eq!(b.get(&long), Some("2".into()));
     assert!(bytes < 300, "{bytes} bytes");
@@ -52,24 +52,25 @@ fn an_overwrite_omits_a_key_that_the_receiver_knows() {
 #[test]
 fn past_overwrites_and_deletes_cost_a_new_replica_nothing() {
     let written_once = filled(1, 200);
-    let mut worn = Driver::new(1);
+    let mut churned = Driver::new(1);
     for round in 0..50 {
         for at in 0..200 {
-            worn.set(&format!("key {at:08}"), &format!("{:050}", at + round));
+            churned.set(&format!("key {at:08}"), &format!("{:050}", at + round));
         }
     }
     for at in 0..200 {
-        worn.delete(&format!("key {at:08}"));
-        worn.transact([put(&format!("key {at:08}"), &format!("{at:050}"))])
+        churned.delete(&format!("key {at:08}"));
+        churned
+            .transact([put(&format!("key {at:08}"), &format!("{at:050}"))])
             .expect("valid");
     }
     let cost = |mut from: Driver| {
         let mut to = Driver::new(9);
-        join(&mut from, &mut to);
+        connect(&mut from, &mut to);
         let bytes = settle(&mut from, &mut to);
         assert_eq!(to.replica.len(), 200);
         bytes
     };
-    let (once, worn) = (cost(written_once), cost(worn));
-    assert!(worn < once + once / 20, "{worn} bytes against {once}");
+    let (once, churned) = (cost(written_once), cost(churned));
+    assert!(churned < once + once / 20, "{churned} bytes against {once}");
 }

@@ -14,7 +14,7 @@ use gossipstore_core::{
     wire,
 };
 
-use crate::support::{Driver, PEER, config, cut, deliver, join, settle};
+use crate::support::{Driver, PEER, config, connect, deliver, disconnect, settle};
 
 fn filled(seed: u8, keys: usize) -> Driver {
     let mut driver = Driver::new(seed);
@@ -28,7 +28,7 @@ fn filled(seed: u8, keys: usize) -> Driver {
 #[test]
 fn a_new_replica_receives_everything_in_one_visible_step() {
     let (mut a, mut b) = (filled(1, 1_000), Driver::new(2));
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
     let changes = b.changes();
     assert_eq!((changes.len(), changes[0].len(), b.replica.len()), (1, 1_000, 1_000));
@@ -45,7 +45,7 @@ fn a_session_runs_in_both_directions_and_keeps_concurrent_writes_as_siblings() {
     b.set("k", "b's");
     a.set("only a", "1");
     b.set("only b", "1");
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
     for driver in [&a, &b] {
         assert_eq!(driver.values("k"), ["a's", "b's"]);
@@ -64,15 +64,15 @@ fn a_deleted_key_does_not_return_from_a_replica_that_was_offline() {
         let mut b = Driver::new(2);
         a.set("gone", "1");
         a.set("other", "1");
-        join(&mut a, &mut b);
+        connect(&mut a, &mut b);
         settle(&mut a, &mut b);
-        cut(&mut a, &mut b);
+        disconnect(&mut a, &mut b);
         // A chain of overwrites ends in a delete. The replica `b` knows only the first of them.
         a.set("gone", "2");
         a.set("gone", "3");
         a.delete("gone");
         b.set("other", "2");
-        join(&mut a, &mut b);
+        connect(&mut a, &mut b);
         settle(&mut a, &mut b);
         for driver in [&a, &b] {
             assert_eq!(
@@ -89,7 +89,7 @@ fn a_session_cut_at_any_point_has_no_visible_effect_and_the_next_completes() {
     let mut deliveries = 0;
     loop {
         let (mut a, mut b) = (filled(1, 5_000), Driver::new(2));
-        join(&mut a, &mut b);
+        connect(&mut a, &mut b);
         let mut left = deliveries;
         while left > 0 && (!a.sent.is_empty() || !b.sent.is_empty()) {
             deliver(&mut a, &mut b);
@@ -97,13 +97,13 @@ fn a_session_cut_at_any_point_has_no_visible_effect_and_the_next_completes() {
             left -= 1;
         }
         let complete = left > 0;
-        cut(&mut a, &mut b);
+        disconnect(&mut a, &mut b);
         assert!(
             b.replica.is_empty() || b.replica.len() == 5_000,
             "{} keys after {deliveries}",
             b.replica.len()
         );
-        join(&mut a, &mut b);
+        connect(&mut a, &mut b);
         settle(&mut a, &mut b);
         assert_eq!(b.replica.len(), 5_000);
         if complete {
@@ -117,7 +117,7 @@ fn a_session_cut_at_any_point_has_no_visible_effect_and_the_next_completes() {
 #[test]
 fn a_session_includes_writes_made_while_it_runs() {
     let (mut a, mut b) = (filled(1, 20_000), Driver::new(2));
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     deliver(&mut b, &mut a);
     deliver(&mut a, &mut b);
     assert!(b.replica.is_empty(), "the session is under way");
@@ -135,25 +135,25 @@ fn requests_an_omitted_key_that_the_receiver_has_forgotten() {
     let (mut a, mut b, mut c) = (Driver::new(1), Driver::new(2), Driver::new(3));
     a.set("k", "old");
     for other in [&mut b, &mut c] {
-        join(&mut a, other);
+        connect(&mut a, other);
         settle(&mut a, other);
-        cut(&mut a, other);
+        disconnect(&mut a, other);
     }
     // Both `a` and `c` supersede the old value. `b` applies the event of `c` first, and with it
     // forgets the key of the old value.
     a.set("k", "a's");
     c.set("k", "c's");
     for other in [&mut b, &mut a] {
-        join(&mut c, other);
+        connect(&mut c, other);
         deliver(other, &mut c);
         deliver(&mut c, other);
-        cut(&mut c, other);
+        disconnect(&mut c, other);
     }
     assert_eq!(
         (a.values("k"), b.values("k")),
         (vec!["a's".into(), "c's".into()], vec!["c's".to_owned()])
     );
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
     assert_eq!(b.values("k"), ["a's", "c's"]);
     assert!(
@@ -181,7 +181,7 @@ fn large_values_are_sent_in_pieces() {
         }])
         .expect("valid");
     }
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
     for size in sizes {
         assert_eq!(
@@ -195,7 +195,7 @@ fn large_values_are_sent_in_pieces() {
 #[test]
 fn progress_rises_to_the_expected_number_of_events() {
     let (mut a, mut b) = (filled(1, 5_000), Driver::new(2));
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
     let steps = b.events.iter().filter_map(|event| match event {
         Event::Progress { done, expected, .. } => Some((*done, *expected)),
@@ -214,7 +214,7 @@ fn refuses_a_session_with_a_replica_of_another_store() {
         ..config(1)
     });
     let mut b = filled(2, 3);
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
     assert!(a.replica.is_empty());
     let error = SessionError::WrongStore;

@@ -9,7 +9,7 @@ use gossipstore_core::{
 };
 
 use super::filled;
-use crate::support::{Driver, PEER, config, cut, deliver, join, settle};
+use crate::support::{Driver, PEER, config, connect, deliver, disconnect, settle};
 
 #[test]
 fn a_differing_peer_causes_no_busy_loop_while_all_session_slots_are_taken() {
@@ -22,7 +22,7 @@ fn a_differing_peer_causes_no_busy_loop_while_all_session_slots_are_taken() {
     other.feed(Input::PeerUp { peer: PEER });
     // The third peer sends its HELLO while two others are slow to answer.
     deliver(&mut other, &mut b);
-    b.pass(Duration::from_secs(5));
+    b.advance_time(Duration::from_secs(5));
     assert!(b.replica.poll_timeout().is_none_or(|due| due > b.now));
     assert_eq!(
         b.sent.iter().filter(|(peer, _)| *peer == PEER).count(),
@@ -34,32 +34,32 @@ fn a_differing_peer_causes_no_busy_loop_while_all_session_slots_are_taken() {
 #[test]
 fn sessions_without_new_events_are_not_repeated() {
     let (mut a, mut b) = (filled(1, 3), Driver::new(2));
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
     b.set("lagging", "1");
     b.gossip.clear();
-    b.pass(Duration::from_millis(500));
+    b.advance_time(Duration::from_millis(500));
     // The digest shows `a` that `b` differs. One session brings the missing write, and no other
     // session follows.
     deliver(&mut b, &mut a);
     let batches = a.batches.len();
-    a.pass(Duration::from_secs(5));
+    a.advance_time(Duration::from_secs(5));
     assert_eq!(a.sent.len(), 1, "one session is opened");
     settle(&mut a, &mut b);
     assert_eq!(a.batches.len(), batches + 1);
-    a.pass(Duration::from_secs(60));
+    a.advance_time(Duration::from_secs(60));
     assert!(a.sent.is_empty());
 }
 
 #[test]
 fn a_session_with_a_silent_peer_times_out_and_is_retried() {
     let (mut a, mut b) = (filled(1, 3), Driver::new(2));
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     b.sent.clear();
-    b.pass(config(2).session_timeout);
+    b.advance_time(config(2).session_timeout);
     assert!(b.events.contains(&Event::SessionFailed {
         peer: PEER,
-        error: SessionError::Silent
+        error: SessionError::Timeout
     }));
     // The HELLO of the peer arrives late, and a new session answers it.
     settle(&mut a, &mut b);
@@ -73,30 +73,30 @@ fn a_silent_peer_times_out_while_other_peers_send_events() {
     b.feed(Input::PeerUp { peer: silent });
     for at in 0..6 {
         a.set(&format!("key {at}"), "value");
-        join(&mut a, &mut b);
+        connect(&mut a, &mut b);
         settle(&mut a, &mut b);
-        cut(&mut a, &mut b);
-        b.pass(config(2).session_timeout / 4);
+        disconnect(&mut a, &mut b);
+        b.advance_time(config(2).session_timeout / 4);
     }
     assert_eq!(b.replica.len(), 6);
     assert!(b.events.contains(&Event::SessionFailed {
         peer: silent,
-        error: SessionError::Silent
+        error: SessionError::Timeout
     }));
 }
 
 #[test]
 fn a_periodic_session_finds_a_write_that_no_message_revealed() {
     let (mut a, mut b) = (filled(1, 3), Driver::new(2));
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
     // The replica `b` learns of this write neither by gossip nor by a digest.
     a.set("new", "1");
     let start = b.now;
     while b.sent.is_empty() {
-        b.pass(Duration::from_secs(1));
+        b.advance_time(Duration::from_secs(1));
     }
-    assert!(b.now <= start + config(2).anti_entropy_every * 3 / 2 + Duration::from_secs(1));
+    assert!(b.now <= start + config(2).anti_entropy_interval * 3 / 2 + Duration::from_secs(1));
     settle(&mut a, &mut b);
     assert_eq!(b.get("new"), Some("1".into()));
 }

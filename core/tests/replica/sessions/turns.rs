@@ -4,19 +4,19 @@
 use gossipstore_core::replica::{Command, CommandId, Input, Scan, Write};
 
 use super::filled;
-use crate::support::{Driver, PEER, join, put, settle, slicing};
+use crate::support::{Driver, PEER, connect, put, settle, slicing};
 
 /// Delivers frames turn by turn until the second replica begins to apply a session.
 fn until_merging(a: &mut Driver, b: &mut Driver) {
-    fn pass(from: &mut Driver, to: &mut Driver) {
+    fn deliver_turn(from: &mut Driver, to: &mut Driver) {
         while let Some((peer, frame)) = from.sent.pop_front() {
             to.turn(Input::Received { peer, frame });
         }
         from.turn(Input::Drained { peer: PEER });
     }
     while !b.replica.has_work() {
-        pass(a, b);
-        pass(b, a);
+        deliver_turn(a, b);
+        deliver_turn(b, a);
     }
 }
 
@@ -24,18 +24,18 @@ fn until_merging(a: &mut Driver, b: &mut Driver) {
 fn a_session_is_applied_over_several_turns_and_becomes_visible_at_once() {
     let (mut a, mut b) = (filled(1, 5_000), slicing(2));
     b.set("key 00000003", "mine");
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     until_merging(&mut a, &mut b);
     let mut turns = 0;
     while b.replica.has_work() {
-        let seen = (
+        let observed = (
             b.replica.len(),
             b.replica.scan(&Scan::default()).count(),
             b.values("key 00000003").len(),
         );
         assert!(
-            seen == (1, 1, 1) || seen == (5_000, 5_000, 2),
-            "{seen:?} after {turns} turns"
+            observed == (1, 1, 1) || observed == (5_000, 5_000, 2),
+            "{observed:?} after {turns} turns"
         );
         b.turn(Input::Tick);
         turns += 1;
@@ -47,7 +47,7 @@ fn a_session_is_applied_over_several_turns_and_becomes_visible_at_once() {
 #[test]
 fn a_caller_reads_its_own_write_while_a_session_is_applied() {
     let (mut a, mut b) = (filled(1, 300), slicing(2));
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     until_merging(&mut a, &mut b);
     assert!(b.replica.is_empty());
     b.turn(Input::Command {
@@ -65,7 +65,7 @@ fn an_answer_with_many_short_events_is_built_over_several_turns() {
     let (mut a, mut b) = (slicing(1), Driver::new(2));
     let keys = || (0..KEYS).map(|at| format!("key {at:08}"));
     a.transact(keys().map(|key| put(&key, "1"))).expect("valid");
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     settle(&mut a, &mut b);
     b.feed(Input::PeerDown { peer: PEER });
     a.feed(Input::PeerDown { peer: PEER });
@@ -99,7 +99,7 @@ fn an_answer_with_many_short_events_is_built_over_several_turns() {
 fn commands_that_wait_for_a_merge_supersede_only_values_their_callers_saw() {
     let (mut a, mut b) = (filled(1, 30_000), slicing(2));
     b.set("mine", "old");
-    join(&mut a, &mut b);
+    connect(&mut a, &mut b);
     until_merging(&mut a, &mut b);
     let transact = |writes: Vec<Write>| Command::Transact(writes);
     let commands = [

@@ -29,7 +29,7 @@ use self::{
 };
 
 /// The number of steps after which a run stops. That takes some minutes and up to 4 GB for the
-/// visited states. None of [`WALKS`] comes near it.
+/// visited states. None of [`EXPLORATIONS`] comes near it.
 const STEPS_MAX: usize = 40_000_000;
 
 const ONE_KEY: &[Edit] = &[Edit::Put("a"), Edit::Delete("a")];
@@ -37,39 +37,39 @@ const TWO_KEYS: &[Edit] = &[Edit::Put("a"), Edit::Delete("a"), Edit::Put("b"), E
 const TRANSACTIONS: &[Edit] = &[Edit::Put("a"), Edit::Delete("a"), Edit::PutBoth("a", "b")];
 
 /// A name, a scope, and the minimum number of states in it.
-type Walk = (&'static str, Scope, usize);
+type Exploration = (&'static str, Scope, usize);
 
 /// The scopes that every test run explores.
-const WALKS: &[Walk] = &[
-    ("gossip", Scope::new(3, TWO_KEYS).showing(&[SIBLINGS]), 5_000),
+const EXPLORATIONS: &[Exploration] = &[
+    ("gossip", Scope::new(3, TWO_KEYS).requiring(&[SIBLINGS]), 5_000),
     (
         "gossip and a crash",
-        Scope::new(2, TWO_KEYS).crashes(1).showing(&[SIBLINGS, LOSS, RETURN]),
+        Scope::new(2, TWO_KEYS).crashes(1).requiring(&[SIBLINGS, LOSS, RETURN]),
         2_400,
     ),
     (
         "sessions and transactions",
-        Scope::new(2, TRANSACTIONS).links(1).showing(&[SIBLINGS, LEAVES]),
+        Scope::new(2, TRANSACTIONS).links(1).requiring(&[SIBLINGS, LEAVES]),
         50_000,
     ),
     (
         "sessions without records, and a crash",
-        Scope::new(1, ONE_KEY).links(1).crashes(1).records(0).showing(&[LOSS]),
+        Scope::new(1, ONE_KEY).links(1).crashes(1).records(0).requiring(&[LOSS]),
         1_000,
     ),
     (
         "sessions and a pause",
-        Scope::new(1, ONE_KEY).links(1).pauses(1).records(65_536).showing(&[]),
+        Scope::new(1, ONE_KEY).links(1).pauses(1).records(65_536).requiring(&[]),
         1_000,
     ),
 ];
 
 /// The scopes that `npm run test:long` explores.
-const LONG_WALKS: &[Walk] = &[
-    ("gossip", Scope::new(4, TWO_KEYS).showing(&[SIBLINGS]), 250_000),
+const LONG_EXPLORATIONS: &[Exploration] = &[
+    ("gossip", Scope::new(4, TWO_KEYS).requiring(&[SIBLINGS]), 250_000),
     (
         "sessions and two keys",
-        Scope::new(2, TWO_KEYS).links(1).showing(&[SIBLINGS, LEAVES]),
+        Scope::new(2, TWO_KEYS).links(1).requiring(&[SIBLINGS, LEAVES]),
         150_000,
     ),
     (
@@ -78,7 +78,7 @@ const LONG_WALKS: &[Walk] = &[
             .links(1)
             .crashes(1)
             .records(0)
-            .showing(&[SIBLINGS, LEAVES, LOSS, RETURN]),
+            .requiring(&[SIBLINGS, LEAVES, LOSS, RETURN]),
         200_000,
     ),
     (
@@ -87,27 +87,27 @@ const LONG_WALKS: &[Walk] = &[
             .links(1)
             .pauses(1)
             .records(65_536)
-            .showing(&[SIBLINGS]),
+            .requiring(&[SIBLINGS]),
         400_000,
     ),
     (
         "sessions",
-        Scope::new(3, ONE_KEY).links(1).showing(&[SIBLINGS, LEAVES]),
+        Scope::new(3, ONE_KEY).links(1).requiring(&[SIBLINGS, LEAVES]),
         1_000_000,
     ),
     (
         "gossip and a crash",
-        Scope::new(4, TWO_KEYS).crashes(1).showing(&[SIBLINGS, LOSS, RETURN]),
+        Scope::new(4, TWO_KEYS).crashes(1).requiring(&[SIBLINGS, LOSS, RETURN]),
         1_000_000,
     ),
     (
         "sessions over two links",
-        Scope::new(2, ONE_KEY).links(2).showing(&[SIBLINGS, LEAVES]),
+        Scope::new(2, ONE_KEY).links(2).requiring(&[SIBLINGS, LEAVES]),
         1_000_000,
     ),
     (
         "sessions, two keys",
-        Scope::new(3, TWO_KEYS).links(1).showing(&[SIBLINGS, LEAVES]),
+        Scope::new(3, TWO_KEYS).links(1).requiring(&[SIBLINGS, LEAVES]),
         1_000_000,
     ),
     (
@@ -115,7 +115,7 @@ const LONG_WALKS: &[Walk] = &[
         Scope::new(3, ONE_KEY)
             .links(1)
             .crashes(1)
-            .showing(&[SIBLINGS, LEAVES, LOSS, RETURN]),
+            .requiring(&[SIBLINGS, LEAVES, LOSS, RETURN]),
         1_000_000,
     ),
     (
@@ -124,7 +124,7 @@ const LONG_WALKS: &[Walk] = &[
             .links(1)
             .crashes(1)
             .pauses(1)
-            .showing(&[SIBLINGS, LEAVES, LOSS, RETURN]),
+            .requiring(&[SIBLINGS, LEAVES, LOSS, RETURN]),
         1_000_000,
     ),
 ];
@@ -144,28 +144,28 @@ const BUGS: &[(Mutation, Scope)] = &[
 #[test]
 fn every_reachable_state_obeys_the_rules() {
     let is_long = env::var("GOSSIPSTORE_TESTS").is_ok_and(|form| form == "long");
-    let walks = if is_long { LONG_WALKS } else { WALKS };
-    for (name, scope, states_min) in walks {
-        let walk = Worlds::new(*scope).checker().threads(2);
-        let walk = walk.finish_when(HasDiscoveries::AnyFailures);
+    let explorations = if is_long { LONG_EXPLORATIONS } else { EXPLORATIONS };
+    for (name, scope, states_min) in explorations {
+        let checker = Worlds::new(*scope).checker().threads(2);
+        let checker = checker.finish_when(HasDiscoveries::AnyFailures);
         // Depth first keeps the number of pending states small.
-        let walk = walk.target_state_count(STEPS_MAX).spawn_dfs().join();
-        if let Some(broken) = broken(&walk) {
-            panic!("{name}: {broken}");
+        let checker = checker.target_state_count(STEPS_MAX).spawn_dfs().join();
+        if let Some(violation) = violation(&checker) {
+            panic!("{name}: {violation}");
         }
-        let (states, cache) = (walk.unique_state_count(), &walk.model().cache);
-        let is_whole = walk.state_count() < STEPS_MAX;
-        say(&format!(
+        let (states, cache) = (checker.unique_state_count(), &checker.model().cache);
+        let is_complete = checker.state_count() < STEPS_MAX;
+        report(&format!(
             "{name}: {states} states, {}, up to {} steps deep; {} turns of a replica between {} states",
-            if is_whole { "complete" } else { "stopped early" },
-            walk.max_depth(),
+            if is_complete { "complete" } else { "stopped early" },
+            checker.max_depth(),
             cache.turns(),
             cache.snapshots(),
         ));
         assert!(states >= *states_min, "{name}: {states} states are too few");
-        for shown in scope.shows {
-            let is_shown = walk.discovery(shown).is_some();
-            assert!(is_shown || !is_whole, "{name}: no state shows that {shown}");
+        for situation in scope.required {
+            let is_reached = checker.discovery(situation).is_some();
+            assert!(is_reached || !is_complete, "{name}: no state shows that {situation}");
         }
     }
 }
@@ -173,39 +173,39 @@ fn every_reachable_state_obeys_the_rules() {
 #[test]
 fn finds_each_deliberate_bug() {
     for (mutation, scope) in BUGS {
-        let walk = Worlds::new(scope.mutated(*mutation))
+        let checker = Worlds::new(scope.mutated(*mutation))
             .checker()
             .finish_when(HasDiscoveries::AnyFailures);
         // Breadth first gives a short path to the bug.
-        let walk = walk.spawn_bfs().join();
-        let broken = broken(&walk);
-        say(&format!(
-            "{mutation:?}, {} states: {broken:?}",
-            walk.unique_state_count()
+        let checker = checker.spawn_bfs().join();
+        let violation = violation(&checker);
+        report(&format!(
+            "{mutation:?}, {} states: {violation:?}",
+            checker.unique_state_count()
         ));
-        assert!(broken.is_some(), "{mutation:?} is not found");
+        assert!(violation.is_some(), "{mutation:?} is not found");
     }
 }
 
 /// Describes the violated rule and the path to the violation, if there is one.
-fn broken(walk: &impl Checker<Worlds>) -> Option<String> {
-    let properties = walk.model().properties();
+fn violation(checker: &impl Checker<Worlds>) -> Option<String> {
+    let properties = checker.model().properties();
     let always = properties
         .iter()
         .filter(|property| property.expectation == Expectation::Always);
     let (rule, path) = always
-        .filter_map(|property| Some((property.name, walk.discovery(property.name)?)))
+        .filter_map(|property| Some((property.name, checker.discovery(property.name)?)))
         .next()?;
     let fault = path.last_state().fault.as_ref();
-    let what = fault.map_or(String::new(), |fault| fault.what.to_string());
+    let message = fault.map_or(String::new(), |fault| fault.message.to_string());
     Some(format!(
-        "violates the rule that {rule}: {what}, after {:?}",
+        "violates the rule that {rule}: {message}, after {:?}",
         path.into_actions()
     ))
 }
 
 /// Prints a line even if the test passes. The test harness hides the output of `println!` in that
 /// case.
-fn say(line: &str) {
+fn report(line: &str) {
     writeln!(std::io::stdout(), "{line}").expect("standard output is open");
 }

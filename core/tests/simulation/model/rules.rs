@@ -37,50 +37,54 @@ pub(crate) enum Rule {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Fault {
     pub(crate) rule: Rule,
-    pub(crate) what: Arc<str>,
+    pub(crate) message: Arc<str>,
 }
 
 impl Fault {
-    pub(crate) fn new(rule: Rule, what: impl Into<String>) -> Self {
+    pub(crate) fn new(rule: Rule, message: impl Into<String>) -> Self {
         Self {
             rule,
-            what: Arc::from(what.into()),
+            message: Arc::from(message.into()),
         }
     }
 }
 
 /// Returns all rules, and the situations that a scope requires.
-pub(crate) fn properties(shows: &[&str]) -> Vec<Property<Worlds>> {
-    fn keeps(world: &World, rule: Rule) -> bool {
+pub(crate) fn properties(required: &[&str]) -> Vec<Property<Worlds>> {
+    fn holds(world: &World, rule: Rule) -> bool {
         world.fault.as_ref().is_none_or(|fault| fault.rule != rule)
     }
     let mut properties = vec![
-        Property::always("states are closed", |_, world: &World| keeps(world, Rule::Closed)),
+        Property::always("states are closed", |_, world: &World| holds(world, Rule::Closed)),
         Property::always("nothing is resurrected", |_, world: &World| {
-            keeps(world, Rule::NoResurrection)
+            holds(world, Rule::NoResurrection)
         }),
-        Property::always("no update is lost", |_, world: &World| keeps(world, Rule::NoLostUpdate)),
+        Property::always("no update is lost", |_, world: &World| holds(world, Rule::NoLostUpdate)),
         Property::always("sessions deliver", |_, world: &World| {
-            keeps(world, Rule::SessionsDeliver)
+            holds(world, Rule::SessionsDeliver)
         }),
-        Property::always("replicas are sound", |_, world: &World| keeps(world, Rule::Sound)),
+        Property::always("replicas are sound", |_, world: &World| holds(world, Rule::Sound)),
         Property::always("replicas converge", |worlds: &Worlds, world: &World| {
             world.fault.is_some() || converges(worlds, world)
         }),
     ];
-    let shown = [
+    let situations = [
         Property::sometimes(SIBLINGS, |worlds: &Worlds, world: &World| {
             let replicas = worlds.snapshots(world);
-            replicas.iter().any(|replica| replica.reading.has_siblings())
+            replicas.iter().any(|replica| replica.visible.has_siblings())
         }),
-        Property::sometimes(LEAVES, leaves_stand_in),
+        Property::sometimes(LEAVES, leaves_replace_records),
         Property::sometimes(LOSS, |_, world: &World| world.lost.is_some()),
         Property::sometimes(RETURN, |worlds: &Worlds, world: &World| {
             let covers = |(at, dot): (usize, Dot)| worlds.cache.snapshot(world.replicas[at]).vector.covers(&dot);
             world.lost.is_some_and(covers)
         }),
     ];
-    properties.extend(shown.into_iter().filter(|property| shows.contains(&property.name)));
+    properties.extend(
+        situations
+            .into_iter()
+            .filter(|property| required.contains(&property.name)),
+    );
     properties
 }
 
@@ -89,24 +93,24 @@ pub(crate) fn properties(shows: &[&str]) -> Vec<Property<Worlds>> {
 fn converges(worlds: &Worlds, world: &World) -> bool {
     let replicas = worlds.snapshots(world);
     let agree =
-        |[a, b]: [usize; 2]| replicas[a].vector != replicas[b].vector || replicas[a].reading == replicas[b].reading;
+        |[a, b]: [usize; 2]| replicas[a].vector != replicas[b].vector || replicas[a].visible == replicas[b].visible;
     let has_all = |replica: &Arc<Snapshot>| {
-        let seen: u64 = replica.vector.iter().map(|(_, n)| n).sum();
-        seen == worlds.cache.history(world.history).len() as u64
+        let events: u64 = replica.vector.iter().map(|(_, n)| n).sum();
+        events == worlds.cache.history(world.history).len() as u64
     };
     PAIRS.into_iter().all(agree) && (replicas.iter().all(has_all) || !worlds.is_quiet(world))
 }
 
 /// Returns whether a LEAVES frame is in flight because a record is missing. LEAVES for a replica
 /// that had an empty vector do not count.
-fn leaves_stand_in(worlds: &Worlds, world: &World) -> bool {
+fn leaves_replace_records(worlds: &Worlds, world: &World) -> bool {
     let sessions = world.links.iter().flatten().filter_map(|link| {
-        let asked = link.held?;
-        Some(link.lanes.iter().zip(asked))
+        let initial = link.initial?;
+        Some(link.queues.iter().zip(initial))
     });
-    let has_leaves = |lane: &[Number]| lane.iter().any(|frame| worlds.cache.message(*frame).leaves);
-    let has_seen = |replica| !worlds.cache.snapshot(replica).vector.is_empty();
+    let has_leaves = |queue: &[Number]| queue.iter().any(|frame| worlds.cache.message(*frame).leaves);
+    let has_events = |replica| !worlds.cache.snapshot(replica).vector.is_empty();
     sessions
         .flatten()
-        .any(|(lane, asked)| has_leaves(lane) && has_seen(asked))
+        .any(|(queue, initial)| has_leaves(queue) && has_events(initial))
 }

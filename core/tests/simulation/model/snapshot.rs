@@ -14,16 +14,16 @@ use super::{
 
 /// The state of a replica between two inputs: the steps that lead to it, and its visible part.
 pub(crate) struct Snapshot {
-    pub(crate) way: Way,
+    pub(crate) origin: Origin,
     pub(crate) author: Option<AuthorId>,
     pub(crate) vector: VersionVector,
     pub(crate) live: BTreeSet<Dot>,
     pub(crate) frontier: Vec<Dot>,
-    pub(crate) reading: Reading,
+    pub(crate) visible: VisibleState,
 }
 
 /// The last step that leads to a state.
-pub(crate) enum Way {
+pub(crate) enum Origin {
     Opening(Opening),
     /// A step from another state, after this many pauses.
     Step(Number, Step, u8),
@@ -31,35 +31,35 @@ pub(crate) enum Way {
 
 /// Everything that a caller can read.
 #[derive(PartialEq, Eq, Debug)]
-pub(crate) struct Reading {
+pub(crate) struct VisibleState {
     digest: Digest,
     items: Vec<(Key, StoredValue, usize)>,
 }
 
 impl Snapshot {
-    pub(crate) fn new(replica: &Replica, digest: Digest, way: Way) -> Self {
+    pub(crate) fn new(replica: &Replica, digest: Digest, origin: Origin) -> Self {
         let scan = Scan::default();
         let items = replica.scan(&scan);
-        let items = items.map(|item| (item.key.clone(), item.body.clone(), item.siblings));
+        let items = items.map(|item| (item.key.clone(), item.value.clone(), item.siblings));
         Self {
-            way,
+            origin,
             author: replica.author(),
             vector: replica.vector().clone(),
             live: replica.live_dots().collect(),
             frontier: replica.frontier().iter().map(|tip| tip.dot).collect(),
-            reading: Reading {
+            visible: VisibleState {
                 digest,
                 items: items.collect(),
             },
         }
     }
 
-    pub(crate) fn removed(&self, dot: &Dot) -> bool {
+    pub(crate) fn is_removed(&self, dot: &Dot) -> bool {
         self.vector.covers(dot) && !self.live.contains(dot)
     }
 }
 
-impl Reading {
+impl VisibleState {
     /// Returns whether a key has siblings.
     pub(crate) fn has_siblings(&self) -> bool {
         self.items.iter().any(|(_, _, siblings)| *siblings > 1)

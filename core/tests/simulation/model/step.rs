@@ -20,7 +20,7 @@ pub(crate) enum Edit {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) enum Step {
     Edit(Edit),
-    Overhear {
+    Gossip {
         from: Option<Peer>,
         message: Number,
     },

@@ -33,7 +33,7 @@ use gossipstore_core::{
 
 use super::{
     rules::{Fault, Rule},
-    snapshot::{Snapshot, Way},
+    snapshot::{Origin, Snapshot},
     step::{Opening, Step, writes},
     table::{Number, Table, fingerprint},
 };
@@ -75,14 +75,14 @@ pub(crate) struct TurnCache {
     messages: Table<Message>,
     batches: Table<Batch>,
     histories: Table<Oracle>,
-    turns: Known<(Number, Step, u8), Option<Arc<Turn>>>,
-    openings: Known<Opening, Result<Number, Fault>>,
-    verdicts: Known<(Number, Number), Option<Fault>>,
+    turns: Memo<(Number, Step, u8), Option<Arc<Turn>>>,
+    openings: Memo<Opening, Result<Number, Fault>>,
+    verdicts: Memo<(Number, Number), Option<Fault>>,
 }
 
 /// A cache of results. Two threads may compute the same entry at once, and they get the same
 /// result.
-type Known<Q, A> = RwLock<HashMap<Q, A>>;
+type Memo<Q, A> = RwLock<HashMap<Q, A>>;
 
 impl TurnCache {
     pub(crate) fn new(ring_records: usize, mutation: Option<Mutation>) -> Self {
@@ -112,14 +112,14 @@ impl TurnCache {
 
     /// Adds a local transaction to a history. Takes the states of its writer before and after the
     /// transaction, and its batch.
-    pub(crate) fn made(&self, history: Number, writer: [Number; 2], batch: Number) -> Result<Number, Fault> {
+    pub(crate) fn record_txn(&self, history: Number, writer: [Number; 2], batch: Number) -> Result<Number, Fault> {
         let [before, after] = writer.map(|writer| self.snapshot(writer));
         let mut history = Oracle::clone(&self.history(history));
         // The writer may have drawn its author id for this transaction.
         let author = after.author.unwrap_or_default();
-        match history.made(author, &before.vector, &self.batches.get(batch), Moment::default()) {
+        match history.record_txn(author, &before.vector, &self.batches.get(batch), Moment::default()) {
             Ok(()) => Ok(self.histories.number(history)),
-            Err(flaw) => Err(Fault::new(Rule::Closed, flaw.what)),
+            Err(failure) => Err(Fault::new(Rule::Closed, failure.message)),
         }
     }
 
@@ -135,25 +135,25 @@ impl TurnCache {
 
     /// Opens a replica from its disk.
     pub(crate) fn open(&self, opening: &Opening) -> Result<Number, Fault> {
-        known(&self.openings, opening, || {
+        memoize(&self.openings, opening, || {
             let replica = self.restore(opening)?;
-            Ok(self.keep(&replica, Way::Opening(opening.clone())))
+            Ok(self.intern(&replica, Origin::Opening(opening.clone())))
         })
     }
 
     /// Returns the result of a step after this many pauses, or `None` if the step changes nothing.
     pub(crate) fn turn(&self, from: Number, step: Step, pauses: u8) -> Option<Arc<Turn>> {
-        known(&self.turns, &(from, step, pauses), || {
+        memoize(&self.turns, &(from, step, pauses), || {
             let turn = self.run(from, step, pauses);
             (turn != Turn::to(from)).then(|| Arc::new(turn))
         })
     }
 
     /// Returns the rule that a replica violates according to a history, if there is one.
-    pub(crate) fn judge(&self, replica: Number, history: Number) -> Option<Fault> {
-        known(&self.verdicts, &(replica, history), || {
+    pub(crate) fn check(&self, replica: Number, history: Number) -> Option<Fault> {
+        memoize(&self.verdicts, &(replica, history), || {
             let (replica, history) = (self.snapshot(replica), self.history(history));
-            let judged = history.judge_state(&replica.vector, &replica.live).and_then(|()| {
+            let result = history.check_state(&replica.vector, &replica.live).and_then(|()| {
                 let expected = history.frontier(&replica.vector);
                 if replica.frontier == expected {
                     Ok(())
@@ -161,16 +161,16 @@ impl TurnCache {
                     Err(format!("has the frontier {:?}, not {expected:?}", replica.frontier).into())
                 }
             });
-            judged.err().map(|flaw| Fault::new(Rule::Closed, flaw.what))
+            result.err().map(|failure| Fault::new(Rule::Closed, failure.message))
         })
     }
 
     fn run(&self, from: Number, step: Step, pauses: u8) -> Turn {
         let mut turn = Turn::to(from);
         let ran = catch_unwind(AssertUnwindSafe(|| {
-            let mut replica = self.revive(from);
-            self.drive(&mut replica, step, pauses, |output| self.note(output, &mut turn));
-            self.keep(&replica, Way::Step(from, step, pauses))
+            let mut replica = self.rebuild(from);
+            self.drive(&mut replica, step, pauses, |output| self.on_output(output, &mut turn));
+            self.intern(&replica, Origin::Step(from, step, pauses))
         }));
         match ran {
             Ok(next) => turn.next = next,
@@ -178,9 +178,9 @@ impl TurnCache {
         }
         let (before, after) = (self.snapshot(from), self.snapshot(turn.next));
         turn.dropped = before.live.difference(&after.live).copied().collect();
-        if let Some(dot) = after.live.iter().find(|dot| before.removed(dot)) {
-            let what = format!("{dot:?} was removed and is live again");
-            turn.fault = Some(Fault::new(Rule::NoResurrection, what));
+        if let Some(dot) = after.live.iter().find(|dot| before.is_removed(dot)) {
+            let message = format!("{dot:?} was removed and is live again");
+            turn.fault = Some(Fault::new(Rule::NoResurrection, message));
         }
         if !after.vector.dominates(&before.vector) {
             turn.fault = Some(Fault::new(Rule::NoLostUpdate, "a version vector has decreased"));
@@ -189,12 +189,14 @@ impl TurnCache {
     }
 
     /// Restores the replica of a state by replaying all steps that lead to it.
-    fn revive(&self, number: Number) -> Replica {
+    fn rebuild(&self, number: Number) -> Replica {
         let (mut steps, mut at) = (Vec::new(), number);
         let mut replica = loop {
-            match &self.snapshot(at).way {
-                Way::Opening(opening) => break self.restore(opening).expect("the same opening has succeeded before"),
-                Way::Step(from, step, pauses) => {
+            match &self.snapshot(at).origin {
+                Origin::Opening(opening) => {
+                    break self.restore(opening).expect("the same opening has succeeded before");
+                }
+                Origin::Step(from, step, pauses) => {
                     steps.push((*step, *pauses));
                     at = *from;
                 }
@@ -215,7 +217,7 @@ impl TurnCache {
         let config = Config {
             ring_records: self.ring_records,
             // Gossip may reach any replica at any time, linked or not.
-            mutated: Mutated::by(self.mutation).heard(),
+            mutated: Mutated::new(self.mutation).assume_gossip_sent(),
             // Each frame has one event, and one frame is sent at a time. Any other step can then
             // happen between two events.
             event_bytes_max: 1,
@@ -238,7 +240,7 @@ impl TurnCache {
     fn drive(&self, replica: &mut Replica, step: Step, pauses: u8, mut on_output: impl FnMut(Output)) {
         let mut input = if step == Step::Evict {
             let dot = replica.live_dots().next();
-            dot.inspect(|dot| replica.forget(dot));
+            dot.inspect(|dot| replica.drop_entry(dot));
             Input::Tick
         } else {
             self.input(step, replica)
@@ -263,7 +265,7 @@ impl TurnCache {
                 id: CommandId(0),
                 command: Command::Transact(writes(edit, replica)),
             },
-            Step::Overhear { from, message } => Input::Gossiped {
+            Step::Gossip { from, message } => Input::Gossiped {
                 peer: from,
                 message: Gossip::decode(&bytes(message)).expect("replicas send valid messages"),
             },
@@ -278,12 +280,12 @@ impl TurnCache {
         }
     }
 
-    fn note(&self, output: Output, turn: &mut Turn) {
+    fn on_output(&self, output: Output, turn: &mut Turn) {
         match output {
             Output::Send { peer, frame } => turn.frames.push((peer, self.messages.number(Message::new(frame)))),
             Output::Broadcast { message } => turn.gossip.push(self.messages.number(Message::new(message))),
             Output::Persist { batch, .. } => turn.batches.push(self.batches.number(batch)),
-            Output::Emit(Event::SessionFailed { error, .. }) if error != SessionError::Silent => {
+            Output::Emit(Event::SessionFailed { error, .. }) if error != SessionError::Timeout => {
                 turn.fault = Some(Fault::new(Rule::Sound, format!("a session failed: {error}")));
             }
             Output::Emit(Event::GossipRefused { error, .. }) => {
@@ -296,12 +298,12 @@ impl TurnCache {
         }
     }
 
-    fn keep(&self, replica: &Replica, way: Way) -> Number {
+    fn intern(&self, replica: &Replica, origin: Origin) -> Number {
         // The replica computes its digest on demand and caches it. Computing it first makes the
         // `Debug` output independent of earlier calls.
         let digest = replica.digest();
         self.snapshots
-            .number_of(fingerprint(replica), || Snapshot::new(replica, digest, way))
+            .number_of(fingerprint(replica), || Snapshot::new(replica, digest, origin))
     }
 }
 
@@ -329,12 +331,12 @@ fn now(pauses: u8) -> Timestamp {
     Timestamp(1_700_000_000_000) + PAUSE * u32::from(pauses)
 }
 
-fn known<Q: Clone + Eq + Hash, A: Clone>(answers: &Known<Q, A>, question: &Q, find: impl FnOnce() -> A) -> A {
-    if let Some(answer) = answers.read().unwrap_or_else(PoisonError::into_inner).get(question) {
-        return answer.clone();
+fn memoize<Q: Clone + Eq + Hash, A: Clone>(memo: &Memo<Q, A>, key: &Q, compute: impl FnOnce() -> A) -> A {
+    if let Some(value) = memo.read().unwrap_or_else(PoisonError::into_inner).get(key) {
+        return value.clone();
     }
     // Compute the result without the lock, because a turn takes long.
-    let answer = find();
-    let mut answers = answers.write().unwrap_or_else(PoisonError::into_inner);
-    answers.entry(question.clone()).or_insert(answer).clone()
+    let value = compute();
+    let mut memo = memo.write().unwrap_or_else(PoisonError::into_inner);
+    memo.entry(key.clone()).or_insert(value).clone()
 }

@@ -84,14 +84,14 @@ async fn a_new_member_sees_all_keys_first_and_reads_wait_for_values() {
     let old = Member::open("larger than memory", &[&relay]);
     fill(&old).await;
     let options = Options::new("larger than memory")
-        .secret(Secret::of_name("larger than memory"))
+        .secret(Secret::from_name("larger than memory"))
         .relays([relay.address.clone()])
         .cache(Limits::new(None, Some(1024 * 1024)).unwrap());
     let (new, mut events) = Member::listening_with(options);
     let changes = next_changes(&mut events).await;
     let missing = changes.iter().filter(|change| {
-        let value = change.value.as_ref().expect("nothing is deleted");
-        value.body.here().is_none()
+        let value = change.current.as_ref().expect("nothing is deleted");
+        value.value.loaded().is_none()
     });
     assert_eq!(changes.len(), 256);
     assert!(missing.count() > 200, "a session brings 1 MiB of 8");

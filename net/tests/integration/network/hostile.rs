@@ -163,7 +163,7 @@ async fn forwards_gossip_to_members_that_are_not_linked_to_its_author() {
     let (mut hostile, _stream) = Hostile::join("forwarded", &relay, &friend, &victim).await;
     // No session brings a presence.
     hostile
-        .gossip(&Gossip::present([invented(1)], 48 * 1024).remove(0))
+        .gossip(&Gossip::encode_presences([invented(1)], 48 * 1024).remove(0))
         .await;
     friend
         .until("the presence", |friend| present(friend).contains_key(&1))
@@ -307,7 +307,7 @@ async fn bounds_a_flood_of_invented_presences_and_removes_them_after_disconnecti
     let refused = || victim.handle.status().refused;
     while refused().rate_limited == 0 || refused().presences == 0 {
         for _ in 0..5_000 {
-            let message = Gossip::present([invented(1_000 + u64::from(n))], 48 * 1024).remove(0);
+            let message = Gossip::encode_presences([invented(1_000 + u64::from(n))], 48 * 1024).remove(0);
             hostile.gossip(&message).await;
             n += 1;
         }
@@ -393,7 +393,7 @@ async fn limits_memory_use_under_floods_of_all_kinds() {
         author[..4].copy_from_slice(&n.to_be_bytes());
         let early = txn(author, 2, "invented", &[7; 4_000]);
         hostile.gossip(&Gossip::encode(&early, 48 * 1024)).await;
-        let message = Gossip::present([invented(u64::from(n))], 48 * 1024).remove(0);
+        let message = Gossip::encode_presences([invented(u64::from(n))], 48 * 1024).remove(0);
         hostile.gossip(&message).await;
         if n % 100 == 0 {
             friend.put(&format!("meanwhile {n}"), "value").await;

@@ -63,7 +63,7 @@ impl Hostile {
         friend.until_in_sync_with(1).await;
         let victim = friend.handle.status().peers[0].id.parse::<PeerId>().unwrap();
         let mut swarm = swarm();
-        let secret = Secret::of_name(store);
+        let secret = Secret::from_name(store);
         let local = *swarm.local_peer_id();
         let mut control = swarm.behaviour().stream.new_control();
         let mut theirs = control.accept(SYNC).unwrap();
@@ -296,7 +296,7 @@ pub(crate) fn txn(author: [u8; 16], first: u64, key: &str, value: &[u8]) -> Txn 
 pub(crate) fn invented(id: u64) -> Presence {
     Presence {
         id: PresenceId(id),
-        home: PresenceHost(7),
+        host: PresenceHost(7),
         clock: 1,
         age: 0,
         value: Some(vec![b'x'].into()),

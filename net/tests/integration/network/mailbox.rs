@@ -295,7 +295,7 @@ async fn a_member_uploads_no_entries_whose_values_it_still_lacks() {
         author.put(&n.to_string(), &format!("{n:02}").repeat(50_000)).await;
     }
     let options = Options::new("mailbox")
-        .secret(Secret::of_name("mailbox"))
+        .secret(Secret::from_name("mailbox"))
         .relays([&relay.address]);
     // The first session brings only 1 MiB of values.
     let (newcomer, _) = Member::listening_with(options.cache(Limits::new(None, Some(1 << 20)).unwrap()));

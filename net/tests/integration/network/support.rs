@@ -206,7 +206,7 @@ impl Member {
     }
 
     fn listening_at(store: &str, relays: Vec<String>) -> (Self, impl Stream<Item = NodeEvent> + Unpin + use<>) {
-        Self::listening_with(Options::new(store).secret(Secret::of_name(store)).relays(relays))
+        Self::listening_with(Options::new(store).secret(Secret::from_name(store)).relays(relays))
     }
 
     pub(crate) fn listening_with(options: Options) -> (Self, impl Stream<Item = NodeEvent> + Unpin + use<>) {
@@ -220,7 +220,7 @@ impl Member {
     /// Opens a member whose data is in a file.
     pub(crate) async fn stored(store: &str, relay: &RunningRelay, file: &std::path::Path) -> Self {
         let options = Options::new(store)
-            .secret(Secret::of_name(store))
+            .secret(Secret::from_name(store))
             .relays([&relay.address]);
         let (node, handle) = open_stored(options, RedbStorage::open(file).unwrap()).await.unwrap();
         Self {
@@ -251,7 +251,7 @@ impl Member {
 
     pub(crate) fn get(&self, key: &str) -> Option<String> {
         self.handle.read(|replica| {
-            let value = replica.get(key)?.here()?;
+            let value = replica.get(key)?.loaded()?;
             Some(String::from_utf8(value.to_vec()).unwrap())
         })
     }
@@ -266,7 +266,7 @@ impl Member {
         let mut values = siblings
             .values
             .iter()
-            .map(|sibling| String::from_utf8(sibling.body.here().unwrap().to_vec()).unwrap())
+            .map(|sibling| String::from_utf8(sibling.value.loaded().unwrap().to_vec()).unwrap())
             .collect::<Vec<_>>();
         values.sort();
         (values, siblings.context)

@@ -10,7 +10,7 @@ use super::support::{Open, put};
 
 #[tokio::test]
 async fn executes_a_repeated_request_once_after_a_takeover() {
-    let name = |n| RequestId { caller: ClientId(1), n };
+    let name = |n| RequestId { client: ClientId(1), n };
     let add = || {
         let (key, amount) = (Key::from("likes"), 1);
         Command::Transact(vec![Write::Add { key, amount }])

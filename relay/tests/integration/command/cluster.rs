@@ -58,7 +58,7 @@ fn folder() -> TempDir {
 fn member(relay: &Clustered) -> Handle {
     let (node, store) = open(
         Options::new("list")
-            .secret(Secret::of_name("list"))
+            .secret(Secret::from_name("list"))
             .relays([&relay.url]),
     )
     .unwrap();

@@ -64,19 +64,19 @@ pub(crate) struct World {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Link {
     /// The frames in flight to each end.
-    pub(crate) lanes: [Vec<Number>; 2],
+    pub(crate) queues: [Vec<Number>; 2],
     /// The states of both ends when the link came up, until the sessions that it started are over.
-    pub(crate) held: Option<[Number; 2]>,
+    pub(crate) initial: Option<[Number; 2]>,
 }
 
 /// A step that may happen next.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Act {
+pub(crate) enum Action {
     Edit {
         at: usize,
         edit: Edit,
     },
-    Overhear {
+    Gossip {
         at: usize,
         from: usize,
         message: Number,
@@ -85,7 +85,7 @@ pub(crate) enum Act {
         pair: usize,
         end: usize,
     },
-    Join {
+    Connect {
         pair: usize,
     },
     Cut {
@@ -137,9 +137,9 @@ impl Worlds {
         }
         world.replicas[at] = turn.next;
         for (peer, frame) in &turn.frames {
-            let (pair, end) = lane(at, peer.0 as usize);
+            let (pair, end) = link_end(at, peer.0 as usize);
             if let Some(link) = &mut world.links[pair] {
-                link.lanes[end].push(*frame);
+                link.queues[end].push(*frame);
             }
         }
         for message in &turn.gossip {
@@ -152,41 +152,41 @@ impl Worlds {
             world.disks[at].extend(&turn.batches);
         }
         if let (Step::Edit(_), [batch]) = (step, &turn.batches[..]) {
-            world.history = self.cache.made(world.history, [before, turn.next], *batch)?;
+            world.history = self.cache.record_txn(world.history, [before, turn.next], *batch)?;
         }
         let (history, after) = (self.cache.history(world.history), self.cache.snapshot(turn.next));
         let is_lost = |dot: &&Dot| !history.removers(dot).any(|by| after.vector.covers(&by));
         if let Some(dot) = turn.dropped.iter().find(is_lost) {
-            let what = format!("{dot:?} has disappeared, and no visible event removes it");
-            return Err(Fault::new(Rule::NoLostUpdate, what));
+            let message = format!("{dot:?} has disappeared, and no visible event removes it");
+            return Err(Fault::new(Rule::NoLostUpdate, message));
         }
-        self.cache.judge(turn.next, world.history).map_or(Ok(()), Err)
+        self.cache.check(turn.next, world.history).map_or(Ok(()), Err)
     }
 
-    fn act(&self, world: &mut World, act: &Act) -> Result<(), Fault> {
-        match *act {
-            Act::Edit { at, edit } => self.feed(world, at, Step::Edit(edit)),
-            Act::Overhear { at, from, message } => self.feed(world, at, overhear(world, at, from, message)),
-            Act::Receive { pair, end } => self.receive(world, pair, end),
-            Act::Join { pair } => {
+    fn perform(&self, world: &mut World, action: &Action) -> Result<(), Fault> {
+        match *action {
+            Action::Edit { at, edit } => self.feed(world, at, Step::Edit(edit)),
+            Action::Gossip { at, from, message } => self.feed(world, at, gossip_step(world, at, from, message)),
+            Action::Receive { pair, end } => self.receive(world, pair, end),
+            Action::Connect { pair } => {
                 self.cut(world, pair)?;
                 let [a, b] = PAIRS[pair];
                 world.links_left -= 1;
                 world.links[pair] = Some(Link {
-                    lanes: [Vec::new(), Vec::new()],
-                    held: Some([world.replicas[a], world.replicas[b]]),
+                    queues: [Vec::new(), Vec::new()],
+                    initial: Some([world.replicas[a], world.replicas[b]]),
                 });
                 self.feed(world, a, Step::Up(peer(b)))?;
                 self.feed(world, b, Step::Up(peer(a)))
             }
-            Act::Cut { pair } => self.cut(world, pair),
-            Act::Crash { at, kept } => self.crash(world, at, kept),
-            Act::Evict { at } => self.feed(world, at, Step::Evict),
-            Act::Pause => {
+            Action::Cut { pair } => self.cut(world, pair),
+            Action::Crash { at, kept } => self.crash(world, at, kept),
+            Action::Evict { at } => self.feed(world, at, Step::Evict),
+            Action::Pause => {
                 world.pauses += 1;
                 for link in world.links.iter_mut().flatten() {
                     // The pause may end the session by its timeout.
-                    link.held = None;
+                    link.initial = None;
                 }
                 (0..REPLICAS).try_for_each(|at| self.feed(world, at, Step::Tick))
             }
@@ -199,8 +199,8 @@ impl Worlds {
             return Ok(());
         };
         let (to, from) = (PAIRS[pair][end], PAIRS[pair][1 - end]);
-        let frame = link.lanes[end].remove(0);
-        let drained = link.lanes[end].is_empty();
+        let frame = link.queues[end].remove(0);
+        let drained = link.queues[end].is_empty();
         self.feed(
             world,
             to,
@@ -215,16 +215,18 @@ impl Worlds {
         let Some(link) = &mut world.links[pair] else {
             return Ok(());
         };
-        if link.lanes.iter().any(|lane| !lane.is_empty()) {
+        if link.queues.iter().any(|queue| !queue.is_empty()) {
             return Ok(());
         }
-        let Some(held) = link.held.take() else { return Ok(()) };
+        let Some(initial) = link.initial.take() else {
+            return Ok(());
+        };
         for end in [0, 1] {
             let receiver = self.cache.snapshot(world.replicas[PAIRS[pair][end]]);
-            let held = &self.cache.snapshot(held[1 - end]).vector;
-            if !receiver.vector.dominates(held) {
-                let what = format!("no frame is in flight, and {held:?} has not arrived");
-                return Err(Fault::new(Rule::SessionsDeliver, what));
+            let initial = &self.cache.snapshot(initial[1 - end]).vector;
+            if !receiver.vector.dominates(initial) {
+                let message = format!("no frame is in flight, and {initial:?} has not arrived");
+                return Err(Fault::new(Rule::SessionsDeliver, message));
             }
         }
         Ok(())
@@ -243,7 +245,7 @@ impl Worlds {
     /// Crashes a replica and opens it again from the first `kept` batches that it had given to its
     /// disk.
     fn crash(&self, world: &mut World, at: usize, kept: usize) -> Result<(), Fault> {
-        let died = self.cache.snapshot(world.replicas[at]);
+        let crashed = self.cache.snapshot(world.replicas[at]);
         let links: Vec<_> = world.links_of(at).collect();
         links.into_iter().try_for_each(|pair| self.cut(world, pair))?;
         world.crashes_left -= 1;
@@ -253,36 +255,38 @@ impl Worlds {
             replica: at,
             earlier: world.openings[at],
             disk: world.disks[at].clone(),
-            resumes: died
+            resumes: crashed
                 .author
                 .filter(|_| self.scope.mutation == Some(Mutation::AuthorResumed)),
             pauses: world.pauses,
         })?;
         let opened = self.cache.snapshot(world.replicas[at]);
-        let last = died.author.map(|author| Dot::new(author, died.vector.get(&author)));
+        let last = crashed
+            .author
+            .map(|author| Dot::new(author, crashed.vector.get(&author)));
         world.lost = last
             .filter(|dot| dot.n > 0 && !opened.vector.covers(dot))
             .map(|dot| (at, dot));
         if world.crashes_left == 0 {
             world.disks = Default::default();
         }
-        self.cache.judge(world.replicas[at], world.history).map_or(Ok(()), Err)
+        self.cache.check(world.replicas[at], world.history).map_or(Ok(()), Err)
     }
 
     /// Returns the gossip messages that would change the state of a replica.
-    fn hearings(&self, world: &World, at: usize) -> impl Iterator<Item = Act> {
+    fn gossip_actions(&self, world: &World, at: usize) -> impl Iterator<Item = Action> {
         let changes = move |(from, message): &(usize, Number)| {
-            let step = overhear(world, at, *from, *message);
+            let step = gossip_step(world, at, *from, *message);
             self.cache.turn(world.replicas[at], step, world.pauses).is_some()
         };
-        let heard = world.gossip.iter().copied().filter(changes);
-        heard.map(move |(from, message)| Act::Overhear { at, from, message })
+        let messages = world.gossip.iter().copied().filter(changes);
+        messages.map(move |(from, message)| Action::Gossip { at, from, message })
     }
 
     /// Returns whether no message is in flight that would change a state.
     pub(crate) fn is_quiet(&self, world: &World) -> bool {
-        let mut lanes = world.links.iter().flatten().flat_map(|link| &link.lanes);
-        lanes.all(Vec::is_empty) && (0..REPLICAS).all(|at| self.hearings(world, at).next().is_none())
+        let mut queues = world.links.iter().flatten().flat_map(|link| &link.queues);
+        queues.all(Vec::is_empty) && (0..REPLICAS).all(|at| self.gossip_actions(world, at).next().is_none())
     }
 }
 
@@ -300,7 +304,7 @@ fn peer(at: usize) -> Peer {
 }
 
 /// Returns the link between two replicas, and which of its ends `to` is.
-fn lane(from: usize, to: usize) -> (usize, usize) {
+fn link_end(from: usize, to: usize) -> (usize, usize) {
     let joins = |ends: &[usize; 2]| ends.contains(&from) && ends.contains(&to);
     let pair = PAIRS.iter().position(joins).expect("every two replicas form a pair");
     (pair, usize::from(PAIRS[pair][1] == to))
@@ -308,9 +312,9 @@ fn lane(from: usize, to: usize) -> (usize, usize) {
 
 /// Returns the step in which a replica receives a gossip message. The message has a sending peer
 /// only if its author is linked to the replica.
-fn overhear(world: &World, at: usize, from: usize, message: Number) -> Step {
-    let up = at != from && world.links[lane(from, at).0].is_some();
-    Step::Overhear {
+fn gossip_step(world: &World, at: usize, from: usize, message: Number) -> Step {
+    let up = at != from && world.links[link_end(from, at).0].is_some();
+    Step::Gossip {
         from: up.then(|| peer(from)),
         message,
     }

@@ -3,12 +3,12 @@
 use gossipstore_core::mutation::Mutation;
 use stateright::{Model, Property};
 
-use super::{Act, PAIRS, REPLICAS, World, Worlds};
+use super::{Action, PAIRS, REPLICAS, World, Worlds};
 use crate::model::rules;
 
 impl Model for Worlds {
     type State = World;
-    type Action = Act;
+    type Action = Action;
 
     fn init_states(&self) -> Vec<World> {
         vec![World {
@@ -26,7 +26,7 @@ impl Model for Worlds {
         }]
     }
 
-    fn actions(&self, world: &World, acts: &mut Vec<Act>) {
+    fn actions(&self, world: &World, actions: &mut Vec<Action>) {
         if world.fault.is_some() {
             return;
         }
@@ -34,51 +34,56 @@ impl Model for Worlds {
         if self.is_settled(world) {
             let alone = (0..REPLICAS).filter(|at| world.links_of(*at).next().is_none());
             for at in alone {
-                acts.extend(self.hearings(world, at));
-                if !acts.is_empty() {
+                actions.extend(self.gossip_actions(world, at));
+                if !actions.is_empty() {
                     return;
                 }
             }
         }
         if self.cache.history(world.history).len() < self.scope.events {
-            let edits = |at| self.scope.edits.iter().map(move |edit| Act::Edit { at, edit: *edit });
-            acts.extend((0..REPLICAS).flat_map(edits));
+            let edits = |at| {
+                self.scope
+                    .edits
+                    .iter()
+                    .map(move |edit| Action::Edit { at, edit: *edit })
+            };
+            actions.extend((0..REPLICAS).flat_map(edits));
         }
-        acts.extend((0..REPLICAS).flat_map(|at| self.hearings(world, at)));
+        actions.extend((0..REPLICAS).flat_map(|at| self.gossip_actions(world, at)));
         for (pair, link) in world.links.iter().enumerate() {
-            let on_their_way = |end: &usize| link.as_ref().is_some_and(|link| !link.lanes[*end].is_empty());
-            let receiving = [0, 1].into_iter().filter(on_their_way);
+            let has_frames = |end: &usize| link.as_ref().is_some_and(|link| !link.queues[*end].is_empty());
+            let receiving = [0, 1].into_iter().filter(has_frames);
             if receiving.clone().next().is_some() {
-                acts.extend(receiving.map(|end| Act::Receive { pair, end }));
-                acts.push(Act::Cut { pair });
+                actions.extend(receiving.map(|end| Action::Receive { pair, end }));
+                actions.push(Action::Cut { pair });
             } else if world.links_left > 0 {
-                acts.push(Act::Join { pair });
+                actions.push(Action::Connect { pair });
             }
         }
         if world.crashes_left > 0 {
             for (at, disk) in world.disks.iter().enumerate().filter(|(_, disk)| !disk.is_empty()) {
-                acts.extend((0..=disk.len()).map(|kept| Act::Crash { at, kept }));
+                actions.extend((0..=disk.len()).map(|kept| Action::Crash { at, kept }));
             }
         }
         if world.pauses < self.scope.pauses {
-            acts.push(Act::Pause);
+            actions.push(Action::Pause);
         }
         if self.scope.mutation == Some(Mutation::DotEvicted) {
-            acts.extend((0..REPLICAS).map(|at| Act::Evict { at }));
+            actions.extend((0..REPLICAS).map(|at| Action::Evict { at }));
         }
-        acts.retain(|act| self.is_named_in_order(world, act));
+        actions.retain(|action| self.is_canonical(world, action));
     }
 
-    fn next_state(&self, world: &World, act: Act) -> Option<World> {
+    fn next_state(&self, world: &World, action: Action) -> Option<World> {
         let mut next = world.clone();
-        if let Err(fault) = self.act(&mut next, &act) {
+        if let Err(fault) = self.perform(&mut next, &action) {
             next.fault = Some(fault);
         }
         (next != *world).then_some(next)
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        rules::properties(self.scope.shows)
+        rules::properties(self.scope.required)
     }
 }
 
@@ -94,11 +99,13 @@ impl Worlds {
     /// Returns whether a step involves untouched replicas in the order of their numbers: it may not
     /// involve one while it leaves out a lower one. Untouched replicas differ only in their
     /// numbers, so this skips symmetric states.
-    fn is_named_in_order(&self, world: &World, act: &Act) -> bool {
-        let parts: &[usize] = match act {
-            Act::Edit { at, .. } | Act::Overhear { at, .. } | Act::Crash { at, .. } | Act::Evict { at } => &[*at],
-            Act::Receive { pair, .. } | Act::Join { pair } | Act::Cut { pair } => &PAIRS[*pair],
-            Act::Pause => &[],
+    fn is_canonical(&self, world: &World, action: &Action) -> bool {
+        let parts: &[usize] = match action {
+            Action::Edit { at, .. } | Action::Gossip { at, .. } | Action::Crash { at, .. } | Action::Evict { at } => {
+                &[*at]
+            }
+            Action::Receive { pair, .. } | Action::Connect { pair } | Action::Cut { pair } => &PAIRS[*pair],
+            Action::Pause => &[],
         };
         let untouched = |at: &usize| world.replicas[*at] == self.untouched[*at];
         { parts.iter() }

@@ -17,7 +17,7 @@ pub(crate) struct Scope {
     pub(crate) ring_records: usize,
     pub(crate) mutation: Option<Mutation>,
     /// The situations that must occur in some state.
-    pub(crate) shows: &'static [&'static str],
+    pub(crate) required: &'static [&'static str],
 }
 
 impl Scope {
@@ -31,7 +31,7 @@ impl Scope {
             pauses: 0,
             ring_records: 1,
             mutation: None,
-            shows: &[],
+            required: &[],
         }
     }
 
@@ -51,8 +51,8 @@ impl Scope {
         Self { ring_records, ..self }
     }
 
-    pub(crate) const fn showing(self, shows: &'static [&'static str]) -> Self {
-        Self { shows, ..self }
+    pub(crate) const fn requiring(self, required: &'static [&'static str]) -> Self {
+        Self { required, ..self }
     }
 
     pub(crate) fn mutated(self, mutation: Mutation) -> Self {
