@@ -13,23 +13,23 @@
 //!
 //! This module holds values and their algebra. The `store` module holds the live entries.
 
-mod body;
 mod context;
 pub mod counter;
 mod entry;
+mod equivocation;
 mod event;
-mod few;
-mod fork;
 mod frontier;
 mod hash;
+mod small_list;
+mod stored_value;
 mod vector;
 
-pub use body::{ContentId, StoredValue, ValueRef, distinct};
 pub use context::Context;
 pub use entry::{Entry, EntryRef};
+pub use equivocation::{Equivocation, Evidence};
 pub use event::{Event, Key, Kind, Op, Txn, Value};
-pub use few::{Dots, SmallList, Tips};
-pub use fork::{Equivocation, Evidence};
 pub use frontier::{Frontier, Tip};
 pub use hash::{TxnHasher, event_fingerprint};
+pub use small_list::{Dots, SmallList, Tips};
+pub use stored_value::{ContentId, StoredValue, ValueRef, distinct};
 pub use vector::VersionVector;

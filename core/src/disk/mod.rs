@@ -47,30 +47,30 @@
 //! Events are encoded as in a session (`wire::events`), but with another limit for inline values:
 //! [`INLINE_BYTES_MAX`]. Numbers in keys are big-endian, so that the keys sort by number.
 
-mod backup;
 mod commit;
 mod error;
-mod glimpse;
 mod journal;
 mod membership;
 mod page;
 mod pages;
-mod place;
-mod reading;
+mod pending_batches;
+mod planner;
+mod point_reader;
+mod reader;
 mod record;
 mod ring;
+mod snapshot;
 mod state;
-mod waiting;
-mod writing;
+mod value_ref;
 
-pub use backup::{Export, Import, Record, SnapshotError};
 pub use error::DiskError;
-pub use glimpse::{PointRead, PointReader};
 pub use membership::{Membership, StoredMembership};
-pub use place::values;
-pub use reading::{DiskContents, DiskEntry, DiskReader};
+pub use planner::{Maintenance, StoragePlanner};
+pub use point_reader::{PointRead, PointReader};
+pub use reader::{DiskContents, DiskEntry, DiskReader};
 pub use record::{Outcome, Transaction};
-pub use writing::{Maintenance, StoragePlanner};
+pub use snapshot::{Export, Import, Record, SnapshotError};
+pub use value_ref::values;
 
 use crate::{cache::Limits, causality::StoredValue};
 

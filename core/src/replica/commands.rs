@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 use super::{
     BatchId, COMMAND_MERGE_BUDGET, Command, CommandError, CommandId, Expected, Output, Replica, RequestId, Write,
     causal_view::CausalView,
-    pending::{CommandKind, PendingCommand},
-    writing::WriteJob,
+    pending_command::{CommandKind, PendingCommand},
+    write_job::WriteJob,
 };
 use crate::{
     budget::Budget,

@@ -7,7 +7,7 @@
 
 use core::{mem, time::Duration};
 
-use super::{Replica, agreement::backoff};
+use super::{Replica, sync_state::backoff};
 use crate::{
     id::{Dot, Peer},
     ordered::OrderedSet,

@@ -16,56 +16,56 @@
 //! event for callers and one digest for the peers.
 
 mod admission;
-mod agreement;
 mod author;
 #[cfg(feature = "sim")]
 mod bounds;
 mod causal_view;
 mod commands;
 mod config;
-mod crowded;
-mod deferred;
+mod crowded_keys;
 mod delivery;
 mod digests;
 mod discarded;
 mod durability_gate;
+mod equivocation;
 mod error;
-mod forked;
 mod gossip;
 mod io;
-mod joining;
+mod join_event;
 mod known_vectors;
 mod link;
 mod merge;
 mod missing_values;
-mod opening;
-mod pending;
+mod opener;
+mod pending_command;
 mod pending_txns;
 mod persistence;
 mod presence;
 mod random;
 mod reads;
-mod recent;
+mod recent_hashes;
 mod reissue;
 mod rescue;
 mod sessions;
 mod source;
-mod writing;
+mod sync_state;
+mod value_fetcher;
+mod write_job;
 
 use alloc::{collections::VecDeque, sync::Arc, vec::Vec};
 use core::cell::OnceCell;
 
 use self::{
-    admission::Admission, crowded::CrowdedKeys, deferred::ValueFetcher, durability_gate::DurabilityGate,
-    known_vectors::KnownVectors, link::Link, merge::Merge, missing_values::MissingValues, pending::PendingCommand,
-    pending_txns::PendingTxns, random::Random, recent::RecentHashes, reissue::Reissue, sessions::next_anti_entropy,
-    writing::WriteJob,
+    admission::Admission, crowded_keys::CrowdedKeys, durability_gate::DurabilityGate, known_vectors::KnownVectors,
+    link::Link, merge::Merge, missing_values::MissingValues, pending_command::PendingCommand,
+    pending_txns::PendingTxns, random::Random, recent_hashes::RecentHashes, reissue::Reissue,
+    sessions::next_anti_entropy, value_fetcher::ValueFetcher, write_job::WriteJob,
 };
 pub use self::{
     config::Config,
     error::{CommandError, StorageFailure},
     io::*,
-    opening::{Opened, Opener, OpeningError},
+    opener::{Opened, Opener, OpeningError},
     reads::Item,
     rescue::{Rescue, Rescued, SkippedPart},
 };

@@ -12,7 +12,7 @@
 
 use alloc::{collections::VecDeque, vec::Vec};
 
-use super::{Output, Replica, writing::WriteJob};
+use super::{Output, Replica, write_job::WriteJob};
 use crate::{
     budget::Budget,
     causality::{Dots, EntryRef, StoredValue, Value, ValueRef, VersionVector},

@@ -7,7 +7,7 @@ use core::iter;
 use super::{
     node::Node,
     oracle::{Failure, Moment},
-    watch,
+    tracer,
     world::{World, trace},
 };
 use crate::{
@@ -30,7 +30,7 @@ impl World<'_> {
             match output {
                 Output::Send { peer, frame } => self.send(at, peer, frame),
                 Output::Broadcast { message } => {
-                    trace!(self, Some(at), "gossips {}", watch::message(&message));
+                    trace!(self, Some(at), "gossips {}", tracer::message(&message));
                     self.network.gossip(at, &message);
                 }
                 Output::Persist { id, batch } => {
@@ -189,7 +189,7 @@ impl World<'_> {
     }
 
     fn send(&mut self, at: usize, peer: Peer, frame: Vec<u8>) {
-        match watch::kind(&frame) {
+        match tracer::kind(&frame) {
             "HELLO" => {
                 self.stats.sessions += 1;
                 self.nodes[at].receiving.insert(peer);
@@ -206,7 +206,7 @@ impl World<'_> {
             self,
             Some(at),
             "sends {} to {}",
-            watch::frame(&frame),
+            tracer::frame(&frame),
             self.describe_link(at, peer)
         );
         self.network.send(at, peer, frame);

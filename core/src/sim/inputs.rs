@@ -7,7 +7,7 @@ use super::{
     hostile::Action,
     network::InFlight,
     oracle::Failure,
-    watch,
+    tracer,
     world::{World, trace},
 };
 use crate::{
@@ -40,7 +40,7 @@ impl World<'_> {
             self,
             Some(to),
             "receives {} from {}",
-            watch::frame(&frame),
+            tracer::frame(&frame),
             self.describe_link(to, peer)
         );
         if self.is_hostile(to) && self.try_answer_falsely(peer, &frame) {
@@ -54,7 +54,7 @@ impl World<'_> {
         let at = self.nodes.len() - 1;
         let Some(hostile) = &mut self.hostile else { return false };
         hostile.record_frame(peer, frame, self.nodes[at].replica.vector());
-        if watch::kind(frame) != "HELLO" {
+        if tracer::kind(frame) != "HELLO" {
             return false;
         }
         if self.is_healed {
@@ -73,7 +73,7 @@ impl World<'_> {
         if self.network.is_frozen(to) {
             return Ok(());
         }
-        trace!(self, Some(to), "receives {} from {from}", watch::message(&bytes));
+        trace!(self, Some(to), "receives {} from {from}", tracer::message(&bytes));
         if self.is_hostile(to)
             && let Some(hostile) = &mut self.hostile
         {
@@ -166,17 +166,17 @@ impl World<'_> {
                         self,
                         Some(at),
                         "forges {} for {}",
-                        watch::frame(&frame),
+                        tracer::frame(&frame),
                         self.describe_link(at, peer)
                     );
                     self.network.send(at, peer, frame);
                 }
                 Action::Gossip(message) => {
-                    trace!(self, Some(at), "forges {}", watch::message(&message));
+                    trace!(self, Some(at), "forges {}", tracer::message(&message));
                     self.network.gossip(at, &message);
                 }
                 Action::Unicast(to, message) => {
-                    trace!(self, Some(at), "forges {} for {to}", watch::message(&message));
+                    trace!(self, Some(at), "forges {} for {to}", tracer::message(&message));
                     self.network.unicast(at, to, &message);
                 }
             }

@@ -34,28 +34,28 @@
 //! [`run`] returns a [`Stats`] of what happened, [`replay`] reports it line by line, and [`sweep`]
 //! runs many seeds on all cores.
 
-mod apart;
 mod client;
 mod disk;
 mod driver;
+mod healing;
 mod hostile;
 mod inputs;
+mod isolation;
 mod network;
 mod node;
 mod oracle;
 mod profile;
 mod random;
-mod rest;
 mod run;
+mod stats;
 mod steps;
 mod sweep;
-mod tally;
-mod watch;
+mod tracer;
 mod world;
 
 pub use oracle::{Failure, Moment, Oracle};
 pub use profile::{Hostility, Lie, Profile};
 pub use run::{Outcome, Violation, replay, replay_hostile, run, run_hostile, run_mutated};
+pub use stats::Stats;
 pub use sweep::sweep;
-pub use tally::Stats;
-pub use watch::{Line, Tracer};
+pub use tracer::{Line, Tracer};

@@ -8,7 +8,7 @@ use super::{
     Hostility, Profile, Stats,
     oracle::Failure,
     random::Random,
-    watch::Tracer,
+    tracer::Tracer,
     world::{World, trace},
 };
 use crate::mutation::Mutation;

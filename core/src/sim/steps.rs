@@ -6,7 +6,7 @@ use super::{
     disk::Disk,
     network::{InFlight, Late},
     oracle::{Failure, Moment},
-    watch,
+    tracer,
     world::{World, trace},
 };
 use crate::{
@@ -264,7 +264,7 @@ impl World<'_> {
                 self,
                 Some(message.to),
                 "never receives {} from {}",
-                watch::message(&message.bytes),
+                tracer::message(&message.bytes),
                 message.from
             );
             return Ok(());

@@ -15,7 +15,7 @@ use super::{
     node::{Node, WallClock},
     oracle::Oracle,
     random::Random,
-    watch::{Line, Tracer},
+    tracer::{Line, Tracer},
 };
 use crate::{id::Peer, replica::Replica, time::Timestamp};
 

@@ -5,7 +5,7 @@ use core::mem;
 
 use super::{
     Batch, Candidate, Change, Delivery, KeyView, Origin, Removed, Store, Winner,
-    cell::{EntrySlot, KeyNumber, NO_SLOT, Slot, State},
+    entry_slot::{EntrySlot, KeyNumber, NO_SLOT, Slot, State},
 };
 use crate::{
     budget::Budget,

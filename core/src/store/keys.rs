@@ -7,10 +7,10 @@ use foldhash::fast::FixedState;
 use hashbrown::hash_table::Entry;
 
 use super::{
-    cell::{KeyNumber, NO_SLOT, Slot},
+    entry_slot::{KeyNumber, NO_SLOT, Slot},
     index::Index,
-    order::KeyOrder,
-    pages::Slab,
+    key_order::KeyOrder,
+    slab::Slab,
 };
 use crate::causality::Key;
 

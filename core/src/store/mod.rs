@@ -15,56 +15,56 @@
 
 mod authors;
 mod batch;
-mod births;
-mod calls;
 mod candidate;
-mod cell;
 mod change;
-mod crowd;
 mod edit;
+mod entry_slot;
+mod idempotency_log;
 mod index;
+mod key_ages;
+mod key_order;
 mod keys;
-mod loading;
-mod log;
-mod order;
+mod live_index;
+mod loader;
 mod own_authors;
-mod pages;
 mod removals;
 mod residency;
-mod resident;
 mod ring;
-mod shown;
+mod sibling_index;
+mod slab;
 mod stack;
 mod staged_changes;
+mod value_cache;
 mod view;
+mod winner;
 
 use alloc::{sync::Arc, vec::Vec};
 
 pub use batch::{Batch, BatchId, Removed, Totals};
-pub use births::Moment;
-pub(crate) use calls::ClientWindow;
-pub use calls::{CLIENTS_MAX, ClientId, IdempotencyLog, REQUEST_WINDOW, RequestId};
 pub use candidate::Candidate;
 pub use change::{Change, Origin};
 pub use edit::Edit;
+pub(crate) use idempotency_log::ClientWindow;
+pub use idempotency_log::{CLIENTS_MAX, ClientId, IdempotencyLog, REQUEST_WINDOW, RequestId};
+pub use key_ages::Moment;
 pub use keys::Scan;
-pub use loading::{LoadError, Loader};
-pub use log::{BLOCK_DOTS_MAX, Bitmap};
+pub use live_index::{BLOCK_DOTS_MAX, Bitmap};
+pub use loader::{LoadError, Loader};
 pub use own_authors::{Delivery, OwnAuthors};
-pub use shown::Winner;
+pub use winner::Winner;
 
 use self::{
     authors::Authors,
-    births::KeyAges,
-    cell::{EntrySlot, KeyNumber, NO_SLOT, Slot, State},
-    crowd::SiblingIndex,
+    entry_slot::{EntrySlot, KeyNumber, NO_SLOT, Slot, State},
+    key_ages::KeyAges,
     keys::Keys,
-    log::LiveIndex,
-    pages::Slab,
+    live_index::LiveIndex,
     removals::Removals,
-    resident::ValueCache,
     ring::Ring,
+    sibling_index::SiblingIndex,
+    slab::Slab,
     staged_changes::StagedChanges,
+    value_cache::ValueCache,
 };
 use crate::{
     cache::Limits,

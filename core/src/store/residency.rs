@@ -1,6 +1,6 @@
 //! Which values are in memory, on the disk, or still with a peer.
 
-use super::{HASHED_BYTES_PER_UNIT, Scan, Store, cell::Slot};
+use super::{HASHED_BYTES_PER_UNIT, Scan, Store, entry_slot::Slot};
 use crate::{
     budget::Budget,
     causality::{Entry, Key, StoredValue, Value},

@@ -7,8 +7,8 @@ use foldhash::fast::FixedState;
 use super::{
     authors::CompactDot,
     index::Index,
-    pages::Slab,
     removals::{Removals, Removes},
+    slab::Slab,
 };
 
 /// The number of parts of the index. In a ring of the default size, each has about a thousand

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use super::{
     Batch, Change, Totals,
-    cell::{KeyNumber, Slot},
+    entry_slot::{KeyNumber, Slot},
     stack::Stack,
 };
 use crate::{

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use super::{
     Bitmap, Candidate, KeyView, Moment, SIBLINGS_COUNTED_MAX, Scan, Store, Winner,
     authors::CompactDot,
-    cell::{EntrySlot, KeyNumber, NO_SLOT, Slot},
+    entry_slot::{EntrySlot, KeyNumber, NO_SLOT, Slot},
     is_same_allocation, mix,
 };
 use crate::{

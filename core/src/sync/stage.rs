@@ -4,9 +4,9 @@ use alloc::{boxed::Box, sync::Arc, vec::Vec};
 
 use super::{
     EventCounts, SessionError,
-    raised::VectorOverlay,
     staged::{Blocks, Staged, insert_dot},
     trie::masked,
+    vector_overlay::VectorOverlay,
 };
 use crate::{
     causality::{ContentId, Entry, StoredValue, Value, VersionVector},

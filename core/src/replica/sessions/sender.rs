@@ -3,7 +3,7 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    super::{ENCODED_PER_UNIT, Origin, Output, Replica, forked::FINGERPRINT_INTERVAL, link::SessionRequest},
+    super::{ENCODED_PER_UNIT, Origin, Output, Replica, equivocation::FINGERPRINT_INTERVAL, link::SessionRequest},
     send_outputs,
 };
 use crate::{

@@ -6,7 +6,7 @@ mod values;
 use alloc::{collections::VecDeque, sync::Arc, vec::Vec};
 
 use self::values::{needs_load, values_to_load};
-use super::{SessionError, Source, descent::Responder, raised::VectorOverlay};
+use super::{SessionError, Source, descent::Responder, vector_overlay::VectorOverlay};
 use crate::{
     budget::Budget,
     causality::{EntryRef, Kind, StoredValue, Value, ValueRef, VersionVector},

@@ -5,10 +5,10 @@ use core::mem;
 
 use super::{
     DiskError, PointReader, Sizes, StoragePlanner, commit, page,
+    planner::Layout,
     record::{FIRST_COMMIT, Key as RecordKey, Transaction, unseal},
     ring,
     state::State,
-    writing::Layout,
 };
 use crate::{
     causality::{Dots, Entry, Equivocation, Frontier, Key, Value, VersionVector},

@@ -8,10 +8,10 @@ use super::{
     INLINE_BYTES_MAX, Sizes,
     journal::Journal,
     pages::Pages,
+    pending_batches::{BatchItem, PendingBatches},
     record::{FIRST_COMMIT, Key as RecordKey, Transaction},
     ring::Segments,
     state::State,
-    waiting::{BatchItem, PendingBatches},
 };
 use crate::{
     causality::{Entry, Key, Value, ValueRef},

@@ -12,7 +12,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::{Event, Output, Replica, agreement::backoff, missing_values::REQUESTED_VALUES_MAX};
+use super::{Event, Output, Replica, missing_values::REQUESTED_VALUES_MAX, sync_state::backoff};
 use crate::{
     causality::{Key, Value},
     id::{Dot, Peer},

@@ -11,7 +11,7 @@ use core::ops::Bound;
 use super::{
     Store,
     authors::CompactDot,
-    cell::{EntrySlot, KeyNumber, NO_SLOT, Slot, State},
+    entry_slot::{EntrySlot, KeyNumber, NO_SLOT, Slot, State},
 };
 use crate::{id::Dot, ordered::OrderedMap, time::Hlc};
 

@@ -12,8 +12,8 @@ use alloc::{
 };
 
 use super::{
+    healing::HEALING_WITH_FROZEN_MILLIS_MAX,
     oracle::Failure,
-    rest::HEALING_WITH_FROZEN_MILLIS_MAX,
     world::{World, trace},
 };
 use crate::replica::{Command, CommandId, Input, Key, Value, Write};

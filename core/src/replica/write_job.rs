@@ -12,7 +12,7 @@ use hashbrown::HashTable;
 use super::{
     BatchId, CommandError, CommandId, Origin, Output, Replica, RequestId, Write,
     causal_view::CausalView,
-    pending::{CommandKind, PendingCommand},
+    pending_command::{CommandKind, PendingCommand},
 };
 use crate::{
     budget::Budget,

@@ -11,7 +11,7 @@ use core::time::Duration;
 use super::{
     Replica,
     causal_view::CausalView,
-    pending::{CommandKind, PendingCommand},
+    pending_command::{CommandKind, PendingCommand},
 };
 use crate::{
     causality::{Frontier, VersionVector},

@@ -11,7 +11,7 @@ use core::fmt;
 
 use super::{
     Delivery, OwnAuthors, Store,
-    cell::{EntrySlot, KeyNumber, NO_SLOT, State},
+    entry_slot::{EntrySlot, KeyNumber, NO_SLOT, State},
 };
 use crate::{
     budget::Budget,

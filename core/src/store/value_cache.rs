@@ -6,7 +6,7 @@
 
 use core::mem;
 
-use super::cell::{EntrySlot, Slot};
+use super::entry_slot::{EntrySlot, Slot};
 use crate::{
     cache::{Limits, LruCache},
     causality::{Kind, StoredValue},

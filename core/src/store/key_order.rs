@@ -3,7 +3,7 @@
 use alloc::{boxed::Box, vec::Vec};
 use core::cmp::Ordering;
 
-use super::cell::KeyNumber;
+use super::entry_slot::KeyNumber;
 use crate::causality::Key;
 
 /// The maximum number of keys in a chunk. An insertion moves at most this many, 2 KiB.

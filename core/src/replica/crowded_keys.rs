@@ -13,7 +13,7 @@ use core::time::Duration;
 use super::{
     Event, Output, Replica, Write,
     causal_view::CausalView,
-    pending::{CommandKind, PendingCommand},
+    pending_command::{CommandKind, PendingCommand},
 };
 use crate::{
     causality::{Context, Key, Kind, StoredValue},

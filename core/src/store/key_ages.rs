@@ -5,7 +5,7 @@
 
 use core::cell;
 
-use super::cell::KeyNumber;
+use super::entry_slot::KeyNumber;
 use crate::ordered::OrderedMap;
 
 /// A moment in the life of an open store: the number of steps published so far.
