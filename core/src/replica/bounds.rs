@@ -9,12 +9,12 @@ impl Replica {
         let receiving = self.links.values().filter_map(|link| link.incoming.as_ref());
         let bounds = [
             (
-                "early transactions",
+                "pending transactions",
                 self.pending_txns.len(),
                 self.config.buffered_transactions_max,
             ),
             (
-                "bytes of early transactions",
+                "bytes of pending transactions",
                 self.pending_txns.bytes(),
                 PENDING_BYTES_MAX,
             ),

@@ -31,9 +31,9 @@ pub struct Config {
     /// The largest transaction that is gossiped whole, in bytes of its message. A larger one is
     /// only announced, and peers fetch it in a session.
     pub gossip_bytes_max: usize,
-    /// How many early transactions (those that arrived before their dependencies) are buffered.
+    /// How many pending transactions (those that arrived before their dependencies) are buffered.
     pub buffered_transactions_max: usize,
-    /// How long an early transaction waits before a session is opened to fetch its missing
+    /// How long a pending transaction waits before a session is opened to fetch its missing
     /// dependencies.
     pub gap_timeout: Duration,
     /// How long this replica and a peer may differ without any change on either side before a

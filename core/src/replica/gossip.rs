@@ -20,7 +20,7 @@ use crate::{
 /// thousands of short deletes.
 const IMMEDIATE_EVENTS_MAX: usize = 1_000;
 
-/// The longest pause between two sessions for the missing dependencies of early transactions.
+/// The longest pause between two sessions for the missing dependencies of pending transactions.
 const GAP_BACKOFF_MAX: Duration = Duration::from_secs(10);
 
 impl Replica {
@@ -71,8 +71,8 @@ impl Replica {
             && !self.config.mutated.is(Mutation::UnsentClaimTrusted)
     }
 
-    /// Applies the early transactions that have become ready, up to about `budget` events. Returns
-    /// whether none is left.
+    /// Applies the pending transactions that have become ready, up to about `budget` events.
+    /// Returns whether none is left.
     pub(super) fn apply_pending_txns(&mut self, budget: &mut Budget, now: Timestamp) -> bool {
         while self.pending_txns.has_work() {
             // A long transaction is being merged.
@@ -132,7 +132,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Schedules a session for the missing dependencies of early transactions.
+    /// Schedules a session for the missing dependencies of pending transactions.
     fn schedule_gap(&mut self, now: Timestamp) {
         let oldest = self
             .pending_txns
@@ -141,7 +141,7 @@ impl Replica {
         self.gap_at = oldest.map(|at| self.gap_at.unwrap_or(at).max(now));
     }
 
-    /// Opens a session for the missing dependencies of early transactions, and doubles the pause
+    /// Opens a session for the missing dependencies of pending transactions, and doubles the pause
     /// before the next one.
     pub(super) fn fill_gap(&mut self, now: Timestamp) {
         self.pending_txns.prune(now);

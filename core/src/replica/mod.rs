@@ -89,7 +89,7 @@ pub use crate::{
 
 /// The work of a turn is measured in units: merging one event costs one. Each input costs
 /// `UNITS_PER_INPUT`. In addition, one unit is charged for every `BYTES_PER_UNIT` bytes read, every
-/// `PENDING_TXNS_PER_UNIT` early transactions examined and every `AUTHORS_PER_UNIT` authors
+/// `PENDING_TXNS_PER_UNIT` pending transactions examined and every `AUTHORS_PER_UNIT` authors
 /// scanned.
 const UNITS_PER_INPUT: usize = 64;
 const BYTES_PER_UNIT: usize = 64;
@@ -179,7 +179,7 @@ pub struct Replica {
     changed_at: Timestamp,
     /// When to send the digest to all peers.
     digest_due_at: Option<Timestamp>,
-    /// When to open a session for the missing dependencies of early transactions.
+    /// When to open a session for the missing dependencies of pending transactions.
     gap_at: Option<Timestamp>,
     anti_entropy_at: Timestamp,
     digest: OnceCell<Digest>,

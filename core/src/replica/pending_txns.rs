@@ -1,4 +1,4 @@
-//! A buffer for *early transactions*: those that arrived before their dependencies.
+//! A buffer for *pending transactions*: those that arrived before their dependencies.
 //!
 //! Each transaction waits for one missing event, and is checked again when that event has been
 //! applied. So neither a new nor an applied transaction requires a scan of the whole buffer.
@@ -16,7 +16,7 @@ use crate::{
 /// The most bytes in the buffer. Dropped transactions are not lost: a session brings them again.
 pub(super) const PENDING_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// How long an early transaction is kept. A session should have brought its dependencies long
+/// How long a pending transaction is kept. A session should have brought its dependencies long
 /// before. If no member has them, or they were made up, the transaction must not take the place of
 /// others.
 const TIME_TO_LIVE: Duration = Duration::from_secs(60);
@@ -24,7 +24,7 @@ const TIME_TO_LIVE: Duration = Duration::from_secs(60);
 /// Identifies a transaction in the buffer: its author and its first event number.
 type TxnId = (AuthorId, u64);
 
-/// A bounded buffer of early transactions.
+/// A bounded buffer of pending transactions.
 #[derive(Clone, Debug)]
 pub(super) struct PendingTxns {
     capacity: usize,

@@ -127,7 +127,7 @@ impl Replica {
         incoming.map_or(0, |incoming| incoming.staged_bytes())
     }
 
-    /// The number of early transactions (those that arrived before their dependencies) that were
+    /// The number of pending transactions (those that arrived before their dependencies) that were
     /// dropped because the buffer was full. Sessions bring them again.
     pub fn dropped_txns(&self) -> u64 {
         self.pending_txns.dropped()

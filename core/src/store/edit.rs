@@ -275,7 +275,7 @@ impl<'a> Edit<'a> {
                 store
                     .authors
                     .number(&author)
-                    .and_then(|number| store.live_indexes.get(number as usize))
+                    .and_then(|number| store.live_dots.get(number as usize))
                     .is_some_and(|index| !index.is_empty())
             };
             store.vector = store.vector.iter().filter(|(author, _)| live(*author)).collect();

@@ -160,7 +160,7 @@ impl Loader {
             let index = store
                 .authors
                 .number(author)
-                .and_then(|number| store.live_indexes.get(number as usize));
+                .and_then(|number| store.live_dots.get(number as usize));
             index.is_some_and(|index| !index.is_empty())
         };
         store.own_authors = own_authors

@@ -109,7 +109,7 @@ pub struct Store {
     block_dots: u64,
     /// The live dots of each author, by the author's number. Authors that never had a live event
     /// may be missing at the end.
-    live_indexes: Vec<LiveIndex>,
+    live_dots: Vec<LiveIndex>,
     slots: Slab<EntrySlot>,
     keys: Keys,
     key_ages: KeyAges,
@@ -159,7 +159,7 @@ impl Store {
             idempotency_log: IdempotencyLog::default(),
             authors: Authors::default(),
             block_dots: block_dots.clamp(1, BLOCK_DOTS_MAX),
-            live_indexes: Vec::new(),
+            live_dots: Vec::new(),
             slots: Slab::default(),
             keys: Keys::new(hash_seed),
             key_ages: KeyAges::default(),
@@ -251,7 +251,7 @@ impl Store {
     }
 
     fn slot(&self, dot: &Dot) -> Option<Slot> {
-        self.live_indexes
+        self.live_dots
             .get(self.authors.number(&dot.author)? as usize)?
             .get(dot.n)
     }
@@ -371,11 +371,11 @@ impl Store {
         }
         self.index_sibling(slot);
         let author = dot.author as usize;
-        if self.live_indexes.len() <= author {
-            self.live_indexes
+        if self.live_dots.len() <= author {
+            self.live_dots
                 .resize_with(author + 1, || LiveIndex::new(self.block_dots));
         }
-        self.live_indexes[author].insert(dot.n, slot);
+        self.live_dots[author].insert(dot.n, slot);
         slot
     }
 
@@ -389,7 +389,7 @@ impl Store {
         self.evicted_count -= usize::from(entry.value.loaded().is_none());
         self.deferred_count -= usize::from(entry.is_deferred());
         self.value_cache.remove(slot, &entry);
-        self.live_indexes[entry.author as usize].remove(entry.n);
+        self.live_dots[entry.author as usize].remove(entry.n);
         self.unindex_sibling(&entry);
         match before.flatten() {
             Some(before) => self.slots[before].next = entry.next,

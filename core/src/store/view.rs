@@ -124,7 +124,7 @@ impl Store {
         let live_index = self
             .authors
             .number(&author)
-            .and_then(|author| self.live_indexes.get(author as usize));
+            .and_then(|author| self.live_dots.get(author as usize));
         let slots = live_index
             .into_iter()
             .flat_map(move |live_index| live_index.range(after, upto));
@@ -175,7 +175,7 @@ impl Store {
         let mut hasher = blake3::Hasher::new_derive_key("gossipstore 1 contents");
         hasher.update(&self.frontier.digest().to_le_bytes());
         let indexes = (0..)
-            .zip(&self.live_indexes)
+            .zip(&self.live_dots)
             .filter(|(_, live_index)| !live_index.is_empty());
         let mut authors: Vec<_> = indexes
             .map(|(author, live_index)| (self.authors.id(author), live_index))
@@ -201,7 +201,7 @@ impl Store {
     pub fn blocks(&self, after: Option<(AuthorId, u64)>) -> impl Iterator<Item = (AuthorId, u64, Bitmap)> + '_ {
         let after = after.and_then(|(author, index)| Some((self.authors.number(&author)?, index + 1)));
         let (first, from) = after.unwrap_or_default();
-        let indexes = (first..).zip(self.live_indexes.iter().skip(first as usize));
+        let indexes = (first..).zip(self.live_dots.iter().skip(first as usize));
         indexes.flat_map(move |(author, live_index)| {
             let blocks = live_index.blocks(if author == first { from } else { 0 });
             blocks.map(move |(index, live)| (self.authors.id(author), index, live))

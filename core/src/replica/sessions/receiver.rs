@@ -22,11 +22,9 @@ impl Replica {
         let deferred = self.next_deferred_values(now);
         let requested = deferred.len();
         missing.extend(deferred);
-        let (content_digest, announced_digest, sample_rate) = (
-            self.content_digest(),
-            self.announced_content_digest(),
-            self.sample_rate(),
-        );
+        let content_digest = self.content_digest();
+        let announced_digest = self.announced_content_digest();
+        let sample_rate = self.sample_rate();
         let audit = self
             .links
             .get(&peer)
