@@ -58,7 +58,7 @@ mod validated_options;
 pub use error::{ImportError, OpenError, StoreError};
 pub use gossipstore_core::{
     membership::{Invitation, InvitationError, Secret},
-    replica::{LeftOut, Rescued},
+    replica::{Rescued, SkippedPart},
 };
 pub use handle::Handle;
 pub use node::Node;

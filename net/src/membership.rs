@@ -42,8 +42,8 @@ pub(crate) async fn load_or_create(
         let membership = resolve(options, found.clone())?;
         let transaction = match &found {
             StoredMembership::Member(before) if *before == membership => return Ok((membership, false)),
-            StoredMembership::Member(_) => membership.renew(),
-            StoredMembership::New => membership.keep(),
+            StoredMembership::Member(_) => membership.replace(),
+            StoredMembership::New => membership.insert(),
         };
         match (storage.write(Arc::new(transaction)).await, found) {
             (Ok(()), found) => return Ok((membership, found == StoredMembership::New)),
@@ -204,7 +204,7 @@ mod tests {
         let mut storage = MemoryStorage::default();
         let mut persisted = open(&Options::new("list"), &mut storage).unwrap();
         persisted.relays = ["nowhere", RELAY].map(str::to_owned).into();
-        block_on(storage.write(Arc::new(persisted.renew()))).unwrap();
+        block_on(storage.write(Arc::new(persisted.replace()))).unwrap();
         let reopened = open(&Options::new("list"), &mut storage).unwrap();
         assert_eq!(
             (reopened.secret, reopened.relays),

@@ -1,9 +1,9 @@
 //! Opening a store: validate the options, load the replica and start the node.
 
 use gossipstore_core::{
-    disk::{Reading, Sizes, StoragePlanner},
+    disk::{DiskReader, Sizes, StoragePlanner},
     id::{Dot, StoreId},
-    replica::{Opened, Opening as Records, Replica},
+    replica::{Opened, Opener as Records, Replica},
 };
 
 use crate::{
@@ -81,10 +81,14 @@ impl Opening {
         if takes_over {
             take_over(&mut *storage, validated.disk_id).await?;
         }
-        let sizes = Sizes::within(&validated.cache);
+        let sizes = Sizes::for_limits(&validated.cache);
         // The planner for an empty storage. `finish` replaces it if there are records.
         let mut writer = StorageWriter::new(storage, StoragePlanner::new(validated.disk_id, sizes));
-        let records = Records::new(validated.config(), clock.now(), Reading::new(validated.disk_id, sizes));
+        let records = Records::new(
+            validated.config(),
+            clock.now(),
+            DiskReader::new(validated.disk_id, sizes),
+        );
         let loading = Loading::begin(writer.storage(), records).await?;
         Ok(Self {
             validated,
@@ -111,7 +115,7 @@ impl Opening {
     /// older version wrote the data, or if there is so little to load that a view is not
     /// worthwhile.
     pub fn partial_store(&mut self) -> Option<PartialStore> {
-        let (point_reader, totals) = self.loading.opening().glimpse()?;
+        let (point_reader, totals) = self.loading.opening().point_reader()?;
         Some(PartialStore {
             store: self.store(),
             replica: self.validated.replica,
@@ -129,7 +133,10 @@ impl Opening {
     /// Fails like [`open_stored`].
     pub async fn finish(mut self) -> Result<(Node, Handle), OpenError> {
         let replica = match self.loading.finish(self.writer.storage()).await? {
-            Some(Opened { mut replica, disk }) => {
+            Some(Opened {
+                mut replica,
+                planner: disk,
+            }) => {
                 if let Some(last) = self.resume_from {
                     replica.resume_after(last);
                 }

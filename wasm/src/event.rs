@@ -67,16 +67,16 @@ async fn changed(revision: u64, changes: &[Change], watched: &[String], handle: 
     let loaded = load(&reported, &others, handle).await;
     let (deferred, size) = handle.read(|replica| (deferred(&reported, replica), replica.len()));
 
-    let value_of = |dot: &Dot, body: &StoredValue| body.here().or_else(|| loaded.get(dot)).cloned();
+    let value_of = |dot: &Dot, body: &StoredValue| body.loaded().or_else(|| loaded.get(dot)).cloned();
     let winner_to_js = |winner: Option<&Winner>| {
-        let value = winner.map(|winner| value_of(&winner.dot, &winner.body));
+        let value = winner.map(|winner| value_of(&winner.dot, &winner.value));
         value.map_or(JsValue::UNDEFINED, |value| convert::found_to_js(value.as_ref()))
     };
     let (keys, values, previous, origins) = (Array::new(), Array::new(), Array::new(), Array::new());
     let (by, at) = (Array::new(), Array::new());
     let (local, remote) = (JsValue::from_str("local"), JsValue::from_str("remote"));
     for change in reported {
-        let value = change.value.as_ref();
+        let value = change.current.as_ref();
         if value.is_some_and(|winner| deferred.contains(&winner.dot)) {
             continue;
         }
@@ -99,7 +99,7 @@ async fn changed(revision: u64, changes: &[Change], watched: &[String], handle: 
         });
     }
     let siblings = others.iter().map(|(key, others)| {
-        let values = others.iter().map(|other| value_of(&other.dot, &other.body));
+        let values = others.iter().map(|other| value_of(&other.dot, &other.value));
         (key, values.collect())
     });
     let conflicts = changes.iter().filter(|change| change.siblings > 1);
@@ -137,11 +137,11 @@ fn others(changes: &[&Change], replica: &Replica) -> Vec<(Key, Vec<Sibling>)> {
 /// Loads the evicted values of changes and siblings, as far as that is possible.
 async fn load(changes: &[&Change], others: &[(Key, Vec<Sibling>)], handle: &Handle) -> OrderedMap<Dot, Value> {
     let winner = changes.iter().flat_map(|change| {
-        let winner = [&change.value, &change.previous].into_iter().flatten();
-        winner.filter_map(|winner| ValueRef::of(winner.dot, &change.key, &winner.body))
+        let winner = [&change.current, &change.previous].into_iter().flatten();
+        winner.filter_map(|winner| ValueRef::of(winner.dot, &change.key, &winner.value))
     });
     let others = others.iter().flat_map(|(key, others)| {
-        let value_ref = |other: &Sibling| ValueRef::of(other.dot, key, &other.body);
+        let value_ref = |other: &Sibling| ValueRef::of(other.dot, key, &other.value);
         others.iter().filter_map(value_ref)
     });
     let refs: Vec<ValueRef> = winner.chain(others).collect();
@@ -153,9 +153,9 @@ async fn load(changes: &[&Change], others: &[(Key, Vec<Sibling>)], handle: &Hand
 
 /// Returns the deferred values among the changes.
 fn deferred(changes: &[&Change], replica: &Replica) -> OrderedSet<Dot> {
-    if replica.store().deferred() == 0 {
+    if replica.store().deferred_count() == 0 {
         return OrderedSet::new();
     }
-    let winner = changes.iter().filter_map(|change| Some(change.value.as_ref()?.dot));
+    let winner = changes.iter().filter_map(|change| Some(change.current.as_ref()?.dot));
     winner.filter(|dot| replica.store().is_deferred(dot)).collect()
 }

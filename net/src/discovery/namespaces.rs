@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use gossipstore_core::{membership::Topics, ordered::OrderedMap, time::Timestamp};
+use gossipstore_core::{membership::NamespaceKey, ordered::OrderedMap, time::Timestamp};
 use libp2p::PeerId;
 
 use crate::discovery::{
@@ -28,7 +28,7 @@ const DISCOVER_BEHIND: Duration = Duration::from_secs(2 * REGISTRATION_TTL_SECON
 /// The namespaces, the relays' cookies, and this node's registrations.
 #[derive(Debug)]
 pub(crate) struct Namespaces {
-    topics: Topics,
+    topics: NamespaceKey,
     cookies: OrderedMap<(PeerId, Namespace), Cookie>,
     registered: OrderedMap<PeerId, Vec<Namespace>>,
 }
@@ -43,7 +43,7 @@ pub(crate) struct Registration {
 }
 
 impl Namespaces {
-    pub(crate) fn new(topics: Topics) -> Self {
+    pub(crate) fn new(topics: NamespaceKey) -> Self {
         Self {
             topics,
             cookies: OrderedMap::new(),
@@ -98,7 +98,7 @@ impl Namespaces {
     /// Returns the namespaces of the days of the two times: one, or two around midnight, the later
     /// first.
     fn between(&self, from: Timestamp, to: Timestamp) -> Vec<Namespace> {
-        let mut names = [to, from].map(|time| self.topics.at(time.0 / 1_000)).to_vec();
+        let mut names = [to, from].map(|time| self.topics.namespace_at(time.0 / 1_000)).to_vec();
         names.dedup();
         names
     }
@@ -120,7 +120,10 @@ mod tests {
     const NOON: Timestamp = Timestamp(MIDNIGHT.0 + DAY / 2);
 
     fn setup() -> (Namespaces, PeerId) {
-        (Namespaces::new(Secret::of_name("names").topics()), PeerId::random())
+        (
+            Namespaces::new(Secret::from_name("names").namespace_key()),
+            PeerId::random(),
+        )
     }
 
     fn queried(names: &mut Namespaces, relay: PeerId, now: Timestamp) -> Vec<Namespace> {

@@ -121,15 +121,15 @@ impl RelayCopy {
         match outcome {
             Ok(Outcome::Located(relays)) => return Poll::Ready(relays),
             Ok(Outcome::Listed(packs)) => {
-                let stored = Arc::new(packs.held().clone());
+                let stored = Arc::new(packs.vector().clone());
                 self.stored = Some(Arc::clone(&stored));
                 if let Some(client) = &self.client {
                     // This fails only if the store is closed.
-                    let _ = client.store.try_feed(Input::Uploaded { held: stored });
+                    let _ = client.store.try_feed(Input::Uploaded { vector: stored });
                 }
-                if step == Step::Upload || packs.is_mixed() {
+                if step == Step::Upload || packs.has_newer_version() {
                     self.error = packs
-                        .is_mixed()
+                        .has_newer_version()
                         .then(|| "a newer version has written to it; update the app".into());
                 }
                 if step == Step::Upload {
@@ -160,7 +160,7 @@ impl RelayCopy {
             .map(|((client, packs), _)| (client, packs));
         let (client, packs) = self.client.as_ref().zip(self.packs.as_ref()).or(last_connection)?;
         let (request, digest) = client.store.read(|replica| {
-            if packs.held().dominates(replica.vector()) || self.last_sent == Some(replica.digest()) {
+            if packs.vector().dominates(replica.vector()) || self.last_sent == Some(replica.digest()) {
                 return None;
             }
             Some((client.last_request(packs, replica)?, replica.digest()))

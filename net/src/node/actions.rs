@@ -228,7 +228,7 @@ impl Node {
             self.replica
                 .update_peer(peer, |linked| linked.bytes_out += bytes.len() as u64);
             // Presences get no answer.
-            let expects_reply = !Gossip::is_present(payload_of(&bytes));
+            let expects_reply = !Gossip::is_presence(payload_of(&bytes));
             if let Some(connection) = self.swarm.behaviour_mut().links.gossip(member, bytes)
                 && expects_reply
             {

@@ -109,7 +109,7 @@ impl Node {
             .update_peer(peer, |linked| linked.bytes_in += frame.len() as u64);
         if is_introduction(&frame) {
             self.on_introduction(peer, &frame, now);
-        } else if Frame::is_present(&frame) && !self.peers.try_charge_presence(peer, frame.len(), now) {
+        } else if Frame::is_presence(&frame) && !self.peers.try_charge_presence(peer, frame.len(), now) {
             self.replica.count_refusals(|refused| refused.rate_limited += 1);
         } else {
             return self.feed_from(peer, Input::Received { peer, frame });
@@ -125,7 +125,7 @@ impl Node {
         let message = payload_of(bytes);
         // A message that is refused here is not remembered, so another member can deliver it.
         if !self.peers.try_charge_gossip(peer, length, now)
-            || Gossip::is_present(message) && !self.peers.try_charge_presence(peer, length, now)
+            || Gossip::is_presence(message) && !self.peers.try_charge_presence(peer, length, now)
         {
             self.replica.count_refusals(|refused| refused.rate_limited += 1);
             return;

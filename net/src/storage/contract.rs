@@ -96,7 +96,7 @@ pub async fn check<S: Storage>(mut open: impl AsyncFnMut() -> S) {
             changes: changes.into_iter().chain(long.into_iter().flatten()).collect(),
             guard: Some(guard.into()),
         };
-        assert_eq!(transaction.clone().carry_out(&mut model), !is_fenced);
+        assert_eq!(transaction.clone().apply(&mut model), !is_fenced);
         let expected = if is_fenced {
             Err(StorageError::Superseded)
         } else {
@@ -158,7 +158,7 @@ pub async fn check_connection<S: Storage>(mut storage: S, mut disconnect: impl F
                     "the transaction can be repeated"
                 );
             }
-            Transaction::clone(&transaction).carry_out(&mut model);
+            Transaction::clone(&transaction).apply(&mut model);
         }
     }
     assert_matches_model(&mut storage, &model, "a transaction is atomic").await;

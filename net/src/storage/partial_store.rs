@@ -33,11 +33,11 @@ impl PartialStore {
     /// # Errors
     /// Fails if the stored data cannot be read. Loading the store then fails too.
     pub async fn get(&self, key: &str) -> Result<Option<Value>, OpenError> {
-        let page = self.last(&PointReader::place(key)).await?;
+        let page = self.last(&PointReader::page_key(key)).await?;
         let page = page.as_ref().map(|(record_key, record)| (&record_key[..], &record[..]));
         match self.point_reader.read(key, page).map_err(|error| unreadable(&error))? {
             PointRead::Value(value) => Ok(value),
-            PointRead::Away(value_ref) => {
+            PointRead::Evicted(value_ref) => {
                 let found = self.last(&value_ref.record_key()).await?;
                 let value = found.and_then(|(record_key, record)| value_ref.read((&record_key, &record)).ok()?);
                 value.map(Some).ok_or_else(|| unreadable(&"a value is missing"))

@@ -60,7 +60,7 @@ fn lanes(refs: Vec<ValueRef>) -> Vec<Vec<ValueRef>> {
     let count = refs.len().div_ceil(READ_CONCURRENCY).max(LANE_VALUES_MIN);
     let (mut lanes, mut lane, mut bytes) = (Vec::new(), Vec::new(), 0);
     for (_, value_ref) in refs {
-        bytes += value_ref.print.length as usize;
+        bytes += value_ref.content_id.length as usize;
         lane.push(value_ref);
         if lane.len() >= count || bytes >= LANE_BYTES {
             lanes.push(std::mem::take(&mut lane));
@@ -84,7 +84,7 @@ async fn load_in_order(reader: Arc<dyn StorageReader>, refs: Vec<ValueRef>) -> R
                 .into_iter()
                 .collect();
         }
-        let value = page.remove(&value_ref.dot).and_then(|value| value_ref.checked(value));
+        let value = page.remove(&value_ref.dot).and_then(|value| value_ref.verify(value));
         loaded.push((value_ref, value));
     }
     Ok(loaded)

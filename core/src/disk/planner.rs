@@ -1,0 +1,278 @@
+//! The planner that builds storage transactions: commits, checkpoints and the records of large
+//! values.
+
+use alloc::{collections::VecDeque, vec::Vec};
+use core::mem;
+
+use super::{
+    INLINE_BYTES_MAX, Sizes,
+    journal::Journal,
+    pages::Pages,
+    pending_batches::{BatchItem, PendingBatches},
+    record::{FIRST_COMMIT, Key as RecordKey, Transaction},
+    ring::Segments,
+    state::State,
+};
+use crate::{
+    causality::{Entry, Key, Value, ValueRef},
+    id::{Dot, StoreId},
+    ordered::OrderedMap,
+    store::{Batch, BatchId, Store},
+};
+
+/// Tracks the records on a disk and builds the next transaction. Only one transaction may be under
+/// way at a time. Batches that arrive meanwhile go into the next one together, so that many writers
+/// share a flush, and a single writer never waits for others.
+#[derive(Clone, Debug)]
+pub struct StoragePlanner {
+    store: StoreId,
+    sizes: Sizes,
+    pages: Pages,
+    journal: Journal,
+    segments: Segments,
+    pending: PendingBatches,
+    /// The records of large values that the next commit adds.
+    bodies: OrderedMap<Dot, Vec<u8>>,
+    /// Large values that the next commit removes.
+    removed_bodies: Vec<Dot>,
+    /// Large values that earlier commits removed. Their records are deleted one transaction later,
+    /// because subscribers may still want to read the previous value of a changed key.
+    dead_bodies: Vec<Dot>,
+    /// Entries whose values are on the disk once the current transaction is done.
+    unconfirmed: Vec<Dot>,
+    has_state: bool,
+}
+
+/// The records that [`super::DiskReader`] found on a disk.
+#[derive(Debug, Default)]
+pub(super) struct Layout {
+    /// The first keys of the pages.
+    pub(super) pages: Vec<Key>,
+    /// Of each commit in the journal: its number, its length in bytes and the keys that it changes.
+    pub(super) journal: Vec<(u64, usize, Vec<Key>)>,
+    /// Keys from whose pages the journal removes entries, without telling in which commit.
+    pub(super) outdated: Vec<Key>,
+    pub(super) next_commit: u64,
+    pub(super) fences: VecDeque<u64>,
+    pub(super) segments: Vec<u64>,
+    pub(super) dead_bodies: Vec<Dot>,
+}
+
+/// Which other work a transaction may do.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Maintenance {
+    /// No other work, because a write may arrive at any moment.
+    None,
+    /// A failed transaction is retried. Deletions that free disk space are added to it.
+    OnRetry,
+    /// The storage is idle, so there is time for a checkpoint.
+    Full,
+}
+
+impl StoragePlanner {
+    /// Creates the planner for an empty disk.
+    pub fn new(store: StoreId, sizes: Sizes) -> Self {
+        let mut pages = Pages::new(Vec::new(), sizes);
+        // The journal must not be cut before the first page has a record. So this page is dirty
+        // from the beginning.
+        pages.mark_dirty(&Key::new(), FIRST_COMMIT);
+        Self {
+            store,
+            sizes,
+            pages,
+            journal: Journal::new(),
+            segments: Segments::default(),
+            pending: PendingBatches::default(),
+            bodies: OrderedMap::new(),
+            removed_bodies: Vec::new(),
+            dead_bodies: Vec::new(),
+            unconfirmed: Vec::new(),
+            has_state: false,
+        }
+    }
+
+    pub(super) fn restore(store: StoreId, sizes: Sizes, layout: Layout) -> Self {
+        let has_first_page = layout.pages.first().is_some_and(|first_commit| first_commit.is_empty());
+        let mut pages = Pages::new(layout.pages, sizes);
+        // The commit that changed the outdated keys is unknown, so assume the first.
+        let first_commit = layout
+            .journal
+            .first()
+            .map_or(layout.next_commit, |(number, ..)| *number);
+        for key in &layout.outdated {
+            pages.mark_dirty(key, first_commit);
+        }
+        if !has_first_page {
+            pages.mark_dirty(&Key::new(), first_commit);
+        }
+        for (number, _, keys) in &layout.journal {
+            keys.iter().for_each(|key| pages.mark_dirty(key, *number));
+        }
+        let commits = layout.journal.iter().map(|(number, length, _)| (*number, *length));
+        Self {
+            pages,
+            journal: Journal::restore(commits.collect(), layout.next_commit, layout.fences),
+            segments: Segments::restore(layout.segments),
+            dead_bodies: layout.dead_bodies,
+            has_state: true,
+            ..Self::new(store, sizes)
+        }
+    }
+
+    /// Adds a batch that the replica wants stored. [`Self::next_transaction`] puts it into a
+    /// transaction, together with the other batches that have arrived by then.
+    pub fn push(&mut self, id: BatchId, batch: Batch) {
+        self.pending.push(id, batch);
+    }
+
+    /// Returns the next transaction, and the last batch that is durable with it; all batches before
+    /// that one are durable, too.
+    ///
+    /// Call it when the previous transaction is done and all outputs of the replica have been
+    /// taken. Call [`Self::on_committed`] once the returned transaction is executed, or join the
+    /// transaction of another call to it before. A long batch is encoded in several turns, and each
+    /// call is one of them. The method returns `None` until the batch is ready.
+    pub fn next_transaction(
+        &mut self,
+        store: &Store,
+        maintenance: Maintenance,
+    ) -> Option<(Option<BatchId>, Transaction)> {
+        if !self.prepare() {
+            return None;
+        }
+        // Fencing: a process that takes the disk over uses this number up, by a commit or by a
+        // fence.
+        let guard = Some(RecordKey::Commit(self.journal.next()).bytes());
+        let mut transaction = Transaction {
+            guard,
+            ..Transaction::default()
+        };
+        let (last, commits) = self.pending.take(self.journal.next());
+        // Deleting the records of removed values is not urgent. It goes along with a write, a retry
+        // or a checkpoint.
+        if last.is_some() || maintenance != Maintenance::None {
+            for dot in mem::take(&mut self.dead_bodies) {
+                transaction.delete(RecordKey::Body(dot));
+            }
+        }
+        let is_long = commits.len() > 1;
+        if last.is_some() {
+            self.commit(commits, &mut transaction);
+        }
+        let is_checkpoint_due = match last {
+            // Encoding and writing a long batch has taken enough time already.
+            Some(_) if is_long => false,
+            Some(_) => self.journal.bytes() > self.sizes.journal_bytes_max,
+            None => maintenance == Maintenance::Full || self.journal.bytes() > self.sizes.journal_bytes_soft_max,
+        };
+        // Pages must match the state that is durable with them, so none is written while a step is
+        // under way.
+        if is_checkpoint_due && self.has_state && !self.pages.is_loading() && store.is_idle() {
+            self.checkpoint(store, &mut transaction);
+        }
+        (!transaction.is_empty()).then_some((last, transaction))
+    }
+
+    /// Notes that the transaction is done. Returns the entries whose values are on the disk with
+    /// it.
+    pub fn on_committed(&mut self) -> Vec<Dot> {
+        mem::take(&mut self.unconfirmed)
+    }
+
+    /// Returns the values that must be read before dirty pages can be written. Pass them to
+    /// [`Self::supply`] afterwards.
+    pub fn take_loads(&mut self) -> Vec<ValueRef> {
+        self.pages.take_loads()
+    }
+
+    /// Takes the values that were read, with `None` for those that could not be read. The page then
+    /// contains the hash and length of such a value as long as its entry is live.
+    pub fn supply(&mut self, values: impl IntoIterator<Item = (ValueRef, Option<Value>)>) {
+        self.pages.supply(values);
+    }
+
+    /// Returns whether a batch is waiting to be written.
+    pub fn has_pending(&self) -> bool {
+        !self.pending.is_empty()
+    }
+
+    /// Returns whether there is work for an idle storage: a journal to cut, or dead values to
+    /// delete. Returns `false` while the values for this work are being read.
+    pub fn needs_checkpoint(&self) -> bool {
+        !self.pages.is_loading() && (!self.journal.is_empty() || !self.dead_bodies.is_empty())
+    }
+
+    /// Encodes a part of the waiting batches. Returns whether all are ready. Until then,
+    /// [`Self::next_transaction`] returns `None`.
+    pub fn prepare(&mut self) -> bool {
+        let Self {
+            pages,
+            bodies,
+            removed_bodies,
+            ..
+        } = self;
+        let next = self.journal.next();
+        self.pending.prepare(next, &self.sizes, |item| match item {
+            BatchItem::Written(Entry { dot, key, value, .. }) => {
+                pages.mark_dirty(key, next);
+                if let Some(large) = value.loaded().filter(|value| value.len() > INLINE_BYTES_MAX) {
+                    bodies.insert(*dot, RecordKey::Body(*dot).seal(large.to_vec()));
+                }
+            }
+            BatchItem::Removed(removed) => {
+                pages.mark_dirty(&removed.key, next);
+                if removed.bytes > INLINE_BYTES_MAX {
+                    // There may be a waiting record of this value, for example if it was lost and
+                    // has arrived again.
+                    bodies.remove(&removed.dot);
+                    removed_bodies.push(removed.dot);
+                }
+            }
+            BatchItem::Record(..) | BatchItem::Skipped => {}
+        })
+    }
+
+    /// Appends commits to the journal.
+    fn commit(&mut self, commits: Vec<Vec<u8>>, transaction: &mut Transaction) {
+        if !self.has_state {
+            self.has_state = true;
+            // Nothing is durable before this transaction, so the state record describes an empty
+            // store, whatever the replica holds.
+            transaction.put(RecordKey::State, State::empty(self.store).encode());
+        }
+        for (dot, record) in mem::take(&mut self.bodies) {
+            transaction.put_sealed(RecordKey::Body(dot), record);
+            self.unconfirmed.push(dot);
+        }
+        self.dead_bodies.append(&mut self.removed_bodies);
+        for record in commits {
+            self.journal.append(record, transaction);
+        }
+    }
+
+    /// Writes some dirty pages, and cuts the journal before the first commit that is still needed.
+    fn checkpoint(&mut self, store: &Store, transaction: &mut Transaction) {
+        let bytes = self.journal.checkpoint_bytes(self.pages.dirty_count(), &self.sizes);
+        if self.pages.write(store, bytes, transaction, &mut self.unconfirmed) {
+            self.journal.on_checkpoint();
+        }
+        let next_commit = self.journal.next();
+        let first_commit = self.pages.dirty_since().unwrap_or(next_commit);
+        if !self.journal.cut(first_commit, transaction) {
+            return;
+        }
+        self.segments.write(store, next_commit, transaction);
+        let state = State {
+            store: self.store,
+            first_commit,
+            next_commit,
+            vector: store.vector().clone(),
+            frontier: store.frontier().clone(),
+            forks: store.equivocations().copied().collect(),
+            own_authors: store.own_authors().clone(),
+            idempotency_log: store.idempotency_log().clone(),
+            totals: store.totals(),
+        };
+        transaction.put(RecordKey::State, state.encode());
+    }
+}

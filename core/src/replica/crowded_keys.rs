@@ -1,0 +1,126 @@
+//! Merge events, which limit the number of siblings of a key.
+//!
+//! Concurrent writes of many replicas leave many siblings, which stay until a later write
+//! supersedes them. They are never dropped silently. When a key has had too many siblings for some
+//! seconds, a replica writes a *merge event*: a delete that names exactly the surplus siblings
+//! (PROTOCOL.md, section 1). It is an ordinary event, so all replicas drop the same siblings, and
+//! concurrent writes are not affected. Siblings with equal values are dropped first, then those of
+//! the lowest rank. Callers are notified.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use super::{
+    Event, Output, Replica, Write,
+    causal_view::CausalView,
+    pending_command::{CommandKind, PendingCommand},
+};
+use crate::{
+    causality::{Context, Key, Kind, StoredValue},
+    id::Dot,
+    limits::REMOVES_MAX,
+    ordered::{OrderedMap, OrderedSet},
+    time::Timestamp,
+};
+
+/// How long a key has too many siblings before a merge event is written. A random delay of up to
+/// the same length is added, so that mostly only one replica writes the event and the others
+/// receive it in time. Two merge events do no harm.
+const MERGE_DELAY: Duration = Duration::from_secs(5);
+
+/// How many keys are merged in one turn.
+const KEYS_PER_TURN: usize = 16;
+
+/// How many keys are scheduled at most. Others are noticed again at their next write.
+const KEYS_MAX: usize = 65_536;
+
+/// The keys with too many siblings, by the time at which they are merged.
+#[derive(Debug, Default)]
+pub(super) struct CrowdedKeys {
+    due: OrderedSet<(Timestamp, Key)>,
+    keys: OrderedSet<Key>,
+}
+
+impl CrowdedKeys {
+    fn insert(&mut self, key: Key, at: Timestamp) {
+        if self.keys.len() < KEYS_MAX && self.keys.insert(key.clone()) {
+            self.due.insert((at, key));
+        }
+    }
+
+    /// Returns when the next key is due.
+    pub(super) fn next_due(&self) -> Option<Timestamp> {
+        self.due.first().map(|(at, _)| *at)
+    }
+
+    fn pop_due(&mut self, now: Timestamp) -> Option<Key> {
+        self.next_due().filter(|at| *at <= now)?;
+        let (_, key) = self.due.pop_first()?;
+        self.keys.remove(&key);
+        Some(key)
+    }
+}
+
+impl Replica {
+    /// Schedules the keys that have too many siblings after the latest step.
+    pub(super) fn schedule_crowded(&mut self, now: Timestamp) {
+        for key in self.store.take_crowded() {
+            let jitter_max = MERGE_DELAY.as_millis() as u64;
+            let at = now + MERGE_DELAY + Duration::from_millis(self.random.below(jitter_max));
+            self.crowded.insert(key, at);
+        }
+    }
+
+    /// Writes merge events for the keys that are due and still have too many siblings.
+    pub(super) fn merge_crowded(&mut self, now: Timestamp) {
+        for _ in 0..KEYS_PER_TURN {
+            let Some(key) = self.crowded.pop_due(now) else { return };
+            let (surplus, values) = self.surplus(&key);
+            if surplus.is_empty() {
+                continue;
+            }
+            if values > 0 {
+                let key = key.clone();
+                self.outputs
+                    .push_back(Output::Emit(Event::SiblingsDropped { key, values }));
+            }
+            // An event can name at most `REMOVES_MAX` dots.
+            for surplus in surplus.chunks(REMOVES_MAX) {
+                let (key, context) = (key.clone(), Some(Context::new(surplus.iter().copied())));
+                let command = PendingCommand {
+                    request: None,
+                    id: None,
+                    expected: Vec::new(),
+                    kind: CommandKind::Transact([Write::Delete { key, context }].into()),
+                    view: CausalView {
+                        vector: None,
+                        winners: OrderedMap::new(),
+                        own_events: self.author.map_or(0, |author| self.store.vector().get(&author)),
+                    },
+                };
+                self.pending_commands.push_back(command);
+            }
+        }
+    }
+
+    /// Returns the siblings above the limit, and how many of them have a value that no remaining
+    /// sibling has.
+    fn surplus(&self, key: &str) -> (Vec<Dot>, usize) {
+        let mut kept: Vec<&StoredValue> = Vec::new();
+        let (mut surplus, mut values) = (Vec::new(), 0);
+        // Counters do not count as siblings: together they form one value.
+        for entry in self.store.siblings(key).filter(|entry| entry.kind != Kind::Counter) {
+            let is_duplicate = kept.contains(&entry.value);
+            if !is_duplicate && kept.len() < self.config.siblings_max.max(1) {
+                kept.push(entry.value);
+            } else {
+                values += usize::from(!is_duplicate);
+                surplus.push(entry.dot);
+            }
+        }
+        if kept.len() + surplus.len() <= self.config.siblings_max {
+            return (Vec::new(), 0);
+        }
+        (surplus, values)
+    }
+}

@@ -1,0 +1,435 @@
+//! Executes the writes of a command in slices.
+//!
+//! A transaction may have 65,536 writes, and clearing a store may take many transactions. Each
+//! transaction is made in slices: readers see the previous state until it is complete, and then all
+//! changes at once. One pass over the writes removes the superseded siblings, encodes the gossip
+//! message and computes the hash, so a single write has little overhead.
+
+use alloc::vec::Vec;
+
+use hashbrown::HashTable;
+
+use super::{
+    BatchId, CommandError, CommandId, Origin, Output, Replica, RequestId, Write,
+    causal_view::CausalView,
+    pending_command::{CommandKind, PendingCommand},
+};
+use crate::{
+    budget::Budget,
+    causality::{Context, Dots, Key, Kind, Tip, counter},
+    id::{AuthorId, Dot},
+    limits::{REMOVES_MAX, TXN_EVENTS_MAX},
+    mutation::Mutation,
+    store::{Candidate, Scan, Store},
+    time::{Hlc, Timestamp},
+    wire::EventRecord,
+};
+
+/// A command in progress.
+#[derive(Debug)]
+pub(super) struct WriteJob {
+    id: Option<CommandId>,
+    request: Option<RequestId>,
+    view: CausalView,
+    source: Source,
+    txn: Option<OpenTxn>,
+    /// The timestamp of the transactions, if it is not the current time.
+    hlc: Option<Hlc>,
+    phase: Phase,
+    /// The last batch that the command has produced.
+    batch: Option<BatchId>,
+}
+
+/// The source of the writes.
+#[derive(Debug)]
+enum Source {
+    /// The remaining writes of a transaction, in reverse order.
+    Writes(Vec<Write>),
+    /// Delete all keys after this one.
+    Clear(Option<Key>),
+    /// No writes: the event only joins the frontier.
+    Join,
+    /// Unsent events of this replica that are written again, in reverse order.
+    Reissue(Vec<EventRecord>),
+}
+
+/// A transaction that has at least one event.
+#[derive(Clone, Copy, Debug)]
+struct OpenTxn {
+    hlc: Hlc,
+    first: u64,
+    /// The dot of its next event.
+    next: Dot,
+}
+
+#[derive(Debug)]
+enum Phase {
+    /// Deduplicates writes to the same key, and sums up increments. Holds the remaining writes, and
+    /// the positions of the kept ones by the hashes of their keys.
+    Deduplicate(Vec<Write>, HashTable<u32>),
+    /// Validates all increments before anything is changed. Holds the position to continue from.
+    Validate(usize),
+    /// Creates the events.
+    Write,
+    /// Determines which keys have changed for readers.
+    Compare { is_last: bool },
+    /// The transaction is visible. Cleans up the indexes.
+    Clean { is_last: bool },
+}
+
+impl Replica {
+    /// Continues the command in progress, up to about `budget` writes. Returns whether there is no
+    /// command left.
+    pub(super) fn advance_write(&mut self, budget: &mut Budget, now: Timestamp) -> bool {
+        let job = self.write_job.take();
+        job.is_none_or(|job| self.write(job, budget, now))
+    }
+
+    /// Executes a command, up to about `budget` writes. Returns whether it is done.
+    pub(super) fn write(&mut self, mut job: WriteJob, budget: &mut Budget, now: Timestamp) -> bool {
+        while !budget.is_spent() {
+            match &mut job.phase {
+                Phase::Deduplicate(..) | Phase::Validate(_) => {
+                    let prepared = match job.phase {
+                        Phase::Validate(_) => job.validate(&self.store, self.author, budget),
+                        _ => job.deduplicate(&self.store, budget),
+                    };
+                    if let Err(error) = prepared {
+                        let reply = |id| Output::Reply { id, result: Err(error) };
+                        self.outputs.extend(job.id.map(reply));
+                        return true;
+                    }
+                }
+                Phase::Write => {
+                    let is_last = match &job.source {
+                        Source::Writes(_) => self.write_listed(&mut job, budget, now),
+                        Source::Clear(_) => self.delete_keys(&mut job, budget, now),
+                        Source::Join => {
+                            self.delete_dots(&mut job, Dots::default(), now);
+                            Some(true)
+                        }
+                        Source::Reissue(_) => self.write_reissued(&mut job, now),
+                    };
+                    match is_last {
+                        Some(is_last) if job.txn.is_some() => job.phase = Phase::Compare { is_last },
+                        // There was nothing to write.
+                        Some(_) => {
+                            self.reply_when_durable(job.id, job.batch);
+                            return true;
+                        }
+                        None => {}
+                    }
+                }
+                &mut Phase::Compare { is_last } => {
+                    if self.store.edit().compare(Origin::Local, budget) {
+                        self.publish(&mut job, is_last, now);
+                        job.phase = Phase::Clean { is_last };
+                    }
+                }
+                &mut Phase::Clean { is_last } => {
+                    if self.store.edit().clean(budget) {
+                        self.content_digest.take();
+                        if is_last {
+                            self.reply_when_durable(job.id, job.batch);
+                            return true;
+                        }
+                        job.phase = Phase::Write;
+                    }
+                }
+            }
+        }
+        self.write_job = Some(job);
+        false
+    }
+
+    /// Creates the events of a transaction's writes. Returns `Some(true)` once it is complete,
+    /// since it is the only transaction of the command.
+    fn write_listed(&mut self, job: &mut WriteJob, budget: &mut Budget, now: Timestamp) -> Option<bool> {
+        if let (Source::Writes(writes), None) = (&job.source, job.txn) {
+            self.store.edit().reserve(writes.len(), 0, 0);
+        }
+        while budget.spend(1) {
+            let Source::Writes(writes) = &mut job.source else {
+                break;
+            };
+            match writes.pop() {
+                Some(Write::Put { key, value, context }) => {
+                    let (dot, hlc) = self.next_event(job, now);
+                    let mut supersedes = job.view.superseded_by_put(&key, context.as_ref(), self.author);
+                    let is_blind = context.is_none() && self.config.mutated.is(Mutation::HiddenSuperseded);
+                    let supersedes = |sibling: &Candidate<'_>| supersedes(sibling) || is_blind;
+                    let mut edit = self.store.edit();
+                    let entry = edit.write(dot, hlc, (key, value, Kind::Value), supersedes);
+                    self.txn_writer.put(entry);
+                    self.txn_hasher.put(entry);
+                }
+                Some(Write::Add { key, amount }) => self.add(job, key, amount, now),
+                Some(Write::Delete { key, context }) => self.delete(job, &key, context.as_ref(), now),
+                None => {
+                    // Free the list now. Later, an allocator that merges free memory at each large
+                    // block would have more to do.
+                    *writes = Vec::new();
+                    return Some(true);
+                }
+            }
+        }
+        None
+    }
+
+    /// Deletes the next keys for [`Command::Clear`](super::Command::Clear). Once a transaction is
+    /// complete, returns whether it is the last.
+    fn delete_keys(&mut self, job: &mut WriteJob, budget: &mut Budget, now: Timestamp) -> Option<bool> {
+        let Source::Clear(after) = &job.source else {
+            return Some(true);
+        };
+        let events = job.txn.map_or(0, |txn| (txn.next.n - txn.first) as usize);
+        let count = (TXN_EVENTS_MAX - events).min(budget.remaining());
+        let scan = Scan {
+            gt: after.as_deref(),
+            ..Scan::default()
+        };
+        let keys = self.store.scan(&scan).take(count).map(|(key, ..)| key.clone());
+        let keys: Vec<Key> = keys.collect();
+        budget.spend(count);
+        for key in &keys {
+            self.delete(job, key, None, now);
+        }
+        if keys.len() < count {
+            return Some(true);
+        }
+        job.source = Source::Clear(keys.last().cloned());
+        (events + count == TXN_EVENTS_MAX).then_some(false)
+    }
+
+    /// Writes one transaction of unsent events again. The entries that these events remove are
+    /// mostly removed here already, but still live on other replicas.
+    fn write_reissued(&mut self, job: &mut WriteJob, now: Timestamp) -> Option<bool> {
+        let Source::Reissue(events) = &mut job.source else {
+            return Some(true);
+        };
+        for event in core::mem::take(events).into_iter().rev() {
+            let mut entry = match event {
+                EventRecord::Live(entry) => entry,
+                EventRecord::Dead { removes, .. } => {
+                    self.delete_dots(job, removes, now);
+                    continue;
+                }
+                EventRecord::Forgotten { .. } => continue,
+            };
+            let mut own = Dots::default();
+            if entry.kind == Kind::Counter {
+                // Each author has only one subtotal per key, so add to the existing one.
+                let (dots, subtotal) = own_subtotal(&self.store, self.author, &entry.key);
+                let more = entry.value.loaded().and_then(|value| counter::decode(value));
+                let sum = subtotal.saturating_add(more.unwrap_or_default());
+                (own, entry.value) = (dots, counter::encode(sum).into());
+            }
+            entry.removes = [entry.dot]
+                .iter()
+                .chain(&own)
+                .chain(&entry.removes)
+                .take(REMOVES_MAX)
+                .copied()
+                .collect();
+            (entry.dot, entry.hlc) = self.next_event(job, now);
+            let mut edit = self.store.edit();
+            entry.removes.iter().for_each(|dot| edit.remove(dot));
+            self.txn_writer.put(&entry);
+            self.txn_hasher.put(&entry);
+            edit.put(entry);
+        }
+        Some(true)
+    }
+
+    fn delete(&mut self, job: &mut WriteJob, key: &str, context: Option<&Context>, now: Timestamp) {
+        let supersedes = job.view.superseded_by_delete(context, self.author);
+        let removes = self.store.edit().supersede(key, supersedes);
+        if !removes.is_empty() {
+            self.delete_dots(job, removes, now);
+        }
+    }
+
+    /// Creates a delete event.
+    fn delete_dots(&mut self, job: &mut WriteJob, removes: Dots, now: Timestamp) {
+        let (dot, _) = self.next_event(job, now);
+        self.txn_writer.delete(&removes);
+        self.txn_hasher.delete(&removes);
+        self.store.edit().record(dot, removes);
+    }
+
+    /// Replaces this author's subtotal with a new one. Subtotals of other authors stay: their
+    /// authors continue to count from them, so they would be counted twice (PROTOCOL.md, section 1,
+    /// on counters).
+    fn add(&mut self, job: &mut WriteJob, key: Key, amount: i64, now: Timestamp) {
+        let (own, subtotal) = own_subtotal(&self.store, self.author, &key);
+        let value = counter::encode(subtotal.saturating_add(amount));
+        let (dot, hlc) = self.next_event(job, now);
+        let mut edit = self.store.edit();
+        let entry = edit.write(dot, hlc, (key, value, Kind::Counter), |candidate| {
+            own.contains(&candidate.dot())
+        });
+        self.txn_writer.put(entry);
+        self.txn_hasher.put(entry);
+    }
+
+    /// Returns the dot and the timestamp of the next event. The first call starts the transaction.
+    fn next_event(&mut self, job: &mut WriteJob, now: Timestamp) -> (Dot, Hlc) {
+        let txn = job.txn.get_or_insert_with(|| {
+            let replica = self.config.replica;
+            let author = *self.author.get_or_insert_with(|| self.random.author(replica));
+            let first = self.store.vector().get(&author) + 1;
+            let hlc = job.hlc.unwrap_or_else(|| self.clock.stamp(now));
+            let next = Dot::new(author, first);
+            let deps = self.store.frontier().tips();
+            self.txn_writer.begin(next, hlc, deps, self.config.gossip_bytes_max);
+            self.txn_hasher.begin(next, hlc, deps);
+            OpenTxn { hlc, first, next }
+        });
+        let dot = txn.next;
+        txn.next.n += 1;
+        (dot, txn.hlc)
+    }
+
+    /// Makes the transaction visible, and gossips it.
+    fn publish(&mut self, job: &mut WriteJob, is_last: bool, now: Timestamp) {
+        let Some(txn) = job.txn.take() else { return };
+        let (dot, hash) = (Dot::new(txn.next.author, txn.next.n - 1), self.txn_hasher.finish());
+        self.recent_hashes.insert(Tip { dot, hash });
+        let delivery = self.delivery_after(dot.author, txn.first);
+        let mut edit = self.store.edit();
+        edit.finish_local_txn(Tip { dot, hash });
+        if let Some(delivery) = delivery {
+            edit.set_delivery(dot.author, delivery);
+        }
+        let (mut batch, changes) = edit.publish();
+        if is_last && let Some(request) = job.request {
+            self.store.idempotency_log.insert(request);
+            batch.request = Some(request);
+        }
+        let id = self.commit(batch, changes, now);
+        job.batch = Some(id);
+        // A request may be retried at another process if this one dies, so nothing may leave before
+        // it is durable.
+        let is_gated = job.request.is_some() && self.storage_failure.is_none();
+        if is_gated && !self.config.mutated.is(Mutation::GossipBeforeDurable) {
+            self.durability_gate.hold_until(id);
+        }
+        // The gossip of a plain command need not wait until the write is durable. After a crash the
+        // replica has a new author id, so no dot is used twice, and a peer can return the write.
+        let message = self.txn_writer.finish();
+        self.outputs.push_back(Output::Broadcast { message });
+    }
+}
+
+impl WriteJob {
+    pub(super) fn new(command: PendingCommand) -> Self {
+        let (source, phase) = match command.kind {
+            // With a single write there are no duplicate keys.
+            CommandKind::Transact(writes) if writes.len() <= 1 => (Source::Writes(writes), Phase::Validate(0)),
+            CommandKind::Transact(writes) => {
+                let kept = (Vec::with_capacity(writes.len()), HashTable::with_capacity(writes.len()));
+                (Source::Writes(kept.0), Phase::Deduplicate(writes, kept.1))
+            }
+            CommandKind::Clear => (Source::Clear(None), Phase::Write),
+            CommandKind::Join => (Source::Join, Phase::Write),
+        };
+        Self {
+            id: command.id,
+            request: command.request,
+            view: command.view,
+            source,
+            txn: None,
+            hlc: None,
+            phase,
+            batch: None,
+        }
+    }
+
+    /// Writes a transaction of unsent events again. `events` are in reverse order.
+    pub(super) fn reissue(events: Vec<EventRecord>) -> Self {
+        let hlc = events.iter().find_map(|event| match event {
+            EventRecord::Live(entry) => Some(entry.hlc),
+            _ => None,
+        });
+        Self {
+            id: None,
+            request: None,
+            view: CausalView::default(),
+            hlc,
+            source: Source::Reissue(events),
+            txn: None,
+            phase: Phase::Write,
+            batch: None,
+        }
+    }
+
+    /// Deduplicates the writes from last to first, because the last write to a key counts. Then
+    /// enters the next phase.
+    fn deduplicate(&mut self, store: &Store, budget: &mut Budget) -> Result<(), CommandError> {
+        if let (Phase::Deduplicate(writes, positions), Source::Writes(kept)) = (&mut self.phase, &mut self.source) {
+            while budget.spend(1) {
+                let Some(write) = writes.pop() else {
+                    self.phase = Phase::Validate(0);
+                    break;
+                };
+                let hash = store.hash(write.key());
+                match positions.find(hash, |position| kept[*position as usize].key() == write.key()) {
+                    Some(position) => coalesce(&mut kept[*position as usize], &write)?,
+                    None => {
+                        // The table has capacity for all writes, so it never rehashes.
+                        positions.insert_unique(hash, kept.len() as u32, |_| hash);
+                        kept.push(write);
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Validates the increments. Then enters the next phase.
+    fn validate(&mut self, store: &Store, author: Option<AuthorId>, budget: &mut Budget) -> Result<(), CommandError> {
+        if let (Phase::Validate(at), Source::Writes(writes)) = (&mut self.phase, &self.source) {
+            while !budget.is_spent() {
+                let Some(write) = writes.get(*at) else {
+                    self.phase = Phase::Write;
+                    break;
+                };
+                *at += 1;
+                if let Write::Add { key, amount } = write {
+                    budget.spend(1);
+                    if store.kind(key) == Some(Kind::Value) {
+                        let key = key.clone();
+                        return Err(CommandError::NotACounter { key });
+                    }
+                    let (_, subtotal) = own_subtotal(store, author, key);
+                    checked_sum(key, subtotal, *amount)?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Merges an earlier write to the same key into the one that is kept. Sums up increments.
+fn coalesce(kept: &mut Write, earlier: &Write) -> Result<(), CommandError> {
+    match (kept, earlier) {
+        (Write::Add { key, amount }, Write::Add { amount: more, .. }) => *amount = checked_sum(key, *amount, *more)?,
+        (Write::Add { .. }, _) | (_, Write::Add { .. }) => {
+            let key = earlier.key().clone();
+            return Err(CommandError::CounterWritten { key });
+        }
+        _ => {}
+    }
+    Ok(())
+}
+
+fn checked_sum(key: &Key, a: i64, b: i64) -> Result<i64, CommandError> {
+    let overflow = || CommandError::CounterOverflow { key: key.clone() };
+    a.checked_add(b).ok_or_else(overflow)
+}
+
+/// Returns the dots of this author's counters under a key, and their subtotal. The subtotal is 0
+/// before the author's first write.
+fn own_subtotal(store: &Store, author: Option<AuthorId>, key: &str) -> (Dots, i64) {
+    author.map_or_else(Default::default, |author| store.subtotal(key, &author))
+}
