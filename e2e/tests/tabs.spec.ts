@@ -2,8 +2,8 @@
 import type { GossipStore } from '@gossipstore/core';
 import type { Page } from '@playwright/test';
 import { longestGap, missing, moreWrites, startWriting, stopWriting } from '../load.ts';
-import { befall, MISFORTUNES, type Misfortune } from '../misfortunes.ts';
 import { get, role, set } from '../store.ts';
+import { befall, MISFORTUNES, type Misfortune } from '../tab-faults.ts';
 import { chromiumOnly, expect, RELAY_NOT_REACHED, test } from '../world.ts';
 
 declare global {

@@ -2,7 +2,7 @@
 import { inspect } from 'node:util';
 import { expect } from 'vitest';
 import { GossipStoreError } from '../ts/errors.js';
-import { difference } from './same.js';
+import { difference } from './difference.js';
 
 export const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
 export const fromHex = (digits: string) => Uint8Array.from(Buffer.from(digits.replaceAll(' ', ''), 'hex'));

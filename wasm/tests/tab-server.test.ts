@@ -7,7 +7,7 @@ import type { ChangedEvent, HostEvent, Request, Status } from '../ts/engine/host
 import type { LocalHost } from '../ts/engine/local-host.js';
 import type { Leadership } from '../ts/tabs/leadership.js';
 import type { Mailbox, ToFollower, ToLeader } from '../ts/tabs/messages.js';
-import { TabServer } from '../ts/tabs/server.js';
+import { TabServer } from '../ts/tabs/tab-server.js';
 
 const TERM = 3;
 const bytes = (n: number) => new Uint8Array([n]);

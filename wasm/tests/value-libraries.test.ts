@@ -9,7 +9,7 @@ import { enableMapSet, produce } from 'immer';
 import { observable } from 'mobx';
 import { describe, expect, it } from 'vitest';
 import { decodeValue, encodeValue } from '../ts/codec/codec.js';
-import { difference } from './same.js';
+import { difference } from './difference.js';
 
 enableMapSet();
 

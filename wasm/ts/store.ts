@@ -28,13 +28,13 @@ import { checkLink, type LinkOptions, type OpenLinkOptions, openLink, toLink } f
 import { type BatchOptions, checkBatch, type ToWrite, writeBatch } from './operations/batch.js';
 import { type Change, ChangeStreams, type ChangesOptions, checkChanges } from './operations/changes.js';
 import { Counter } from './operations/counter.js';
-import { Pending } from './operations/pending.js';
+import { Pending } from './operations/pending-operations.js';
 import type { Presence } from './operations/presence.js';
 import { checkRange, type Range, RangeReader } from './operations/range.js';
 import { checkContext, fromEncoded, type Siblings, type WriteOptions } from './operations/siblings.js';
 import { checkSynced, type SyncedOptions, untilSynced } from './operations/synced.js';
 import { type Outcome, type Transaction, Transactions } from './operations/transaction.js';
-import { Undo } from './operations/undo.js';
+import { Undo } from './operations/undo-recorder.js';
 import { WatchedPrefixes } from './operations/watched-prefixes.js';
 import { type CheckedOptions, checkOpen, type EngineOptions, type OpenOptions, type StorageOption } from './options.js';
 import { forget } from './storage/forget.js';

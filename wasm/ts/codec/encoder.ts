@@ -21,7 +21,7 @@ import {
   UNDEFINED,
   UNSIGNED,
 } from './format.js';
-import { KeyOrder } from './map-keys.js';
+import { KeyOrder } from './key-order.js';
 import type { ByteSink } from './packed-values.js';
 import { describe, pathOf } from './path.js';
 import { Writer } from './writer.js';

@@ -5,7 +5,7 @@ import type { Limits } from '../engine/limits.js';
 import { GossipStoreError } from '../errors.js';
 import type { Counter } from '../operations/counter.js';
 import type { Transaction } from '../operations/transaction.js';
-import type { Undo } from '../operations/undo.js';
+import type { Undo } from '../operations/undo-recorder.js';
 import type { LiveRanges } from '../views/live-ranges.js';
 import type { View } from '../views/view.js';
 import { FieldEditor } from './field-editor.js';

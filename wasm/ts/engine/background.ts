@@ -1,9 +1,9 @@
 /**
  * Replacements for global classes and functions in the bindings of the engine (see `build.mjs`).
- * With them the engine also runs in Node, and lets an idle process end. `keep-running.ts` keeps a
+ * With them the engine also runs in Node, and lets an idle process end. `keep-alive.ts` keeps a
  * busy process running.
  */
-import { takeEarlySocket } from './early-sockets.js';
+import { takeEarlySocket } from './preconnect.js';
 import { importOnServer, isServer } from './server.js';
 
 /** As the global function, but the timer does not keep a process running. */

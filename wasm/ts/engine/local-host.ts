@@ -3,17 +3,17 @@
 import type { WasmStore, WasmStoreEvent } from '../gossipstore.js';
 import { openDirectory } from '../storage/directory.js';
 import { onDefect, unlessDefect } from './defects.js';
-import { dialEarly } from './early-sockets.js';
 import { asFailure, toError } from './failure.js';
 import type { Calls, Failure, Found, HostEvent, Reply, Request, Status, StoreHost } from './host.js';
-import { keepRunning } from './keep-running.js';
-import { LastKnown } from './last-known.js';
+import { keepRunning } from './keep-alive.js';
 import { type Bindings, loadWasm } from './load.js';
 import { LastWrites, post } from './mailbox.js';
 import { onNetworkChange } from './network-changes.js';
 import { offlineStatus } from './offline-status.js';
+import { dialEarly } from './preconnect.js';
 import { recoveryInvitationOf, saveRecoveryInvitation } from './recovery-invitation.js';
 import { StorageQuota } from './storage-quota.js';
+import { LastKnown } from './store-state.js';
 
 /**
  * The shortest time between two status events, in milliseconds. The first change is reported at

@@ -7,11 +7,11 @@ import { Presence } from '../operations/presence.js';
 import type { CheckedOptions, StorageOption } from '../options.js';
 import { SharedHost } from '../tabs/shared-host.js';
 import type { Calls, Failure, HostEvent, Reply, Request, StoreHost } from './host.js';
-import { LastKnown } from './last-known.js';
 import { loadWasm } from './load.js';
 import { LocalHost } from './local-host.js';
 import { offlineStatus } from './offline-status.js';
 import { type EngineHost, openStores } from './registry.js';
+import { LastKnown } from './store-state.js';
 import { WriteBuffer } from './write-buffer.js';
 
 type Opened = Calls['open']['reply'];

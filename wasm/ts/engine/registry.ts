@@ -4,8 +4,8 @@
  */
 import { TABS_VERSION } from '../tabs/messages.js';
 import type { StoreHost } from './host.js';
-import type { LastKnown } from './last-known.js';
 import type { LocalHost } from './local-host.js';
+import type { LastKnown } from './store-state.js';
 
 const OPEN_STORES = Symbol.for(`@gossipstore/core open stores ${TABS_VERSION}`);
 

@@ -7,7 +7,7 @@ import type { Calls, Found, StoreHost } from '../engine/host.js';
 import type { Limits } from '../engine/limits.js';
 import { PresenceTable } from '../engine/presence-table.js';
 import { GossipStoreError } from '../errors.js';
-import { tabId } from '../tabs/id.js';
+import { tabId } from '../tabs/presence-id.js';
 import { PresenceChannel, type Published } from './presence-channel.js';
 
 /** The name of the channel that `Presence` itself is. */

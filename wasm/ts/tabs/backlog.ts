@@ -1,7 +1,7 @@
 import { ChangeBuffer, type WaitingChange } from '../engine/change-buffer.js';
 import type { Found, HostEvent, PresenceEvent, Status } from '../engine/host.js';
 import { PresenceTable } from '../engine/presence-table.js';
-import { isUnder } from './watched.js';
+import { isUnder } from './prefix-filter.js';
 
 /** A backlog of coalesced events for a follower that receives nothing at present. */
 export class Backlog {

@@ -4,9 +4,9 @@ import { PING_INTERVAL_MS, SILENCE_MS } from './follower.js';
 import { type Announcement, TABS_VERSION, type ToFollower, type ToLeader } from './messages.js';
 import type { TabId } from './names.js';
 import type { Outgoing } from './outbox.js';
-import { TabServer } from './server.js';
 import { areSame, newest, type Settings } from './settings.js';
 import { isVisible, randomNumber, type Tab } from './tab.js';
+import { TabServer } from './tab-server.js';
 
 /** How long a hidden leader keeps the store while another tab is visible. */
 const HIDDEN_PATIENCE_MS = 10_000;

@@ -11,9 +11,9 @@
  */
 
 import type { Calls, Failure, HostEvent, Reply, Request, Status, StoreHost } from '../engine/host.js';
-import { LastKnown } from '../engine/last-known.js';
 import { offlineStatus } from '../engine/offline-status.js';
 import { deleteRecoveryInvitation } from '../engine/recovery-invitation.js';
+import { LastKnown } from '../engine/store-state.js';
 import { Follower, PING_INTERVAL_MS } from './follower.js';
 import { Leader } from './leader.js';
 import type { Announcement } from './messages.js';

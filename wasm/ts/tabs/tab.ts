@@ -1,5 +1,5 @@
 import type { Calls, Failure, HostEvent, Request } from '../engine/host.js';
-import type { LastKnown } from '../engine/last-known.js';
+import type { LastKnown } from '../engine/store-state.js';
 import { Leadership, type LeadershipEvents } from './leadership.js';
 import { type Announcement, Mailbox, type ToFollower, type ToLeader } from './messages.js';
 import { Outbox } from './outbox.js';

@@ -14,7 +14,7 @@ async function load(sessionStorage: TabStorage) {
   vi.resetModules();
   const window = Object.assign(new EventTarget(), { sessionStorage });
   vi.stubGlobal('window', window);
-  const { tabId } = await import('../ts/tabs/id.js');
+  const { tabId } = await import('../ts/tabs/presence-id.js');
   return { tabId, leave: () => window.dispatchEvent(new Event('pagehide')), window };
 }
 

@@ -2,7 +2,7 @@
 import type { Writes } from '../engine/host.js';
 import type { LiveRanges } from '../views/live-ranges.js';
 import { History, type OwnChange } from './history.js';
-import { CounterRestorer, KeyRestorer } from './restore.js';
+import { CounterRestorer, KeyRestorer } from './restorers.js';
 import type { Transactions } from './transaction.js';
 
 export class Undo {

@@ -5,8 +5,8 @@ import { Backlog } from './backlog.js';
 import type { Leadership } from './leadership.js';
 import type { Asked, LeaderSays, Mailbox, ToLeader } from './messages.js';
 import type { TabId } from './names.js';
+import { under } from './prefix-filter.js';
 import { ReliableChannel } from './reliable-channel.js';
-import { under } from './watched.js';
 
 /**
  * How many messages a follower may leave unacknowledged and still be sent events. A tab that the
