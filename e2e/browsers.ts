@@ -17,7 +17,7 @@ const LAUNCH_OPTIONS: Record<BrowserName, LaunchOptions> = {
  * Launches a browser whose processes can be suspended and resumed, like those of a machine that
  * sleeps.
  */
-export async function launchSleeper(type: BrowserType): Promise<{ browser: Browser; sleep(): void; wake(): void }> {
+export async function launchSuspendable(type: BrowserType): Promise<{ browser: Browser; sleep(): void; wake(): void }> {
   const server = await type.launchServer(LAUNCH_OPTIONS.chromium);
   const browser = await type.connect(server.wsEndpoint());
   // The process leads a group that contains all processes of the browser.
@@ -36,7 +36,7 @@ export const PERMISSIONS: Record<BrowserName, string[]> = {
 };
 
 export function launch(types: Record<BrowserName, BrowserType>, name: BrowserName): Promise<Browser> {
-  return types[name].launch(installed(name));
+  return types[name].launch(launchOptions(name));
 }
 
 /**
@@ -47,10 +47,10 @@ export function launchProfile(
   name: BrowserName,
   folder: string,
 ): Promise<BrowserContext> {
-  return types[name].launchPersistentContext(folder, installed(name));
+  return types[name].launchPersistentContext(folder, launchOptions(name));
 }
 
-function installed(name: BrowserName): LaunchOptions {
+function launchOptions(name: BrowserName): LaunchOptions {
   const options = LAUNCH_OPTIONS[name];
   // Without a path, Playwright would look for its own browser and suggest to download it.
   if (options.executablePath === undefined) throw new Error(`no ${name} is installed here: run \`npm run setup\``);

@@ -15,13 +15,13 @@ declare global {
   }
 }
 
-export interface Opened {
+export interface OpenedExample {
   ann: Page;
   /** Copies the link in Ann's page, and opens it in a browser profile of its own. */
   follow(): Promise<Page>;
 }
 
-export const test = base.extend<{ openExample: (name: string) => Promise<Opened> }>({
+export const test = base.extend<{ openExample: (name: string) => Promise<OpenedExample> }>({
   openExample: async ({ launched, relay }, use) => {
     const folder = mkdtempSync(join(tmpdir(), 'gossipstore-example-'));
     const errors: Error[] = [];

@@ -4,7 +4,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 
 export class Line {
   readonly #sockets = new Set<Socket>();
-  #cut = false;
+  #isCut = false;
   #opened = 0;
   #bytes = 0;
 
@@ -16,16 +16,16 @@ export class Line {
   /** Forwards a port that the system chooses to `target` on this machine. */
   static open(target: number): Promise<Line> {
     return new Promise((resolve, reject) => {
-      const server = createServer((near) => {
-        if (line.#cut) {
-          near.destroy();
+      const server = createServer((client) => {
+        if (line.#isCut) {
+          client.destroy();
           return;
         }
         line.#opened += 1;
-        const far = connect(target, '127.0.0.1');
+        const upstream = connect(target, '127.0.0.1');
         for (const [socket, other] of [
-          [near, far],
-          [far, near],
+          [client, upstream],
+          [upstream, client],
         ] as const) {
           line.#sockets.add(socket);
           socket.setNoDelay(true);
@@ -60,14 +60,14 @@ export class Line {
     return this.#bytes;
   }
 
-  /** Closes all connections and refuses new ones, until `mend` is called. */
+  /** Closes all connections and refuses new ones, until `restore` is called. */
   cut(): void {
-    this.#cut = true;
+    this.#isCut = true;
     for (const socket of this.#sockets) socket.destroy();
   }
 
-  mend(): void {
-    this.#cut = false;
+  restore(): void {
+    this.#isCut = false;
   }
 
   close(): Promise<void> {

@@ -20,10 +20,10 @@ interface Load {
    * How many increments of the tab's counter were requested, and how many of them were
    * acknowledged.
    */
-  asked: number;
+  requested: number;
   counted: number;
   /** How many writes of this tab were acknowledged since the last call of `moreWrites`. */
-  since: number;
+  recentAcks: number;
   /**
    * The longest time without an acknowledgement since the last call of `moreWrites`, in
    * milliseconds.
@@ -53,29 +53,29 @@ export async function startWriting(
 ): Promise<void> {
   const start = ({ name, lanes, keys, first }: { name: string; lanes: number; keys: number; first: number }) => {
     const store = window.gossipstore?.store as GossipStore;
-    const heard = new BroadcastChannel('acknowledged');
+    const channel = new BroadcastChannel('acknowledged');
     let last = performance.now();
     let running = true;
     const load: Load = {
       acknowledged: new Map(),
-      asked: 0,
+      requested: 0,
       counted: 0,
-      since: 0,
+      recentAcks: 0,
       gap: 0,
       failures: [],
       stop: async () => {
         running = false;
         await all;
-        heard.close();
+        channel.close();
       },
     };
     window.load = load;
-    heard.onmessage = ({ data: [key, value] }) => load.acknowledged.set(key, value);
+    channel.onmessage = ({ data: [key, value] }) => load.acknowledged.set(key, value);
     const acknowledged = () => {
       const now = performance.now();
       load.gap = Math.max(load.gap, now - last);
       last = now;
-      load.since += 1;
+      load.recentAcks += 1;
     };
     // After the store has failed, each write fails at once. A loop that continued would block the
     // page.
@@ -89,7 +89,7 @@ export async function startWriting(
         try {
           await store.set(key, n);
           load.acknowledged.set(key, n);
-          heard.postMessage([key, n]);
+          channel.postMessage([key, n]);
           acknowledged();
         } catch (error) {
           failed(error);
@@ -98,7 +98,7 @@ export async function startWriting(
     };
     const count = async () => {
       while (running) {
-        load.asked += 1;
+        load.requested += 1;
         try {
           await store.counter(`n/${name}`).increment();
           load.counted += 1;
@@ -116,11 +116,11 @@ export async function startWriting(
 /** Waits until some more writes of a tab were acknowledged, or one has failed. */
 export async function moreWrites(page: Page): Promise<void> {
   await page.evaluate(() => {
-    if (window.load) Object.assign(window.load, { since: 0, gap: 0 });
+    if (window.load) Object.assign(window.load, { recentAcks: 0, gap: 0 });
   });
   const isDone = (writes: number) => {
-    const { since = 0, failures = [] } = window.load ?? {};
-    return since >= writes || failures.length > 0;
+    const { recentAcks = 0, failures = [] } = window.load ?? {};
+    return recentAcks >= writes || failures.length > 0;
   };
   await page.waitForFunction(isDone, WRITES, { polling: 50 });
 }
@@ -134,7 +134,7 @@ export function longestGap(page: Page): Promise<number> {
 }
 
 /** What a tab has written until it was stopped. */
-interface Written extends Pick<Load, 'asked' | 'counted' | 'failures'> {
+interface Written extends Pick<Load, 'requested' | 'counted' | 'failures'> {
   acknowledged: [key: string, value: number][];
 }
 
@@ -143,8 +143,8 @@ export function stopWriting(page: Page): Promise<Written> {
   return page.evaluate(async () => {
     const load = window.load as Load;
     await load.stop();
-    const { acknowledged, asked, counted, failures } = load;
-    return { acknowledged: [...acknowledged], asked, counted, failures };
+    const { acknowledged, requested, counted, failures } = load;
+    return { acknowledged: [...acknowledged], requested, counted, failures };
   });
 }
 
@@ -157,18 +157,18 @@ export async function missing(
   return page.evaluate(
     async ([acknowledged, counters]) => {
       const store = window.gossipstore?.store as GossipStore;
-      const wrong: string[] = [];
+      const problems: string[] = [];
       const values = await store.getMany(acknowledged.map(([key]) => key));
       for (const [at, [key, least]] of acknowledged.entries()) {
         const value = values[at];
-        if (typeof value !== 'number' || value < least) wrong.push(`${key}: ${value} instead of ${least} or more`);
+        if (typeof value !== 'number' || value < least) problems.push(`${key}: ${value} instead of ${least} or more`);
       }
       for (const [key, { least, most }] of counters) {
         const value = await store.counter(key).value();
         if (value < least || value > (most ?? Number.POSITIVE_INFINITY))
-          wrong.push(`${key}: ${value} instead of ${least} to ${most}`);
+          problems.push(`${key}: ${value} instead of ${least} to ${most}`);
       }
-      return wrong;
+      return problems;
     },
     [[...acknowledged], [...counters]] as const,
   );

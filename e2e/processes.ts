@@ -17,8 +17,8 @@ function leadersWith(folder: string): number[] {
     .map(Number)
     .filter((pid) => {
       try {
-        const words = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0');
-        if (!words.some((word) => word === folder || word.endsWith(`=${folder}`))) return false;
+        const args = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0');
+        if (!args.some((arg) => arg === folder || arg.endsWith(`=${folder}`))) return false;
         // The fields after the process name are state, parent and group. The name is in parentheses
         // and may contain any character.
         const [, , group] = readFileSync(`/proc/${pid}/stat`, 'utf8')

@@ -12,7 +12,7 @@ export const RECOVERY_MS = 10_000;
 declare global {
   interface Window {
     /** The `error` events of the page's store. */
-    told?: { code: string; message: string }[];
+    recordedErrors?: { code: string; message: string }[];
   }
 }
 
@@ -24,17 +24,17 @@ export interface Outcome {
 }
 
 /** Records the `error` events of the store from here on. */
-export async function listen(page: Page): Promise<void> {
+export async function recordErrors(page: Page): Promise<void> {
   await page.evaluate(() => {
-    const told: { code: string; message: string }[] = [];
-    window.told = told;
+    const errors: { code: string; message: string }[] = [];
+    window.recordedErrors = errors;
     const store = window.gossipstore?.store as GossipStore;
-    store.addEventListener('error', ({ error: { code, message } }) => told.push({ code, message }));
+    store.addEventListener('error', ({ error: { code, message } }) => errors.push({ code, message }));
   });
 }
 
 /** Returns the recorded `error` events. */
-export const told = (page: Page) => page.evaluate(() => window.told ?? []);
+export const recordedErrors = (page: Page) => page.evaluate(() => window.recordedErrors ?? []);
 
 /** Writes one value. */
 export function set(page: Page, key: string, value: string): Promise<Outcome> {

@@ -2,26 +2,26 @@
 import type { CDPSession, Page } from '@playwright/test';
 
 /** By which factor the processor of a tab is slowed down. */
-const SLOWER = 200;
+const CPU_SLOWDOWN = 200;
 
 /** Ways in which a tab can fail. */
-export const MISFORTUNES = ['closed', 'crashed', 'frozen', 'stopped', 'paused', 'slow'] as const;
-export type Misfortune = (typeof MISFORTUNES)[number];
+export const TAB_FAULTS = ['closed', 'crashed', 'frozen', 'stopped', 'paused', 'slow'] as const;
+export type TabFault = (typeof TAB_FAULTS)[number];
 
 /**
  * Blocks a tab with a dialog, as if it were frozen. Returns a function that lets it run again.
  * `Page.setWebLifecycleState` has no effect here, because Playwright keeps all tabs visible. A
  * debugger would not do either: while it pauses a tab, messages to the tab are discarded.
- * @param isTold whether the tab gets a `freeze` event before, as when a browser freezes it
+ * @param sendsFreeze whether the tab gets a `freeze` event before, as when a browser freezes it
  */
-async function stop(page: Page, isTold: boolean): Promise<() => Promise<void>> {
+async function stop(page: Page, sendsFreeze: boolean): Promise<() => Promise<void>> {
   const opened = page.waitForEvent('dialog');
-  const answered = page.evaluate(async (isTold) => {
-    if (isTold) document.dispatchEvent(new Event('freeze'));
+  const answered = page.evaluate(async (sendsFreeze) => {
+    if (sendsFreeze) document.dispatchEvent(new Event('freeze'));
     // Let the tab finish what it does at once in response to the event.
     await new Promise((resolve) => setTimeout(resolve));
     alert('nothing runs until this is closed');
-  }, isTold);
+  }, sendsFreeze);
   const dialog = await opened;
   return async () => {
     await dialog.accept();
@@ -30,13 +30,13 @@ async function stop(page: Page, isTold: boolean): Promise<() => Promise<void>> {
 }
 
 /** Makes a tab fail. Returns a function that ends the failure, if the tab can recover. */
-export async function befall(page: Page, misfortune: Misfortune): Promise<(() => Promise<void>) | undefined> {
-  if (misfortune === 'closed') {
+export async function injectFault(page: Page, fault: TabFault): Promise<(() => Promise<void>) | undefined> {
+  if (fault === 'closed') {
     await page.close();
     return undefined;
   }
   const cdp: CDPSession = await page.context().newCDPSession(page);
-  switch (misfortune) {
+  switch (fault) {
     case 'crashed': {
       const crashed = page.waitForEvent('crash');
       // The command gets no answer, because the tab is gone.
@@ -66,7 +66,7 @@ export async function befall(page: Page, misfortune: Misfortune): Promise<(() =>
       };
     }
     case 'slow':
-      await cdp.send('Emulation.setCPUThrottlingRate', { rate: SLOWER });
+      await cdp.send('Emulation.setCPUThrottlingRate', { rate: CPU_SLOWDOWN });
       return async () => {
         await cdp.send('Emulation.setCPUThrottlingRate', { rate: 1 });
       };

@@ -173,7 +173,7 @@ export class Person {
 
   /** Connects this person to the network again. */
   comeBack(): void {
-    this.line.mend();
+    this.line.restore();
   }
 
   /** Waits until the badge shows this number of other people, all of them in sync. */

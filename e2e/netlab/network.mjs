@@ -7,7 +7,7 @@ import { DOMAIN, INTERNET, INTERNET6 } from './addresses.mjs';
 import { Host } from './host.mjs';
 import { Router } from './router.mjs';
 
-let hostsMade = 0;
+let hostCount = 0;
 
 export class Network {
   /** The working and home folder of all hosts. */
@@ -29,7 +29,7 @@ export class Network {
 
   /** Adds a machine without any connection. */
   host() {
-    const host = new Host(`gossipstore-${process.pid}-${hostsMade++}`, this.folder);
+    const host = new Host(`gossipstore-${process.pid}-${hostCount++}`, this.folder);
     this.#hosts.push(host);
     return host;
   }

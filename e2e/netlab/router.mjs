@@ -50,7 +50,7 @@ export class Router {
       ip link add name lan address 02:00:00:00:01:01 up type bridge; ip address add ${this.#lan}.1/24 dev lan
       echo 1 >/proc/sys/net/ipv4/ip_forward`);
     if (ipv6) this.#routeIpv6();
-    this.become(kind);
+    this.setKind(kind);
   }
 
   get #lan() {
@@ -63,7 +63,7 @@ export class Router {
   }
 
   /** @param {keyof typeof KINDS} kind */
-  become(kind) {
+  setKind(kind) {
     const { ports = '', filter = '', redirect = '' } = KINDS[kind];
     this.host.run(`nft 'flush ruleset; table inet router {
       counter server {}

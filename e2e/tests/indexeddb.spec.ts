@@ -1,6 +1,6 @@
 // IndexedDB that cannot be opened, and connections to it that are lost.
 import type { GossipStore } from '@gossipstore/core';
-import { ALONE, listen, RECOVERY_MS, reload, set, storageOf, told } from '../storage.ts';
+import { ALONE, RECOVERY_MS, recordErrors, recordedErrors, reload, set, storageOf } from '../storage.ts';
 import { get } from '../store.ts';
 import { expect, test } from '../world.ts';
 
@@ -136,7 +136,7 @@ for (const withEvent of [true, false]) {
   }, async ({ join }) => {
     const ada = await join('Ada', { ...ALONE, before: loseConnections });
     const { page } = ada;
-    await listen(page);
+    await recordErrors(page);
     const acknowledged = await page.evaluate(async (withEvent) => {
       const store = window.gossipstore?.store as GossipStore;
       let acknowledged = 0;
@@ -151,7 +151,7 @@ for (const withEvent of [true, false]) {
       return acknowledged;
     }, withEvent);
     expect(acknowledged).toBe(60);
-    expect(await told(page)).toEqual([]);
+    expect(await recordedErrors(page)).toEqual([]);
     const storage = await storageOf(ada);
     expect([storage.kind, storage.problem]).toEqual(['indexeddb', undefined]);
     await reload(ada);

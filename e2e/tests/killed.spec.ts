@@ -332,7 +332,7 @@ test('reports data that the browser discarded as damaged, and keeps the id of th
 
     const again = await profile.start(address);
     expect(await lostOf(again)).toMatch(/damaged/);
-    await expect(again.getByRole('alert')).toContainText('what was stored of the store is gone');
+    await expect(again.getByRole('alert')).toContainText('the stored data was lost');
     expect((await stored(again)).size).toBe(0);
     expect(await idOf(again)).toBe(id);
     await again.evaluate(() => window.gossipstore?.store.set('key', { n: 2 }));

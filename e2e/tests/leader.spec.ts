@@ -157,10 +157,10 @@ test('a leader that is hidden for a while hands over to a visible tab, and no ca
   const acknowledged = new Map<string, number>();
   const counters = new Map<string, number>();
   for (const [name, page] of tabs) {
-    const { failures, asked, counted, acknowledged: all } = await stopWriting(page);
+    const { failures, requested, counted, acknowledged: all } = await stopWriting(page);
     expect(failures, name).toEqual([]);
-    expect(counted, name).toBe(asked);
-    counters.set(`n/${name}`, asked);
+    expect(counted, name).toBe(requested);
+    counters.set(`n/${name}`, requested);
     for (const [key, value] of all) acknowledged.set(key, value);
   }
   for (const [name, page] of tabs) {

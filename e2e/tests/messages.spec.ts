@@ -10,7 +10,7 @@ declare global {
     /** The changes that the store reported: key, value and origin. */
     changes?: [string, unknown, string][];
     /** Returns whether to lose a message of this kind that the tab sends or receives. */
-    loses?: ((say: string) => boolean) | undefined;
+    loses?: ((type: string) => boolean) | undefined;
     /** How many messages were lost. */
     lost?: { sent: number; received: number };
   }
@@ -52,7 +52,7 @@ function loseMessages(): void {
   const lost = { sent: 0, received: 0 };
   window.lost = lost;
   const isLost = ({ name }: BroadcastChannel, message: unknown) =>
-    name.startsWith('gossipstore') && window.loses?.((message as { say: string }).say) === true;
+    name.startsWith('gossipstore') && window.loses?.((message as { type: string }).type) === true;
   window.BroadcastChannel = class extends BroadcastChannel {
     constructor(name: string) {
       super(name);
@@ -102,7 +102,7 @@ test('retransmits lost messages: each call runs once and in order, each change i
 
   // Lose all messages except pings, so that the leader still counts as responsive.
   const read = second.evaluate(async () => {
-    window.loses = (say) => !['ping', 'pong'].includes(say);
+    window.loses = (type) => !['ping', 'pong'].includes(type);
     const store = window.gossipstore?.store as GossipStore<number>;
     const reads: Promise<number | undefined>[] = [];
     const writes: Promise<void>[] = [];
@@ -118,8 +118,8 @@ test('retransmits lost messages: each call runs once and in order, each change i
   // messages might be lost each time.
   await second.evaluate(() => {
     let losing = 0;
-    window.loses = (say) => {
-      if (['ping', 'pong'].includes(say)) return false;
+    window.loses = (type) => {
+      if (['ping', 'pong'].includes(type)) return false;
       if (losing === 0 && Math.random() < 0.01) losing = 10;
       if (losing === 0) return false;
       losing -= 1;
@@ -134,13 +134,13 @@ test('retransmits lost messages: each call runs once and in order, each change i
   await Promise.all([...tabs.values()].map(moreWrites));
 
   for (const [name, page] of tabs) {
-    const { failures, asked, counted } = await stopWriting(page);
+    const { failures, requested, counted } = await stopWriting(page);
     const value = await page.evaluate(
       (key) => (window.gossipstore as { store: GossipStore }).store.counter(key).value(),
       `n/${name}`,
     );
     expect(failures, name).toEqual([]);
-    expect([counted, value], name).toEqual([asked, asked]);
+    expect([counted, value], name).toEqual([requested, requested]);
   }
   const written = await ada.entries('w/leader/');
   const told = async () => {
@@ -159,7 +159,7 @@ test('a tab that misses the announcement of a new leader asks for it', async ({ 
   const third = await ada.anotherTab();
   expect(await Promise.all([second, third].map(role))).toEqual(['follower', 'follower']);
   await third.evaluate(() => {
-    window.loses = (say) => say === 'leading';
+    window.loses = (type) => type === 'leading';
   });
   await ada.page.close();
   // The announcements that the new leader is about to lead, and that it leads.

@@ -217,7 +217,7 @@ test('a browser restarted offline has its list, and merges all edits after recon
 
   await site.serve(DEMO_DIST);
   await relay.start();
-  line.mend();
+  line.restore();
   await profile.setOffline(false);
   for (const there of [page, ben.page]) {
     for (const text of ['oat milk', 'rye bread', 'by Ben, meanwhile', 'without a network'])

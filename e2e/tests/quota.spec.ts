@@ -1,7 +1,17 @@
 // A full disk: writes fail as a whole, and succeed again when there is room.
 import type { GossipStore, GossipStoreError } from '@gossipstore/core';
 import type { CDPSession, Page } from '@playwright/test';
-import { ALONE, keys, listen, type Outcome, RECOVERY_MS, reload, set, storageOf, told } from '../storage.ts';
+import {
+  ALONE,
+  keys,
+  type Outcome,
+  RECOVERY_MS,
+  recordErrors,
+  recordedErrors,
+  reload,
+  set,
+  storageOf,
+} from '../storage.ts';
 import { get } from '../store.ts';
 import { chromiumOnly, expect, test } from '../world.ts';
 
@@ -76,7 +86,7 @@ test('a write that does not fit on the disk fails as a whole, and is retried whe
   });
   const { page } = ada;
   expect(await set(page, 'before', 'kept')).toMatchObject({ code: 'stored' });
-  await listen(page);
+  await recordErrors(page);
 
   const refused = await setLarge(page, 'large/', 20);
   expect(refused).toMatchObject({ code: 'QuotaExceeded', message: expect.stringContaining('visible') });
@@ -84,7 +94,7 @@ test('a write that does not fit on the disk fails as a whole, and is retried whe
   // is really free.
   const numbers = expect.stringMatching(/there is no room left \(the system says that \d+ of \d+ bytes are in use\)/);
   expect(refused.message).toEqual(numbers);
-  expect(await told(page)).toEqual([{ code: 'QuotaExceeded', message: numbers }]);
+  expect(await recordedErrors(page)).toEqual([{ code: 'QuotaExceeded', message: numbers }]);
   await expect.poll(() => storageOf(ada)).toMatchObject({ kind: 'indexeddb', problem: numbers });
   expect(await get(page, 'before')).toBe('kept');
   expect(await keys(page, 'large/')).toHaveLength(20);

@@ -78,6 +78,6 @@ test('behind a captive portal the store is offline, and uploads its writes after
   await tab.open({ relays: [await network.startRelay()] });
   await tab.fill(1);
   await expect.poll(() => tab.status()).toMatchObject({ network: 'offline', pending: 1 });
-  router.become('home');
+  router.setKind('home');
   await expect.poll(() => tab.status()).toMatchObject({ pending: 0, mailboxes: [{ state: 'saved' }] });
 });

@@ -1,13 +1,13 @@
 // A sleeping machine, such as a laptop with a closed lid: nothing runs on it, and it sends no
 // messages.
-import { launchSleeper } from '../browsers.ts';
+import { launchSuspendable } from '../browsers.ts';
 import { expect, test } from '../world.ts';
 
 test('reconnects within five seconds after a long sleep, during which the others dropped the connection', async ({
   join,
   playwright,
 }) => {
-  const machine = await launchSleeper(playwright.chromium);
+  const machine = await launchSuspendable(playwright.chromium);
   const [ada, ben] = [await join('Ada', { browser: machine.browser }), await join('Ben')];
   await Promise.all([ada.directlyWith(1), ben.directlyWith(1)]);
   machine.sleep();

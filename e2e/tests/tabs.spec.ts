@@ -3,7 +3,7 @@ import type { GossipStore } from '@gossipstore/core';
 import type { Page } from '@playwright/test';
 import { longestGap, missing, moreWrites, startWriting, stopWriting } from '../load.ts';
 import { get, role, set } from '../store.ts';
-import { befall, MISFORTUNES, type Misfortune } from '../tab-faults.ts';
+import { injectFault, TAB_FAULTS, type TabFault } from '../tab-faults.ts';
 import { chromiumOnly, expect, RELAY_NOT_REACHED, test } from '../world.ts';
 
 declare global {
@@ -38,9 +38,9 @@ test('when the leader fails, no acknowledged write is lost or repeated', { tag: 
   browsers,
   join,
 }) => {
-  const misfortunes = browsers[0] === 'chromium' ? MISFORTUNES : (['closed'] as const);
-  // `GOSSIPSTORE_TAKEOVERS=200 npm test -- e2e` runs more rounds than one for each misfortune.
-  const rounds = Number(process.env.GOSSIPSTORE_TAKEOVERS ?? misfortunes.length);
+  const faults = browsers[0] === 'chromium' ? TAB_FAULTS : (['closed'] as const);
+  // `GOSSIPSTORE_TAKEOVERS=200 npm test -- e2e` runs more rounds than one for each fault.
+  const rounds = Number(process.env.GOSSIPSTORE_TAKEOVERS ?? faults.length);
   test.setTimeout(60_000 + rounds * 30_000);
   // A tab that is closed while it connects reports that it could not connect. Some tabs crash on
   // purpose.
@@ -56,7 +56,7 @@ test('when the leader fails, no acknowledged write is lost or repeated', { tag: 
   const before = (tab: string) => everything.counters.get(`n/${tab}`) ?? { least: 0, most: 0 };
 
   for (let round = 0; round < rounds; round += 1) {
-    const misfortune = misfortunes[round % misfortunes.length] as Misfortune;
+    const fault = faults[round % faults.length] as TabFault;
     const acknowledged = new Map<string, number>();
     const counters = new Map<string, { least: number; most: number }>();
     // Wait until there is one leader. On a busy machine, a tab may not have noticed the others yet
@@ -68,7 +68,7 @@ test('when the leader fails, no acknowledged write is lost or repeated', { tag: 
     const leader = await leaderOf(tabs);
     const unlucky = tabs.get(leader) as Page;
     tabs.delete(leader);
-    const end = await befall(unlucky, misfortune);
+    const end = await injectFault(unlucky, fault);
     await Promise.all([...tabs.values()].map(moreWrites));
     const gap = await Promise.all([...tabs.values()].map(longestGap));
     await end?.();
@@ -77,14 +77,14 @@ test('when the leader fails, no acknowledged write is lost or repeated', { tag: 
 
     for (const [tab, page] of tabs) {
       const load = await stopWriting(page);
-      expect(load.failures, `round ${round}, ${misfortune}, ${tab}`).toEqual([]);
+      expect(load.failures, `round ${round}, ${fault}, ${tab}`).toEqual([]);
       for (const [key, value] of load.acknowledged) acknowledged.set(key, Math.max(value, acknowledged.get(key) ?? 0));
       const { least, most } = before(tab);
-      counters.set(`n/${tab}`, { least: least + load.counted, most: most + load.asked });
+      counters.set(`n/${tab}`, { least: least + load.counted, most: most + load.requested });
     }
     // All tabs show the same, because they share one replica.
     for (const page of tabs.values()) {
-      expect(await missing(page, acknowledged, counters), `round ${round}, ${misfortune}`).toEqual([]);
+      expect(await missing(page, acknowledged, counters), `round ${round}, ${fault}`).toEqual([]);
     }
     for (const entry of acknowledged) everything.acknowledged.set(...entry);
     for (const entry of counters) everything.counters.set(...entry);
@@ -94,7 +94,7 @@ test('when the leader fails, no acknowledged write is lost or repeated', { tag: 
       tabs.set(tab, await cat.anotherTab());
     }
     console.log(
-      `  round ${round + 1}: ${misfortune}, longest time without an acknowledgement ${Math.round(Math.max(...gap))} ms`,
+      `  round ${round + 1}: ${fault}, longest time without an acknowledgement ${Math.round(Math.max(...gap))} ms`,
     );
   }
   // After the last round, check the writes of all earlier rounds again.
@@ -126,7 +126,7 @@ test('a new tab takes the lead from an unresponsive one within seconds, and the 
   chromiumOnly(browsers);
   const ada = await join('Ada');
   await set(ada.page, 'before', 'kept');
-  const goOn = await befall(ada.page, 'stopped');
+  const goOn = await injectFault(ada.page, 'stopped');
   const begun = performance.now();
   const second = await ada.anotherTab();
   // The leader counts as unresponsive after one second. The rest is time for a busy machine to load
@@ -155,14 +155,14 @@ test('a follower continues after a debugger has paused it', async ({ browsers, j
     await startWriting(page, name);
     await moreWrites(page);
   }
-  const goOn = await befall(second, 'paused');
+  const goOn = await injectFault(second, 'paused');
   await moreWrites(ada.page);
   await goOn?.();
   await moreWrites(second);
   for (const page of [second, ada.page]) {
-    const { failures, asked, counted } = await stopWriting(page);
+    const { failures, requested, counted } = await stopWriting(page);
     expect(failures).toEqual([]);
-    expect(counted).toBe(asked);
+    expect(counted).toBe(requested);
   }
   expect(await Promise.all([ada.page, second].map(role))).toEqual(['leader', 'follower']);
 });

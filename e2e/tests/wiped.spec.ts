@@ -1,6 +1,6 @@
 // Stored data that is deleted while the store is open, or while it is closed.
 import type { Page } from '@playwright/test';
-import { ALONE, listen, reload, set, storageOf, told } from '../storage.ts';
+import { ALONE, recordErrors, recordedErrors, reload, set, storageOf } from '../storage.ts';
 import { get } from '../store.ts';
 import { chromiumOnly, expect, test } from '../world.ts';
 
@@ -40,12 +40,12 @@ for (const { what, wipe, needsProtocol } of WIPES) {
     const { page } = ada;
     await ada.add('milk');
     expect(await set(page, 'key', 'value')).toMatchObject({ code: 'stored' });
-    await listen(page);
+    await recordErrors(page);
     await wipe(page);
     // The store notices it without a write.
     const problem = expect.stringContaining('what was stored is gone');
     await expect.poll(() => storageOf(ada)).toMatchObject({ kind: 'memory', problem });
-    expect(await told(page)).toEqual([{ code: 'NotDurable', message: problem }]);
+    expect(await recordedErrors(page)).toEqual([{ code: 'NotDurable', message: problem }]);
     expect(await get(page, 'key')).toBe('value');
     expect(await set(page, 'key', 'later')).toMatchObject({ code: 'stored' });
     expect(await get(page, 'key')).toBe('later');

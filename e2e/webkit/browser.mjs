@@ -10,9 +10,9 @@ import { freePort } from '../../scripts/relay.mjs';
 const BROWSER = fileURLToPath(new URL('browser.py', import.meta.url));
 
 /** How long the driver may take to answer after its start. */
-const START_PATIENCE_MS = 20_000;
+const START_TIMEOUT_MS = 20_000;
 /** How long a function in a page may run. */
-const SCRIPT_PATIENCE_MS = 60_000;
+const SCRIPT_TIMEOUT_MS = 60_000;
 
 /** A browser that WebDriver controls. */
 export class WebKit {
@@ -26,7 +26,7 @@ export class WebKit {
   static async start(...options) {
     const port = await freePort();
     const browser = new WebKit(launch('WebKitWebDriver', [`--port=${port}`]), `http://127.0.0.1:${port}`);
-    const deadline = Date.now() + START_PATIENCE_MS;
+    const deadline = Date.now() + START_TIMEOUT_MS;
     while (!(await fetch(`${browser.#url}/status`).catch(() => undefined))) {
       if (Date.now() > deadline) throw new Error('WebKitWebDriver does not answer');
       await sleep(50);
@@ -34,7 +34,7 @@ export class WebKit {
     const alwaysMatch = { 'webkitgtk:browserOptions': { binary: BROWSER, args: options } };
     const { sessionId } = await browser.#send('POST', '/session', { capabilities: { alwaysMatch } });
     browser.#url += `/session/${sessionId}`;
-    await browser.#send('POST', '/timeouts', { script: SCRIPT_PATIENCE_MS });
+    await browser.#send('POST', '/timeouts', { script: SCRIPT_TIMEOUT_MS });
     return browser;
   }
 
@@ -108,7 +108,7 @@ export class WebKit {
 }
 
 /** A browser that shows one page without WebDriver, so that its processes can be killed. */
-export class Undriven {
+export class StandaloneWebKit {
   #process;
 
   /**

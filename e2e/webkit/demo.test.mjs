@@ -10,7 +10,7 @@ import { serve } from '../../scripts/serve.mjs';
 import { WebKit } from './browser.mjs';
 import { newFolder, newProfile } from './page.mjs';
 
-const PATIENCE = { timeout: 120_000 };
+const TIMEOUT = { timeout: 120_000 };
 const ENTER = '\uE007';
 
 /** A relay that can be stopped and started again with the same address. */
@@ -59,7 +59,7 @@ class Person {
   }
 
   /** Waits until a condition holds in the page. */
-  async until(what, condition, ...args) {
+  async until(description, condition, ...args) {
     const isMet = await this.#browser.run(
       `async (args) => {
         const deadline = Date.now() + 40_000;
@@ -71,7 +71,7 @@ class Person {
       }`,
       args,
     );
-    assert.ok(isMet, `timed out while waiting until ${what}; the page shows ${await this.text()}`);
+    assert.ok(isMet, `timed out while waiting until ${description}; the page shows ${await this.text()}`);
   }
 
   text() {
@@ -124,7 +124,7 @@ async function newList(t) {
   return { relay, url: `${server.origin}/#join=${invited}` };
 }
 
-test('somebody who comes alone finds the last write of a page that was left', PATIENCE, async (t) => {
+test('somebody who comes alone finds the last write of a page that was left', TIMEOUT, async (t) => {
   const { url } = await newList(t);
   const ann = await Person.join(t, url, 'Ann');
   await ann.until('the mailbox is read', () => window.gossipstore.store.status.mailboxes[0]?.state === 'saved');
@@ -134,7 +134,7 @@ test('somebody who comes alone finds the last write of a page that was left', PA
   await ben.sees('milk');
 });
 
-test('two people share a list through the relay, also after they were apart', PATIENCE, async (t) => {
+test('two people share a list through the relay, also after they were apart', TIMEOUT, async (t) => {
   const { relay, url } = await newList(t);
   const ann = await Person.join(t, url, 'Ann');
   await ann.add('milk');
@@ -158,7 +158,7 @@ test('two people share a list through the relay, also after they were apart', PA
   }
 });
 
-test('the page starts and takes entries without a network', PATIENCE, async (t) => {
+test('the page starts and takes entries without a network', TIMEOUT, async (t) => {
   const server = await serve(DEMO_DIST);
   t.after(() => server.close().catch(() => {}));
   const ann = await Person.join(t, `${server.origin}/#list=home&relay=`);

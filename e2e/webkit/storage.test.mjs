@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { statfsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { test } from 'node:test';
-import { Undriven, WebKit } from './browser.mjs';
+import { StandaloneWebKit, WebKit } from './browser.mjs';
 import { newProfile, Reports, servePage } from './page.mjs';
 
-const PATIENCE = { timeout: 60_000 };
+const TIMEOUT = { timeout: 60_000 };
 
 /** Starts a browser, runs a function in its page, and closes it. */
 async function inBrowser(t, origin, options, action) {
@@ -21,7 +21,7 @@ async function inBrowser(t, origin, options, action) {
   }
 }
 
-test('entries survive a restart of the browser', PATIENCE, async (t) => {
+test('entries survive a restart of the browser', TIMEOUT, async (t) => {
   const origin = await servePage(t);
   const options = [newProfile(t)];
   await inBrowser(t, origin, options, async () => {
@@ -38,12 +38,12 @@ test('entries survive a restart of the browser', PATIENCE, async (t) => {
   assert.deepEqual(found, [20_002, 19_999, 5, 3]);
 });
 
-test('acknowledged writes survive a crash of the process that manages IndexedDB', PATIENCE, async (t) => {
+test('acknowledged writes survive a crash of the process that manages IndexedDB', TIMEOUT, async (t) => {
   const origin = await servePage(t);
   const reports = await Reports.start(t);
   const profile = newProfile(t);
   const count = async (action) => {
-    const browser = new Undriven(`${origin}/counting.html?reports=${encodeURIComponent(reports.url)}`, profile);
+    const browser = new StandaloneWebKit(`${origin}/counting.html?reports=${encodeURIComponent(reports.url)}`, profile);
     t.after(() => browser.close());
     try {
       return await action(browser);
@@ -64,7 +64,7 @@ test('acknowledged writes survive a crash of the process that manages IndexedDB'
   assert.ok(before >= last.acknowledged, `${last.acknowledged} increments were acknowledged, ${before} are there`);
 });
 
-test('a write to a full disk fails with QuotaExceeded', PATIENCE, async (t) => {
+test('a write to a full disk fails with QuotaExceeded', TIMEOUT, async (t) => {
   const { blocks, bsize } = statfsSync(tmpdir());
   const quota = `--quota=${(8 * 1024 * 1024) / (blocks * bsize)}`;
   const code = await inBrowser(t, await servePage(t), [newProfile(t), quota], async () => {

@@ -4,9 +4,9 @@ import { test } from 'node:test';
 import { WebKit } from './browser.mjs';
 import { newProfile, serveNothing, servePage, stopPage } from './page.mjs';
 
-const PATIENCE = { timeout: 90_000 };
+const TIMEOUT = { timeout: 90_000 };
 /** How long a write may take while another tab takes the lead. */
-const ANSWER_MS = 15_000;
+const WRITE_TIMEOUT_MS = 15_000;
 
 /** Runs `action` with a browser whose first tab has opened the store. */
 async function withBrowser(t, action) {
@@ -25,11 +25,11 @@ async function withBrowser(t, action) {
 
 /** Writes in the current tab. */
 async function write(browser) {
-  const end = await browser.run(async (patience) => {
+  const end = await browser.run(async (timeout) => {
     const store = await window.opened();
-    const late = new Promise((resolve) => setTimeout(resolve, patience, 'no answer'));
+    const late = new Promise((resolve) => setTimeout(resolve, timeout, 'no answer'));
     return Promise.race([store.set('key', Math.random()).then(() => 'written'), late]);
-  }, ANSWER_MS);
+  }, WRITE_TIMEOUT_MS);
   assert.equal(end, 'written');
 }
 
@@ -46,7 +46,7 @@ async function goBack(browser) {
   assert.ok(await browser.run(() => window.isTheSamePage), 'the page came from the back/forward cache');
 }
 
-test('another tab takes over from a leader that returned from the back/forward cache and then stops', PATIENCE, (t) =>
+test('another tab takes over from a leader that returned from the back/forward cache and then stops', TIMEOUT, (t) =>
   withBrowser(t, async (browser, origin) => {
     const first = await browser.tab();
     await leave(browser, origin);
@@ -62,7 +62,7 @@ test('another tab takes over from a leader that returned from the back/forward c
   }),
 );
 
-test('two tabs that return from the back/forward cache can both write', PATIENCE, (t) =>
+test('two tabs that return from the back/forward cache can both write', TIMEOUT, (t) =>
   withBrowser(t, async (browser, origin) => {
     const tabs = [await browser.tab(), await browser.newTab()];
     await browser.goto(`${origin}/`);
@@ -82,7 +82,7 @@ test('two tabs that return from the back/forward cache can both write', PATIENCE
   }),
 );
 
-test('a tab that returns from the back/forward cache does not take the lead', PATIENCE, (t) =>
+test('a tab that returns from the back/forward cache does not take the lead', TIMEOUT, (t) =>
   withBrowser(t, async (browser, origin) => {
     const first = await browser.tab();
     const second = await browser.newTab();

@@ -47,7 +47,7 @@ it('rejects an invalid file and leaves the store unchanged', async () => {
   await failure('InvalidFile', () =>
     GossipStore.import(
       'x',
-      file.map((byte, at) => (at === 40 ? byte ^ 1 : byte)),
+      file.map((byte, i) => (i === 40 ? byte ^ 1 : byte)),
     ),
   );
   await failure('InvalidOptions', () => GossipStore.import('x', 'file' as unknown as Blob));

@@ -4,7 +4,7 @@
  */
 import type { GossipStore } from '@gossipstore/core';
 import { describe, expect, it } from 'vitest';
-import { Cutter } from '../ts/operations/batch.js';
+import { BatchSplitter } from '../ts/operations/batch.js';
 import { collect, failure, open } from './store.js';
 
 const LIMITS = { keyBytes: 1_024, transactionWrites: 65_536, presenceBytes: 4_096 };
@@ -18,21 +18,21 @@ function writes(count: number, valueBytes: number): Write[] {
   return Array.from({ length: count }, (_, n) => ({ key: String(n), value: new Uint8Array(valueBytes).fill(n) }));
 }
 
-function cutUp(items: readonly Write[], limits: typeof LIMITS): Write[][] {
-  const cutter = new Cutter(limits);
+function split(items: readonly Write[], limits: typeof LIMITS): Write[][] {
+  const splitter = new BatchSplitter(limits);
   for (const item of items) {
-    cutter.add(item, ({ key, value }, _, values) => {
+    splitter.add(item, ({ key, value }, _, values) => {
       if (value) values.append(value, value.length);
       else values.delete();
       return key;
     });
   }
-  return cutter.finish().map(({ keys, values }) => {
+  return splitter.finish().map(({ keys, values }) => {
     if (!('bytes' in values)) throw new Error('the values are not packed');
     let end = 0;
     expect(values.lengths.length).toBe(keys.length);
-    const writes = keys.map((key, at) => {
-      const length = values.lengths[at] as number;
+    const writes = keys.map((key, i) => {
+      const length = values.lengths[i] as number;
       const start = end;
       end += Math.max(0, length);
       return { key, value: length < 0 ? null : values.bytes.slice(start, end) };
@@ -52,14 +52,14 @@ describe('splitting into transactions', () => {
     ['deletions among values', [...writes(3, 20), { key: 'gone', value: null }, ...writes(1, 20)], [5]],
     ['a long one between short ones', [...writes(2, 10), ...writes(1, 100_000), ...writes(2, 10)], [2, 1, 2]],
   ])('%s', (_, items, expected) => {
-    const cut = cutUp(items, LIMITS);
-    expect(cut.map((writes) => writes.length)).toEqual(expected);
-    expect(cut.flat()).toEqual(items);
+    const transactions = split(items, LIMITS);
+    expect(transactions.map((writes) => writes.length)).toEqual(expected);
+    expect(transactions.flat()).toEqual(items);
   });
 
   it('respects the limit of writes per transaction', () => {
-    const cut = cutUp(writes(10, 0), { ...LIMITS, transactionWrites: 4 });
-    expect(cut.map((writes) => writes.length)).toEqual([4, 4, 2]);
+    const transactions = split(writes(10, 0), { ...LIMITS, transactionWrites: 4 });
+    expect(transactions.map((writes) => writes.length)).toEqual([4, 4, 2]);
   });
 });
 
@@ -95,12 +95,12 @@ it('stores nothing if any entry is invalid', async () => {
 
 it('reports progress until all writes are done', async () => {
   const store = await open<string>();
-  const told: [number, number][] = [];
+  const progress: [number, number][] = [];
   const entries = Array.from({ length: 200 }, (_, n): [string, string] => [`k${n}`, 'x'.repeat(1_000)]);
-  await store.setMany(entries, { onProgress: (done, total) => told.push([done, total]) });
-  expect(told.length).toBeGreaterThan(3);
-  expect(told.at(-1)).toEqual([200, 200]);
-  expect(told.every(([done, total], at) => total === 200 && done > (told[at - 1]?.[0] ?? 0))).toBe(true);
+  await store.setMany(entries, { onProgress: (done, total) => progress.push([done, total]) });
+  expect(progress.length).toBeGreaterThan(3);
+  expect(progress.at(-1)).toEqual([200, 200]);
+  expect(progress.every(([done, total], i) => total === 200 && done > (progress[i - 1]?.[0] ?? 0))).toBe(true);
 });
 
 it('stops after the current transaction when the signal aborts, and keeps finished ones', async () => {
@@ -120,16 +120,16 @@ it('stops after the current transaction when the signal aborts, and keeps finish
 
 it('does not block the page', async () => {
   const store = await open<number>();
-  let turns = 0;
+  let ticks = 0;
   let running = true;
   const count = () => {
-    turns++;
+    ticks++;
     if (running) setTimeout(count);
   };
   setTimeout(count);
   await store.setMany(Array.from({ length: 30_000 }, (_, n) => [`k${n}`, n]));
   running = false;
-  expect(turns).toBeGreaterThan(2);
+  expect(ticks).toBeGreaterThan(2);
 });
 
 it.each<[string, (store: GossipStore<never>) => unknown, RegExp]>([
@@ -144,11 +144,11 @@ it.each<[string, (store: GossipStore<never>) => unknown, RegExp]>([
   ['getMany()', (store) => store.getMany(undefined as never), /not undefined/],
   ['deleteMany of a string', (store) => store.deleteMany('milk'), /deleteMany: expected keys.*not of type string/],
   ['deleteMany(null)', (store) => store.deleteMany(null as never), /not null/],
-])('rejects %s with a clear message and changes nothing', async (_, call, why) => {
+])('rejects %s with a clear message and changes nothing', async (_, call, message) => {
   const store = await open<string>();
   await store.setMany(Array.from('milk', (key) => [key, key]));
   const error = await failure('InvalidOptions', () => call(store as unknown as GossipStore<never>));
-  expect(error.message).toMatch(why);
+  expect(error.message).toMatch(message);
   expect(store.size).toBe(4);
 });
 

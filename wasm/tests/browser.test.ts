@@ -141,12 +141,12 @@ it("names connect-src if the page's Content Security Policy blocks the relay", a
     const relay = '/ip4/127.0.0.1/tcp/1/ws/p2p/12D3KooWEyoppNCUx8Yx66oV9fJnriXwCcXwDDUA2kj6vnc6iDEp';
     const store = await GossipStore.open('x', { relays: [relay] });
     const failed = new Promise<string>((resolve) => {
-      const look = () => {
+      const check = () => {
         const error = store.status.relays[0]?.error;
         if (error !== undefined) resolve(error);
       };
-      store.addEventListener('status', look);
-      look();
+      store.addEventListener('status', check);
+      check();
     });
     const error = await failed;
     await store.close();
@@ -232,8 +232,8 @@ const REFUSALS: [string, () => void, RegExp][] = [
   ],
 ];
 
-it.each(REFUSALS)('keeps the store in memory and reports why if %s', async (_, before, why) => {
-  expect(await openWith(before)).toEqual({ kind: 'memory', problem: expect.stringMatching(why), value: 1 });
+it.each(REFUSALS)('keeps the store in memory and reports why if %s', async (_, before, message) => {
+  expect(await openWith(before)).toEqual({ kind: 'memory', problem: expect.stringMatching(message), value: 1 });
 });
 
 it.each<[string, () => void]>([
@@ -298,13 +298,13 @@ it.each([
   ['7', /neither an address nor a Response/],
   ['{}', /neither an address nor a Response/],
   ["'http://['", /no address: http:/],
-])('rejects %s as the source of the wasm', async (wasm, why) => {
+])('rejects %s as the source of the wasm', async (wasm, message) => {
   await visit();
   const refused = await page.evaluate(
     `core.GossipStore.open('x', { wasm: ${wasm} }).catch(({ code, message }) => code + ': ' + message)`,
   );
   expect(refused).toMatch(/^InvalidOptions/);
-  expect(refused).toMatch(why);
+  expect(refused).toMatch(message);
 });
 
 it('retries an interrupted download of the wasm', async () => {
@@ -397,7 +397,7 @@ it('accepts arguments from another frame', async () => {
     const file = new other.File([await store.export()], 'x.gossipstore');
     const copy = await GossipStore.import<Map<string, Date>>('y', file, { relays: [] });
     return {
-      instance: [secret, wasm, value, controller.signal, file].map((given) => given instanceof Object),
+      instance: [secret, wasm, value, controller.signal, file].map((argument) => argument instanceof Object),
       aborted: await change.catch((reason) => reason),
       copied: (await copy.get('k'))?.get('at')?.getTime(),
       invitation: typeof (await store.invite({ expires: new other.Date(Date.now() + 60_000), withoutRelays: true })),
@@ -419,7 +419,7 @@ it('measures images, audio and files in a cache', async () => {
     const pictures = [canvas, bitmap, frame, image, new ImageData(100, 50), new OffscreenCanvas(100, 50)];
     const sound = new AudioBuffer({ length: 1_000, numberOfChannels: 2, sampleRate: 44_100 });
     const cache = new LRUCache<number, unknown>({ maxMemoryBytes: 1_000_000 });
-    for (const [at, value] of [...pictures, sound, new File(['abc'], 'a')].entries()) cache.set(at, value);
+    for (const [i, value] of [...pictures, sound, new File(['abc'], 'a')].entries()) cache.set(i, value);
     const measured = [...pictures, sound, new File(['abc'], 'a')].map(heapSize);
     frame.close();
     return { measured, payload: cache.memoryUsage, node: heapSize(document.body) };

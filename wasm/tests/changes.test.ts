@@ -23,12 +23,12 @@ it('reports the new and the previous value of each change after the call', async
   const store = await open<number>();
   await store.set('before', 0);
   const changes = store.changes();
-  const told = take(changes, 4);
+  const received = take(changes, 4);
   await store.set('a', 1);
   await store.set('a', 2);
   await store.set('b', 3);
   await store.delete('a');
-  expect(await told).toMatchObject([
+  expect(await received).toMatchObject([
     { key: 'a', value: 1, previous: undefined, origin: 'local' },
     { key: 'a', value: 2, previous: 1, origin: 'local' },
     { key: 'b', value: 3, previous: undefined, origin: 'local' },

@@ -23,7 +23,7 @@ const CONNECTED: Status = {
 };
 
 /** Returns the last status event of an engine that has stopped. */
-function left(why: string): HostEvent {
+function offlineEvent(reason: string): HostEvent {
   return {
     event: 'status',
     status: {
@@ -31,7 +31,7 @@ function left(why: string): HostEvent {
       network: 'offline',
       peers: [],
       storage: { kind: 'memory', persisted: false, usedBytes: 0 },
-      relays: [{ address: ADDRESS, state: 'waiting', error: expect.stringContaining(why) }],
+      relays: [{ address: ADDRESS, state: 'waiting', error: expect.stringContaining(reason) }],
       mailboxes: [],
       pending: 0,
       refused: NOTHING_REFUSED,
@@ -101,8 +101,8 @@ it('fails pending calls when the engine panics, and reports it once', async () =
   reportDefect('and again');
   await expect(stuck).rejects.toEqual(internal);
   await expect(stuck).rejects.toMatchObject({ message: expect.stringContaining('panicked at somewhere') });
-  const nobody = { event: 'presence', present: [], changed: [] };
-  expect(events).toEqual([left('defect'), nobody, { event: 'error', failure: internal }]);
+  const emptyPresence = { event: 'presence', present: [], changed: [] };
+  expect(events).toEqual([offlineEvent('defect'), emptyPresence, { event: 'error', failure: internal }]);
 
   await expect(host.call({ call: 'clear' })).rejects.toEqual(internal);
   await expect(host.call({ call: 'close' })).rejects.toEqual(internal);
@@ -134,6 +134,6 @@ it('does not report a panic to a closed store', async () => {
   const { host, events, reportDefect } = await openHost();
   await host.call({ call: 'close' });
   reportDefect('panicked at somewhere');
-  expect(events).toEqual([left('closed')]);
+  expect(events).toEqual([offlineEvent('closed')]);
   await expect(host.call({ call: 'clear' })).rejects.toMatchObject({ code: 'Closed' });
 });

@@ -23,13 +23,13 @@ const pause = () => new Promise((resolve) => setTimeout(resolve, 550));
 it('groups changes without a pause, and forgets undone steps after the next change', async () => {
   const history = new History();
   const restored: Reversal[][] = [];
-  const by = { restore: async (reversals: readonly Reversal[]) => void restored.push([...reversals]) };
+  const restorer = { restore: async (reversals: readonly Reversal[]) => void restored.push([...reversals]) };
   const written = Promise.resolve();
-  history.record({ by, target: 'a', before: 1, after: 2 }, written, 0);
-  history.record({ by, target: 'a', before: 2, after: 3 }, written, 400);
-  history.record({ by, target: 'b', before: undefined, after: 1 }, written, 800);
-  history.record({ by, target: 'b', before: 1, after: 2 }, written, 2_000);
-  history.record({ by, target: 'c', before: 1, after: 2 }, Promise.reject(new Error('not stored')), 4_000);
+  history.record({ restorer, target: 'a', before: 1, after: 2 }, written, 0);
+  history.record({ restorer, target: 'a', before: 2, after: 3 }, written, 400);
+  history.record({ restorer, target: 'b', before: undefined, after: 1 }, written, 800);
+  history.record({ restorer, target: 'b', before: 1, after: 2 }, written, 2_000);
+  history.record({ restorer, target: 'c', before: 1, after: 2 }, Promise.reject(new Error('not stored')), 4_000);
   await written;
   await Promise.all([history.undo(), history.undo(), history.undo()]);
   expect(restored).toEqual([
@@ -45,7 +45,7 @@ it('groups changes without a pause, and forgets undone steps after the next chan
     { target: 'a', from: 1, to: 3 },
     { target: 'b', from: undefined, to: 1 },
   ]);
-  history.record({ by, target: 'a', before: 3, after: 4 }, written, 5_000);
+  history.record({ restorer, target: 'a', before: 3, after: 4 }, written, 5_000);
   expect([history.canUndo, history.canRedo]).toEqual([true, false]);
 });
 

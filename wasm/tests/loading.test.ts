@@ -27,7 +27,7 @@ class LoadingStore {
   /** The signal that tells the last store to stop opening. */
   static superseded: AbortSignal | undefined;
   /** The next store opens when this resolves. */
-  static mayOpen: Promise<void> | undefined;
+  static openGate: Promise<void> | undefined;
   readonly log: string[] = [];
   readonly loaded: Promise<undefined>;
   size = 3;
@@ -44,7 +44,7 @@ class LoadingStore {
 
   static async openStored(_options: object, _takesOver: boolean, superseded: AbortSignal): Promise<LoadingStore> {
     LoadingStore.superseded = superseded;
-    await LoadingStore.mayOpen;
+    await LoadingStore.openGate;
     return new LoadingStore();
   }
 
@@ -155,15 +155,15 @@ it('fails pending calls if another tab takes over the store', async () => {
 it('stops opening if another tab has taken over the store', async () => {
   let open = () => {};
   LoadingStore.superseded = undefined;
-  LoadingStore.mayOpen = new Promise((resolve) => {
+  LoadingStore.openGate = new Promise((resolve) => {
     open = resolve;
   });
   const host = new LocalHost(async () => bindings);
   const opening = host.call({ call: 'open', name: 'x', relays: [], ice: [], storage: 'indexeddb' });
-  const given = () => LoadingStore.superseded;
-  await vi.waitFor(() => expect(given()?.aborted).toBe(false));
+  const signal = () => LoadingStore.superseded;
+  await vi.waitFor(() => expect(signal()?.aborted).toBe(false));
   host.supersede();
-  expect(given()?.aborted).toBe(true);
+  expect(signal()?.aborted).toBe(true);
   open();
   // This store had opened before it received the signal.
   await expect(opening).rejects.toMatchObject({ code: 'Superseded' });

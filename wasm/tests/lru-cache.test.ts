@@ -108,13 +108,13 @@ describe('random operations against the model', () => {
       withSeed(seed, (random) => {
         let depth = 0;
         const limits = { maxItems: 12, maxMemoryBytes: 200 };
-        const held = new Map<string, Sized>();
+        const stored = new Map<string, Sized>();
         const cache: LRUCache<string, Sized> = new LRUCache<string, Sized>({
           ...limits,
           sizeCalculator: (value) => value.size,
           onEvict: (value, key) => {
-            checkWhole(cache, limits);
-            if (held.get(key) === value) held.delete(key);
+            checkInvariants(cache, limits);
+            if (stored.get(key) === value) stored.delete(key);
             if (depth === 3) return;
             depth++;
             for (let calls = Math.floor(random() * 4); calls > 0; calls--) step();
@@ -125,13 +125,13 @@ describe('random operations against the model', () => {
           const operation = randomOperation(random, 30, 60, 0);
           if (operation.op === 'set') {
             const value = { id: operation.value, size: operation.size };
-            held.set(operation.key, value);
+            stored.set(operation.key, value);
             cache.set(operation.key, value);
           } else if (operation.op === 'delete') {
-            held.delete(operation.key);
+            stored.delete(operation.key);
             cache.delete(operation.key);
           } else if (operation.op === 'clear') {
-            held.clear();
+            stored.clear();
             cache.clear();
           } else if (operation.op === 'get') {
             cache.get(operation.key);
@@ -139,11 +139,11 @@ describe('random operations against the model', () => {
         };
         for (let i = 0; i < 1_000; i++) {
           step();
-          checkWhole(cache, limits);
+          checkInvariants(cache, limits);
         }
         // Every cached value is the one set last under its key, and no evicted value is still in
         // the cache.
-        for (const [key, value] of cache) expect(held.get(key)).toBe(value);
+        for (const [key, value] of cache) expect(stored.get(key)).toBe(value);
       });
     }
   });
@@ -153,7 +153,7 @@ describe('random operations against the model', () => {
  * Checks that the parts of the cache agree with each other. Works only if the sizes of values have
  * not changed since they were set.
  */
-function checkWhole(cache: LRUCache<string, Sized>, { maxItems, maxMemoryBytes }: Required<Limits>): void {
+function checkInvariants(cache: LRUCache<string, Sized>, { maxItems, maxMemoryBytes }: Required<Limits>): void {
   const entries = [...cache];
   expect(entries.length).toBe(cache.size);
   expect(new Set(entries.map(([key]) => key)).size).toBe(entries.length);
@@ -219,9 +219,9 @@ describe('options', () => {
     [100, '{ maxItems: 100 }'],
     [null, '{ maxItems: 100 }'],
   ])('rejects %j and names the right option', (options, named) => {
-    const make = () => new LRUCache(options as LRUCacheOptions<unknown>);
-    expect(make).toThrow(RangeError);
-    expect(make).toThrow(named);
+    const createCache = () => new LRUCache(options as LRUCacheOptions<unknown>);
+    expect(createCache).toThrow(RangeError);
+    expect(createCache).toThrow(named);
   });
 
   it('the type of the options needs the type of keys only for onEvict', () => {
@@ -300,8 +300,8 @@ describe('iteration', () => {
     expect([...cache.values()]).toEqual([4, 3, 2, 1]);
     const visited: unknown[] = [];
     const self = {};
-    cache.forEach(function (this: unknown, value, key, given) {
-      visited.push([key, value, given === cache, this === self]);
+    cache.forEach(function (this: unknown, value, key, passedCache) {
+      visited.push([key, value, passedCache === cache, this === self]);
     }, self);
     expect(visited).toEqual(pairs.map(([key, value]) => [key, value, true, true]));
   });

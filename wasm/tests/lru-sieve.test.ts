@@ -3,8 +3,8 @@ import { LRUCache, type LRUCacheOptions } from '../ts/lru-cache.js';
 
 /** SIEVE as in the paper: a list with the oldest entry first, searched from start to end. */
 class SieveModel {
-  list: { key: number; isUsed: boolean }[] = [];
-  #hand: { key: number; isUsed: boolean } | undefined;
+  list: { key: number; visited: boolean }[] = [];
+  #hand: { key: number; visited: boolean } | undefined;
   readonly #max: number;
 
   constructor(max: number) {
@@ -13,31 +13,31 @@ class SieveModel {
 
   use(key: number): boolean {
     const entry = this.list.find((other) => other.key === key);
-    if (entry) entry.isUsed = true;
+    if (entry) entry.visited = true;
     return entry !== undefined;
   }
 
   set(key: number): number | undefined {
     if (this.use(key)) return undefined;
     const evicted = this.list.length === this.#max ? this.#evict() : undefined;
-    this.list.push({ key, isUsed: false });
+    this.list.push({ key, visited: false });
     return evicted;
   }
 
   delete(key: number): void {
-    const at = this.list.findIndex((other) => other.key === key);
-    if (at < 0) return;
-    if (this.#hand === this.list[at]) this.#hand = this.list[at + 1];
-    this.list.splice(at, 1);
+    const i = this.list.findIndex((other) => other.key === key);
+    if (i < 0) return;
+    if (this.#hand === this.list[i]) this.#hand = this.list[i + 1];
+    this.list.splice(i, 1);
   }
 
   #evict(): number {
-    let at = this.#hand ? this.list.indexOf(this.#hand) : 0;
-    for (; this.list[at]?.isUsed; at = (at + 1) % this.list.length)
-      (this.list[at] as { isUsed: boolean }).isUsed = false;
-    const { key } = this.list[at] as { key: number };
-    this.#hand = this.list[at + 1];
-    this.list.splice(at, 1);
+    let i = this.#hand ? this.list.indexOf(this.#hand) : 0;
+    for (; this.list[i]?.visited; i = (i + 1) % this.list.length)
+      (this.list[i] as { visited: boolean }).visited = false;
+    const { key } = this.list[i] as { key: number };
+    this.#hand = this.list[i + 1];
+    this.list.splice(i, 1);
     return key;
   }
 }
@@ -70,10 +70,10 @@ describe("policy: 'sieve'", () => {
       const expected: number[] = [];
       for (let step = 0; step < 300; step++) {
         const key = random(12);
-        const what = random(10);
-        if (what < 4) {
+        const choice = random(10);
+        if (choice < 4) {
           expect(cache.get(key) !== undefined).toBe(model.use(key));
-        } else if (what < 9) {
+        } else if (choice < 9) {
           cache.set(key, 'value');
           const other = model.set(key);
           if (other !== undefined) expected.push(other);
@@ -90,11 +90,11 @@ describe("policy: 'sieve'", () => {
   it('keeps entries that were used again while many others are used once', () => {
     const kept = (policy: 'lru' | 'sieve') => {
       const cache = new LRUCache<string, number>({ maxItems: 100, policy });
-      const often = Array.from({ length: 50 }, (_, n) => `often ${n}`);
-      for (const key of often) cache.set(key, 1);
-      for (const key of often) cache.get(key);
+      const frequent = Array.from({ length: 50 }, (_, n) => `often ${n}`);
+      for (const key of frequent) cache.set(key, 1);
+      for (const key of frequent) cache.get(key);
       for (let n = 0; n < 10_000; n++) cache.set(`once ${n}`, n);
-      return often.filter((key) => cache.has(key)).length;
+      return frequent.filter((key) => cache.has(key)).length;
     };
     expect(kept('lru')).toBe(0);
     expect(kept('sieve')).toBe(50);

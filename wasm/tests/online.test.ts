@@ -12,12 +12,12 @@ it('notifies the engine that the network is back until the store is closed', asy
   const page = new EventTarget();
   vi.stubGlobal('addEventListener', page.addEventListener.bind(page));
   vi.stubGlobal('removeEventListener', page.removeEventListener.bind(page));
-  let told = 0;
+  let notifications = 0;
   const store = {
     size: 0,
     status: () => ({ peers: [], relays: [], storage: {} }),
     networkChanged: () => {
-      told += 1;
+      notifications += 1;
     },
     close: () => Promise.resolve(undefined),
     lastEvent: () => undefined,
@@ -26,12 +26,12 @@ it('notifies the engine that the network is back until the store is closed', asy
   const bindings = { WasmStore: { open: () => store }, limits: () => ({}) } as unknown as Bindings;
   const host = new LocalHost(() => Promise.resolve(bindings));
   await host.call({ call: 'open', name: 'x', relays: [], ice: [], storage: 'memory' });
-  expect(told).toBe(0);
+  expect(notifications).toBe(0);
   page.dispatchEvent(new Event('online'));
   page.dispatchEvent(new Event('online'));
-  expect(told).toBe(2);
+  expect(notifications).toBe(2);
 
   await host.call({ call: 'close' });
   page.dispatchEvent(new Event('online'));
-  expect(told).toBe(2);
+  expect(notifications).toBe(2);
 });

@@ -57,9 +57,9 @@ it.each<[unknown, RegExp]>([
   [{ maxMemoryBytes: Number.NaN }, /maxMemoryBytes/],
   [{ maxItems: Number.POSITIVE_INFINITY, maxMemoryBytes: Number.POSITIVE_INFINITY }, /without any limit/],
   [{ maxItems: Number.POSITIVE_INFINITY }, /without any limit/],
-])('rejects the cache %j and says why', async (cache, why) => {
+])('rejects the cache %j and says why', async (cache, message) => {
   const error = await failure('InvalidOptions', () => GossipStore.open('x', { cache } as object));
-  expect(error.message).toMatch(why);
+  expect(error.message).toMatch(message);
   await open({}, 'x');
 });
 
@@ -93,15 +93,15 @@ it('accepts all ICE servers that a browser accepts', async () => {
 it.each<[unknown, RegExp]>([
   ['stun:stun.example.org', /not an array/],
   [[null], /pass an object/],
-  [[{ url: 'stun:stun.example.org' }], /no option `url`; known are urls/],
+  [[{ url: 'stun:stun.example.org' }], /no option `url`; the options are urls/],
   [[{ urls: [] }], /names no server/],
-  [[{ urls: 'stun.example.org' }], /`stun\.example\.org` is no address such as stun:/],
-  [[{ urls: 'stun://stun.example.org' }], /is no address/],
-  [[{ urls: ['stun:stun.example.org', 7] }], /`7` is no address/],
+  [[{ urls: 'stun.example.org' }], /`stun\.example\.org` is not an address such as stun:/],
+  [[{ urls: 'stun://stun.example.org' }], /is not an address/],
+  [[{ urls: ['stun:stun.example.org', 7] }], /`7` is not an address/],
   [[{ urls: 'turn:turn.example.org', username: 'u' }], /needs `username` and `credential`/],
-])('rejects the ICE servers %j and says why', async (ice, why) => {
+])('rejects the ICE servers %j and says why', async (ice, message) => {
   const error = await failure('InvalidOptions', () => GossipStore.open('x', { ice } as object));
-  expect(error.message).toMatch(why);
+  expect(error.message).toMatch(message);
   await open({}, 'x');
 });
 
@@ -143,8 +143,8 @@ it('shares an open store within the page, even between two copies of the package
     expect(await three.get('k')).toBe(1);
     await three.close();
     // The data was only in memory, so it is gone.
-    const anew = await open<number>({}, name);
-    expect(anew.size).toBe(0);
+    const reopened = await open<number>({}, name);
+    expect(reopened.size).toBe(0);
   } finally {
     rmSync(folder, { recursive: true });
   }

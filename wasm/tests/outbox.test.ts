@@ -4,24 +4,24 @@
  */
 import { describe, expect, it } from 'vitest';
 import type { Failure } from '../ts/engine/host.js';
-import { Outbox, type Outgoing } from '../ts/tabs/outbox.js';
+import { Outbox, type OutgoingCall } from '../ts/tabs/outbox.js';
 
 const write = (key: string) => ({ call: 'transact' as const, keys: [key], values: [null] });
 const read = (key: string) => ({ call: 'has' as const, key });
 const lost: Failure = { code: 'Superseded', message: 'lost' };
 
 /** Returns an outbox that sends its calls to a list. */
-function sending(hasOthers = true) {
+function routedOutbox(hasOtherTabs = true) {
   const outbox = new Outbox(7);
-  outbox.hasOthers = hasOthers;
-  const sent: Outgoing[] = [];
+  outbox.hasOtherTabs = hasOtherTabs;
+  const sent: OutgoingCall[] = [];
   const route = () => outbox.route((call) => sent.push(call));
   route();
   return { outbox, sent, route };
 }
 
 /** Describes a sent call by its key and, if it has one, its request number. */
-function told({ request }: Outgoing): string {
+function summarize({ request }: OutgoingCall): string {
   const key = request.call === 'transact' ? request.keys[0] : request.call === 'has' ? request.key : request.call;
   const n = request.call === 'transact' ? request.requestId?.n : undefined;
   return n === undefined ? `${key}` : `${key} ${n}`;
@@ -30,53 +30,53 @@ function told({ request }: Outgoing): string {
 describe('calls', () => {
   it('are sent in order, wait while there is no leader, and are answered', async () => {
     const outbox = new Outbox(7);
-    const sent: Outgoing[] = [];
-    const first = outbox.ask(write('a'));
-    const second = outbox.ask(read('a'));
-    outbox.hasOthers = true;
+    const sent: OutgoingCall[] = [];
+    const first = outbox.call(write('a'));
+    const second = outbox.call(read('a'));
+    outbox.hasOtherTabs = true;
     outbox.route((call) => sent.push(call));
-    expect(sent.map(told)).toEqual(['a 1', 'a']);
-    outbox.replied(sent[1]?.id ?? 0, true);
-    outbox.failed(sent[0]?.id ?? 0, lost);
+    expect(sent.map(summarize)).toEqual(['a 1', 'a']);
+    outbox.resolve(sent[1]?.id ?? 0, true);
+    outbox.reject(sent[0]?.id ?? 0, lost);
     expect(await second).toBe(true);
     await expect(first).rejects.toBe(lost);
-    await outbox.empty();
+    await outbox.drained();
   });
 
   it('are sent again with their request ids, before later calls', () => {
-    const { outbox, sent, route } = sending();
-    for (const key of ['a', 'b']) void outbox.ask(write(key));
-    void outbox.ask(read('c'));
-    outbox.replied(sent[0]?.id ?? 0, undefined);
-    outbox.sendAgain(lost);
-    void outbox.ask(write('d'));
+    const { outbox, sent, route } = routedOutbox();
+    for (const key of ['a', 'b']) void outbox.call(write(key));
+    void outbox.call(read('c'));
+    outbox.resolve(sent[0]?.id ?? 0, undefined);
+    outbox.requeue(lost);
+    void outbox.call(write('d'));
     sent.length = 0;
     route();
-    expect(sent.map(told)).toEqual(['b 2', 'c', 'd 3']);
+    expect(sent.map(summarize)).toEqual(['b 2', 'c', 'd 3']);
   });
 
   it('without a request id fail instead, unless they only read', async () => {
-    const { outbox, sent, route } = sending(false);
-    const written = outbox.ask(write('a'));
-    void outbox.ask(read('b'));
-    outbox.sendAgain(lost);
+    const { outbox, sent, route } = routedOutbox(false);
+    const written = outbox.call(write('a'));
+    void outbox.call(read('b'));
+    outbox.requeue(lost);
     await expect(written).rejects.toBe(lost);
     sent.length = 0;
     route();
-    expect(sent.map(told)).toEqual(['b']);
+    expect(sent.map(summarize)).toEqual(['b']);
   });
 
   it('with request ids never run more than 64 numbers ahead of the oldest unanswered one, and neither do later reads', () => {
-    const { outbox, sent } = sending();
-    for (let n = 0; n < 70; n += 1) void outbox.ask(write(`${n}`));
-    void outbox.ask(read('last'));
+    const { outbox, sent } = routedOutbox();
+    for (let n = 0; n < 70; n += 1) void outbox.call(write(`${n}`));
+    void outbox.call(read('last'));
     expect(sent).toHaveLength(64);
     // This answer is not for the oldest call.
-    outbox.replied(sent[5]?.id ?? 0, undefined);
+    outbox.resolve(sent[5]?.id ?? 0, undefined);
     expect(sent).toHaveLength(64);
-    outbox.replied(sent[0]?.id ?? 0, undefined);
+    outbox.resolve(sent[0]?.id ?? 0, undefined);
     expect(sent).toHaveLength(65);
-    for (const { id } of [...sent]) outbox.replied(id, undefined);
-    expect(sent.slice(-2).map(told)).toEqual(['69 70', 'last']);
+    for (const { id } of [...sent]) outbox.resolve(id, undefined);
+    expect(sent.slice(-2).map(summarize)).toEqual(['69 70', 'last']);
   });
 });

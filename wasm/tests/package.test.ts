@@ -32,12 +32,12 @@ function node(script: string): string {
 it('has no side effects when it is imported', () => {
   const before = 'const before = Object.getOwnPropertyNames(globalThis).join();';
   const forbidden = "globalThis.fetch = () => { throw new Error('fetched'); };";
-  const look = `${before} ${forbidden}
+  const script = `${before} ${forbidden}
     const exported = Object.keys(await import('${pathToFileURL(join(built, 'index.js'))}')).sort().join(' ');
     console.log(exported, before === Object.getOwnPropertyNames(globalThis).join(), process.getActiveResourcesInfo().length);`;
   const exported =
     'ConflictEvent GossipStore GossipStoreError LRUCache StatusEvent StoreErrorEvent SyncProgressEvent UnreadableValue between heapSize';
-  expect(node(look)).toMatch(new RegExp(`^${exported} true \\d$`));
+  expect(node(script)).toMatch(new RegExp(`^${exported} true \\d$`));
 });
 
 it('imports nothing that a bundler for browsers could find', () => {
@@ -125,10 +125,10 @@ it('explains what to do if the wasm is missing or wrong, and retries at the next
     console.log(await attempt());
     cpSync('${moved}', '${wasm}');
     console.log(await attempt());`;
-  const [missing, wrong, there] = node(script).split('\n');
+  const [missing, wrong, present] = node(script).split('\n');
   expect(missing).toMatch(/^WasmNotFound .*gossipstore_bg\.wasm: the file cannot be read\. Remedy: serve/);
   expect(wrong).toMatch(/^WasmNotFound .*not this version's file/);
-  expect(there).toBe('opened');
+  expect(present).toBe('opened');
 });
 
 describe('over HTTP', () => {
@@ -165,18 +165,18 @@ describe('over HTTP', () => {
   it.each([
     ['/missing', 'the server answered 404'],
     ['/page', 'the server answered with a page'],
-  ])('explains why %s is not the engine', async (path, why) => {
+  ])('explains why %s is not the engine', async (path, message) => {
     const attempt = findWasm(new URL(path, origin));
-    await expect(attempt).rejects.toMatchObject({ code: 'WasmNotFound', message: expect.stringContaining(why) });
+    await expect(attempt).rejects.toMatchObject({ code: 'WasmNotFound', message: expect.stringContaining(message) });
   });
 
   it('treats an Electron window as a page, although it has a file URL and Node', async () => {
-    const there = new URL('../dist/gossipstore_bg.wasm', import.meta.url);
-    expect(await findWasm(there)).toBeInstanceOf(Uint8Array);
+    const wasmUrl = new URL('../dist/gossipstore_bg.wasm', import.meta.url);
+    expect(await findWasm(wasmUrl)).toBeInstanceOf(Uint8Array);
     Object.assign(process, { type: 'renderer' });
     try {
       // Unlike Electron's `fetch`, that of Node cannot read files.
-      await expect(findWasm(there)).rejects.toMatchObject({ message: expect.stringContaining('the request failed') });
+      await expect(findWasm(wasmUrl)).rejects.toMatchObject({ message: expect.stringContaining('the request failed') });
     } finally {
       Reflect.deleteProperty(process, 'type');
     }

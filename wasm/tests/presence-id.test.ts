@@ -14,8 +14,8 @@ async function load(sessionStorage: TabStorage) {
   vi.resetModules();
   const window = Object.assign(new EventTarget(), { sessionStorage });
   vi.stubGlobal('window', window);
-  const { tabId } = await import('../ts/tabs/presence-id.js');
-  return { tabId, leave: () => window.dispatchEvent(new Event('pagehide')), window };
+  const { presenceId } = await import('../ts/tabs/presence-id.js');
+  return { presenceId, leave: () => window.dispatchEvent(new Event('pagehide')), window };
 }
 
 let tab: TabStorage;
@@ -26,29 +26,29 @@ afterEach(() => vi.unstubAllGlobals());
 
 it('stays the same when the page is reloaded', async () => {
   const before = await load(tab);
-  const [one, other] = [before.tabId('one'), before.tabId('other')];
+  const [one, other] = [before.presenceId('one'), before.presenceId('other')];
   expect(one).toMatch(/^[0-9a-f]{16}$/);
   expect(other).not.toBe(one);
   before.leave();
   const after = await load(tab);
-  expect([after.tabId('one'), after.tabId('other')]).toEqual([one, other]);
+  expect([after.presenceId('one'), after.presenceId('other')]).toEqual([one, other]);
 });
 
 it('differs for a duplicated tab, and for a second handle of the same store', async () => {
   const page = await load(tab);
-  page.tabId('one');
+  page.presenceId('one');
   page.leave();
   const again = await load(tab);
-  const id = again.tabId('one');
-  expect(again.tabId('one')).not.toBe(id);
+  const id = again.presenceId('one');
+  expect(again.presenceId('one')).not.toBe(id);
   const copy = new TabStorage();
   for (const [name, value] of tab.items) copy.setItem(name, value);
-  expect((await load(copy)).tabId('one')).not.toBe(id);
+  expect((await load(copy)).presenceId('one')).not.toBe(id);
 });
 
 it('is kept by a page that returns from the back/forward cache', async () => {
   const page = await load(tab);
-  page.tabId('one');
+  page.presenceId('one');
   page.leave();
   expect(tab.items.size).toBe(1);
   page.window.dispatchEvent(new Event('pageshow'));
@@ -56,12 +56,12 @@ it('is kept by a page that returns from the back/forward cache', async () => {
 });
 
 it('is random if the browser blocks storage', async () => {
-  const { tabId } = await load(tab);
+  const { presenceId } = await load(tab);
   vi.stubGlobal('window', {
     get sessionStorage() {
       throw new DOMException('the operation is insecure', 'SecurityError');
     },
     addEventListener: () => {},
   });
-  expect(tabId('one')).toMatch(/^[0-9a-f]{16}$/);
+  expect(presenceId('one')).toMatch(/^[0-9a-f]{16}$/);
 });

@@ -10,30 +10,30 @@ import type { HostEvent, Request, StoreHost } from '../ts/engine/host.js';
 import { Presence } from '../ts/operations/presence.js';
 import { open } from './store.js';
 
-let asked: Request[];
-let tell: (present: readonly string[], changed: Record<string, unknown>) => void;
-let hear: (present: readonly string[], changed: readonly (readonly [string, Uint8Array])[]) => void;
+let requests: Request[];
+let emit: (present: readonly string[], changed: Record<string, unknown>) => void;
+let emitEncoded: (present: readonly string[], changed: readonly (readonly [string, Uint8Array])[]) => void;
 let presence: Presence;
 
-const said = (values: Record<string, unknown>) =>
+const encodePresences = (values: Record<string, unknown>) =>
   Object.entries(values).map(([id, value]) => [id, encodeValue([`${id}'s`, { '': encodeValue(value) }])] as const);
 
 beforeEach(() => {
-  asked = [];
+  requests = [];
   let listener: (event: HostEvent) => void = () => {};
   const host: StoreHost = {
-    isOver: false,
+    hasEnded: false,
     call: (request) => {
-      asked.push(request);
+      requests.push(request);
       return Promise.resolve(undefined) as never;
     },
-    subscribe: (given) => {
-      listener = given;
+    subscribe: (subscriber) => {
+      listener = subscriber;
       return () => {};
     },
   };
-  hear = (present, changed) => listener({ event: 'presence', present, changed });
-  tell = (present, changed) => hear(present, said(changed));
+  emitEncoded = (present, changed) => listener({ event: 'presence', present, changed });
+  emit = (present, changed) => emitEncoded(present, encodePresences(changed));
   const limits = { keyBytes: 1_024, transactionWrites: 65_536, presenceBytes: 4_096 };
   const opened = {
     store: '',
@@ -41,7 +41,7 @@ beforeEach(() => {
     limits,
     size: 0,
     status: {} as never,
-    presences: said({ ada: { name: 'Ada' } }),
+    presences: encodePresences({ ada: { name: 'Ada' } }),
   };
   presence = new Presence(host, opened);
 });
@@ -54,10 +54,10 @@ it('shows tabs that are present, and reports when tabs arrive, change or leave',
     calls += 1;
   };
   const stops = [presence.subscribe(count), presence.subscribe(count)];
-  tell(['ada', 'ben'], { ben: 1 });
+  emit(['ada', 'ben'], { ben: 1 });
   expect(presence.others).toEqual([ada, { id: 'ben', by: "ben's", value: 1 }]);
   const before = presence.others;
-  tell(['ada', 'ben'], { ada: { name: 'Ada L.' } });
+  emit(['ada', 'ben'], { ada: { name: 'Ada L.' } });
   expect(presence.others).toEqual([
     { id: 'ada', by: "ada's", value: { name: 'Ada L.' } },
     { id: 'ben', by: "ben's", value: 1 },
@@ -65,7 +65,7 @@ it('shows tabs that are present, and reports when tabs arrive, change or leave',
   expect(presence.others[1], 'an unchanged value is the same object').toBe(before[1]);
   expect(calls).toBe(4);
   stops[0]?.();
-  tell(['ben'], {});
+  emit(['ben'], {});
   expect(presence.others).toEqual([{ id: 'ben', by: "ben's", value: 1 }]);
   expect(calls).toBe(5);
 });
@@ -78,7 +78,7 @@ it('works as an external store of a framework, such as `useSyncExternalStore` of
   });
   const snapshot = presence.others;
   expect(presence.others, 'the same until something changes').toBe(snapshot);
-  tell(['ada', 'ben'], { ben: 1 });
+  emit(['ada', 'ben'], { ben: 1 });
   expect(calls).toBe(1);
   expect(presence.others).not.toBe(snapshot);
   stop();
@@ -92,8 +92,8 @@ it('does not list this tab, and reports only changes', () => {
     calls += 1;
   });
   const before = presence.others;
-  tell(['ada', presence.id], { [presence.id]: 'this one' });
-  tell(['ada', presence.id], {});
+  emit(['ada', presence.id], { [presence.id]: 'this one' });
+  emit(['ada', presence.id], {});
   expect(presence.others).toBe(before);
   expect(calls).toBe(0);
 });
@@ -106,7 +106,7 @@ it('calls all listeners even if one throws', async () => {
     throw new Error('of the application');
   });
   presence.subscribe(() => calls.push('heard'));
-  tell([], {});
+  emit([], {});
   expect(calls).toEqual(['heard']);
   await vi.waitFor(() => expect(uncaught).toHaveBeenCalledOnce());
 });
@@ -115,17 +115,17 @@ it('publishes a value only if it is valid', () => {
   presence.set({ cursor: 3 });
   expect(presence.value).toEqual({ cursor: 3 });
   presence.set(undefined);
-  expect(asked).toEqual([
+  expect(requests).toEqual([
     { call: 'present', id: presence.id, value: encodeValue(['me', { '': encodeValue({ cursor: 3 }) }]) },
     { call: 'present', id: presence.id, value: undefined },
   ]);
   expect(presence.id).toMatch(/^[0-9a-f]{16}$/);
-  const refusal = (code: string, words: string) =>
-    expect.objectContaining({ code, message: expect.stringContaining(words) });
-  expect(() => presence.set('x'.repeat(5_000))).toThrow(refusal('ValueTooLarge', '4096'));
-  expect(() => presence.set(() => {})).toThrow(refusal('ValueNotStorable', 'function'));
+  const errorWith = (code: string, text: string) =>
+    expect.objectContaining({ code, message: expect.stringContaining(text) });
+  expect(() => presence.set('x'.repeat(5_000))).toThrow(errorWith('ValueTooLarge', '4096'));
+  expect(() => presence.set(() => {})).toThrow(errorWith('ValueNotStorable', 'function'));
   expect(presence.value).toBeUndefined();
-  expect(asked).toHaveLength(2);
+  expect(requests).toHaveLength(2);
 });
 
 it('works in a store without other members, and is ignored after closing', async () => {
@@ -158,15 +158,15 @@ it('has channels, whose changes do not touch each other', () => {
   const calls = vi.fn();
   cursors.subscribe(calls);
   const ada = (cursor: number) => ['ada', { '': encodeValue({ name: 'Ada' }), cursor: encodeValue(cursor) }];
-  hear(['ada'], [['ada', encodeValue(ada(1))]]);
+  emitEncoded(['ada'], [['ada', encodeValue(ada(1))]]);
   expect(cursors.others).toEqual([{ id: 'ada', by: 'ada', value: 1 }]);
   expect(presence.others[0]?.value).toBe(before[0]?.value);
-  hear(['ada'], [['ada', encodeValue(ada(2))]]);
+  emitEncoded(['ada'], [['ada', encodeValue(ada(2))]]);
   expect(calls).toHaveBeenCalledTimes(2);
   cursors.set(7);
   presence.set({ name: 'Cy' });
   cursors.set(undefined);
-  const last = asked.map((request) => request.call === 'present' && request.value);
+  const last = requests.map((request) => request.call === 'present' && request.value);
   const name = encodeValue({ name: 'Cy' });
   expect(last).toEqual([
     encodeValue(['me', { cursor: encodeValue(7) }]),
@@ -177,7 +177,7 @@ it('has channels, whose changes do not touch each other', () => {
 
 it('ignores what is no presence', () => {
   for (const junk of [null, 7, [], ['eve', 7], ['eve', { '': 7 }], { '': new Uint8Array() }]) {
-    hear(['eve'], [['eve', encodeValue(junk)]]);
+    emitEncoded(['eve'], [['eve', encodeValue(junk)]]);
     expect(presence.others).toEqual([]);
   }
 });

@@ -18,8 +18,8 @@ export function seededRandom(seed: number): () => number {
  * new ones.
  */
 export function seeds(count: number): number[] {
-  const given = process.env.GOSSIPSTORE_SEED;
-  if (given !== undefined) return [Number(given)];
+  const seed = process.env.GOSSIPSTORE_SEED;
+  if (seed !== undefined) return [Number(seed)];
   return Array.from({ length: count }, () => Math.floor(Math.random() * 2 ** 32));
 }
 

@@ -11,7 +11,7 @@ import { collect, conflict, failure, open } from './store.js';
 /** Compares by code points. This is the order of the UTF-8 bytes, but not of the UTF-16 units. */
 function byCodePoints(one: string, other: string): number {
   const [a, b] = [Array.from(one), Array.from(other)];
-  const differs = a.findIndex((character, at) => character !== b[at]);
+  const differs = a.findIndex((character, i) => character !== b[i]);
   if (differs === -1) return a.length - b.length;
   return (a[differs]?.codePointAt(0) ?? 0) - (b[differs]?.codePointAt(0) ?? -1);
 }
@@ -32,10 +32,10 @@ function model(keys: readonly string[], range: Range): string[] {
 
 async function check(store: GossipStore<string>, keys: readonly string[], range: Range): Promise<void> {
   const expected = model(keys, range);
-  const told = JSON.stringify(range);
-  expect(await collect(store.keys(range)), told).toEqual(expected);
-  expect(await collect(store.values(range)), told).toEqual(expected.map((key) => `value of ${key}`));
-  expect(await collect(store.entries(range)), told).toEqual(expected.map((key) => [key, `value of ${key}`]));
+  const label = JSON.stringify(range);
+  expect(await collect(store.keys(range)), label).toEqual(expected);
+  expect(await collect(store.values(range)), label).toEqual(expected.map((key) => `value of ${key}`));
+  expect(await collect(store.entries(range)), label).toEqual(expected.map((key) => [key, `value of ${key}`]));
 }
 
 /**

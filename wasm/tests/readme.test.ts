@@ -24,8 +24,8 @@ interface Block {
 
 const blocks = ['README.md', 'wasm/README.md', 'docs/node.md'].flatMap((page): Block[] => {
   const found = readFileSync(join(ROOT, page), 'utf8').matchAll(/^```(tsx?)\n(.*?)^```/gms);
-  return Array.from(found, ([, type, code = ''], at) => ({
-    name: `${page.replace('/', '-')}-${at + 1}.${type}`,
+  return Array.from(found, ([, type, code = ''], i) => ({
+    name: `${page.replace('/', '-')}-${i + 1}.${type}`,
     code,
   }));
 });

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { type AckState, type Numbered, ReliableChannel } from '../ts/tabs/reliable-channel.js';
 import { seeds, withSeed } from './random.js';
 
-type Posted = (Numbered & { readonly what: string }) | { readonly ping: AckState } | { readonly pong: AckState };
+type Posted = (Numbered & { readonly payload: string }) | { readonly ping: AckState } | { readonly pong: AckState };
 
 /** One end of the channel. */
 class Side {
@@ -11,21 +11,21 @@ class Side {
   readonly inbox: Posted[] = [];
   readonly received: string[] = [];
   readonly sent: string[] = [];
-  readonly #channel: ReliableChannel<{ what: string }>;
+  readonly #channel: ReliableChannel<{ payload: string }>;
   readonly #post: (message: Posted) => void;
 
   constructor(post: (message: Posted) => void) {
     this.#post = post;
-    this.#channel = new ReliableChannel<{ what: string }>(post);
+    this.#channel = new ReliableChannel<{ payload: string }>(post);
   }
 
   get unacknowledged(): number {
     return this.#channel.unacknowledged;
   }
 
-  send(what: string): void {
-    this.sent.push(what);
-    this.#channel.send({ what });
+  send(payload: string): void {
+    this.sent.push(payload);
+    this.#channel.send({ payload });
   }
 
   ping(): void {
@@ -37,7 +37,7 @@ class Side {
     const message = this.inbox.shift();
     if (!message) return;
     if ('number' in message) {
-      if (this.#channel.receive(message)) this.received.push(message.what);
+      if (this.#channel.receive(message)) this.received.push(message.payload);
     } else if ('ping' in message) {
       this.#channel.acknowledge(message.ping);
       this.#post({ pong: this.#channel.ackState() });
@@ -71,7 +71,7 @@ function exchange(one: Side, other: Side): void {
 describe('a message', () => {
   it('is kept until it is acknowledged, and sent only once if nothing is lost', () => {
     const [one, other] = two();
-    for (const what of ['a', 'b']) one.send(what);
+    for (const payload of ['a', 'b']) one.send(payload);
     one.ping();
     one.send('c');
     one.ping();
@@ -87,7 +87,7 @@ describe('a message', () => {
 
   it('is sent again if it was lost, with all later messages', () => {
     const [one, other] = two();
-    for (const what of ['a', 'b', 'c']) one.send(what);
+    for (const payload of ['a', 'b', 'c']) one.send(payload);
     other.take();
     other.lose();
     exchange(one, other);

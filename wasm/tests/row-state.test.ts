@@ -3,7 +3,7 @@
  * each of them has seen.
  */
 import { expect, it } from 'vitest';
-import { EMPTY, edit, fromStored, merge, type RowState, toStored } from '../ts/collections/row-state.js';
+import { EMPTY_ROW, edit, fromStored, merge, type RowState, toStored } from '../ts/collections/row-state.js';
 import { seeds, withSeed } from './random.js';
 
 const FIELDS = ['title', 'notes', 'done'];
@@ -29,17 +29,17 @@ it('keeps exactly the edits that nobody has replaced', () => {
 
 function runSchedule(random: () => number): void {
   const below = (end: number) => Math.floor(random() * end);
-  const replicas = Array.from({ length: 4 }, (): Replica => ({ state: EMPTY, edits: new Map() }));
+  const replicas = Array.from({ length: 4 }, (): Replica => ({ state: EMPTY_ROW, edits: new Map() }));
   for (let step = 0; step < 60; step += 1) {
-    const at = below(replicas.length);
-    const replica = replicas[at] as Replica;
+    const index = below(replicas.length);
+    const replica = replicas[index] as Replica;
     if (random() < 0.5) {
       const name = FIELDS[below(FIELDS.length)] as string;
       const value = `${name} ${step}`;
       for (const earlier of replica.edits.keys()) if (earlier.startsWith(name)) replica.edits.set(earlier, false);
       replica.edits.set(value, true);
       // Clocks differ, and some stand still.
-      replica.state = edit(replica.state, { [name]: value }, `writer ${at}`, 1_000 * at + below(3));
+      replica.state = edit(replica.state, { [name]: value }, `writer ${index}`, 1_000 * index + below(3));
     } else {
       const other = replicas[below(replicas.length)] as Replica;
       replica.state = merge(replica.state, other.state);

@@ -4,44 +4,44 @@ import { expect, it } from 'vitest';
 import { open } from './store.js';
 
 /** A valid address where no relay is listening. */
-const NOBODY = '/ip4/127.0.0.1/tcp/1/ws/p2p/12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN';
+const UNREACHABLE_RELAY = '/ip4/127.0.0.1/tcp/1/ws/p2p/12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN';
 
 it('reports why a relay is unreachable, and works without it', async () => {
-  const store = await open<number>({ relays: [NOBODY] });
+  const store = await open<number>({ relays: [UNREACHABLE_RELAY] });
   await store.set('k', 1);
   await new Promise<void>((resolve) => {
-    const look = () => {
+    const check = () => {
       if (store.status.relays[0]?.error !== undefined) resolve();
     };
-    store.addEventListener('status', look);
-    look();
+    store.addEventListener('status', check);
+    check();
   });
   expect(store.status.network).toBe('offline');
-  expect(store.status.relays).toMatchObject([{ address: NOBODY, error: expect.stringMatching(/./) }]);
+  expect(store.status.relays).toMatchObject([{ address: UNREACHABLE_RELAY, error: expect.stringMatching(/./) }]);
   expect(await store.get('k')).toBe(1);
 });
 
 it('reports once that a closed store is offline, and why its relays are not connected', async () => {
-  const store = await open<number>({ relays: [NOBODY] });
+  const store = await open<number>({ relays: [UNREACHABLE_RELAY] });
   await store.set('k', 1);
   const before = store.status;
-  const told: Status[] = [];
-  store.addEventListener('status', ({ status }) => told.push(status));
+  const statuses: Status[] = [];
+  store.addEventListener('status', ({ status }) => statuses.push(status));
   await store.close();
   expect(store.status).not.toBe(before);
-  expect(told.at(-1)).toBe(store.status);
+  expect(statuses.at(-1)).toBe(store.status);
   expect(store.status).toEqual({
     ...before,
     mailboxes: [],
     network: 'offline',
     peers: [],
-    relays: [{ address: NOBODY, state: 'waiting', error: expect.stringContaining('closed') }],
+    relays: [{ address: UNREACHABLE_RELAY, state: 'waiting', error: expect.stringContaining('closed') }],
     storage: { ...before.storage, usedBytes: 0 },
     pending: 0,
   });
-  const last = told.length;
+  const last = statuses.length;
   await store.close();
-  expect(told).toHaveLength(last);
+  expect(statuses).toHaveLength(last);
 });
 
 it('counts the stored bytes, and reports each new status with an event', async () => {
@@ -58,13 +58,13 @@ it('counts the stored bytes, and reports each new status with an event', async (
 
 it('supports listener objects, the option `once`, and removing listeners', async () => {
   const store = await open<number>();
-  let heard = 0;
-  const listener = { handleEvent: () => heard++ };
+  let calls = 0;
+  const listener = { handleEvent: () => calls++ };
   store.addEventListener('status', listener, { once: true });
   store.addEventListener('conflict', listener);
   store.removeEventListener('conflict', listener);
   store.dispatchEvent(new Event('status'));
   store.dispatchEvent(new Event('status'));
   store.dispatchEvent(new Event('conflict'));
-  expect(heard).toBe(1);
+  expect(calls).toBe(1);
 });

@@ -6,7 +6,7 @@ import { beforeEach, expect, it } from 'vitest';
 import type { ChangedEvent, HostEvent, Request, Status } from '../ts/engine/host.js';
 import type { LocalHost } from '../ts/engine/local-host.js';
 import type { Leadership } from '../ts/tabs/leadership.js';
-import type { Mailbox, ToFollower, ToLeader } from '../ts/tabs/messages.js';
+import type { TabChannel, ToFollower, ToLeader } from '../ts/tabs/messages.js';
 import { TabServer } from '../ts/tabs/tab-server.js';
 
 const TERM = 3;
@@ -16,24 +16,24 @@ const bytes = (n: number) => new Uint8Array([n]);
 let reply: () => Promise<void>;
 /** The calls that the engine received. */
 let calls: string[];
-let tell: (event: HostEvent) => void;
+let emit: (event: HostEvent) => void;
 let sent: { tab: number; message: ToFollower }[];
 let watched: readonly string[];
-let die: () => void;
+let killTab: () => void;
 let server: TabServer;
 
 beforeEach(() => {
   sent = [];
   calls = [];
-  said = 0;
+  sentCount = 0;
   const replies: (() => void)[] = [];
   reply = async () => {
     replies.shift()?.();
     await Promise.resolve();
   };
   const host = {
-    subscribe: (listener: typeof tell) => {
-      tell = listener;
+    subscribe: (listener: typeof emit) => {
+      emit = listener;
       return () => {};
     },
     call: (request: Request) => {
@@ -41,22 +41,22 @@ beforeEach(() => {
         watched = request.prefixes;
         return Promise.resolve();
       }
-      const of = 'key' in request ? request.key : 'id' in request ? `${request.id} ${request.value}` : '';
-      calls.push(`${request.call} ${of}`);
+      const argument = 'key' in request ? request.key : 'id' in request ? `${request.id} ${request.value}` : '';
+      calls.push(`${request.call} ${argument}`);
       return new Promise((resolve) => replies.push(() => resolve(request.call)));
     },
     opened: () => ({ size: 1 }),
   };
-  const mailbox = { send: (tab: number, message: ToFollower) => sent.push({ tab, message }), forget: () => {} };
+  const tabChannel = { send: (tab: number, message: ToFollower) => sent.push({ tab, message }), disconnect: () => {} };
   const leadership = {
-    onTabGone: (_: number, gone: () => void) => {
-      die = gone;
+    onTabGone: (_: number, listener: () => void) => {
+      killTab = listener;
       return () => {};
     },
   };
   server = new TabServer(
     host as unknown as LocalHost,
-    mailbox as unknown as Mailbox,
+    tabChannel as unknown as TabChannel,
     leadership as unknown as Leadership,
     TERM,
     ['own/'],
@@ -64,26 +64,27 @@ beforeEach(() => {
   );
 });
 
-const hear = (message: Partial<ToLeader>) => server.receive({ tab: 1, term: TERM, ...message } as ToLeader);
+const deliver = (message: Partial<ToLeader>) => server.receive({ tab: 1, term: TERM, ...message } as ToLeader);
 const join = (prefixes: readonly string[], joinId = 1) =>
-  hear({ say: 'join', joinId, watched: prefixes, visible: true });
-const ping = (received: number, resend = false) => hear({ say: 'ping', visible: true, sent: said, received, resend });
+  deliver({ type: 'join', joinId, watched: prefixes, visible: true });
+const ping = (received: number, resend = false) =>
+  deliver({ type: 'ping', visible: true, sent: sentCount, received, resend });
 
 /** The number of messages that the tab has sent with a number. */
-let said: number;
+let sentCount: number;
 
 /**
  * Sends a message that is kept until it is acknowledged. Returns a function that sends it again.
  */
-function say(message: Partial<ToLeader>): () => void {
-  said += 1;
-  const number = said;
-  const post = () => hear({ ...message, number } as Partial<ToLeader>);
+function send(message: Partial<ToLeader>): () => void {
+  sentCount += 1;
+  const number = sentCount;
+  const post = () => deliver({ ...message, number } as Partial<ToLeader>);
   post();
   return post;
 }
 
-const has = (key: string): Partial<ToLeader> => ({ say: 'ask', id: 10 + said, request: { call: 'has', key } });
+const has = (key: string): Partial<ToLeader> => ({ type: 'call', id: 10 + sentCount, request: { call: 'has', key } });
 
 function changed(key: string, value: number | undefined, previous?: number): ChangedEvent {
   const maybe = (n: number | undefined) => (n === undefined ? undefined : bytes(n));
@@ -94,80 +95,80 @@ function changed(key: string, value: number | undefined, previous?: number): Cha
 
 /** Returns the events that were sent, and removes them. */
 function events(): HostEvent[] {
-  return sent.splice(0).flatMap(({ message }) => (message.say === 'event' ? [message.event] : []));
+  return sent.splice(0).flatMap(({ message }) => (message.type === 'event' ? [message.event] : []));
 }
 
 it('watches the prefixes of all tabs, and sends each tab only its own changes', () => {
   join(['a/']);
   expect(watched).toEqual(['a/', 'own/']);
   events();
-  tell(changed('a/1', 1));
-  tell(changed('own/1', 1));
+  emit(changed('a/1', 1));
+  emit(changed('own/1', 1));
   expect(events()).toMatchObject([{ keys: ['a/1'] }, { keys: [], size: 5 }]);
-  say({ say: 'watch', prefixes: [''] });
+  send({ type: 'watch', prefixes: [''] });
   expect(watched).toEqual(['']);
-  die();
+  killTab();
   expect(watched).toEqual(['own/']);
-  expect(server.size).toBe(0);
+  expect(server.followerCount).toBe(0);
 });
 
 it('answers only calls of tabs that have joined in this term', async () => {
-  hear({ ...has('before it joined'), number: 1 } as Partial<ToLeader>);
+  deliver({ ...has('before it joined'), number: 1 } as Partial<ToLeader>);
   join([]);
   sent.length = 0;
-  say(has('k'));
-  hear({ ...has('of another term'), number: 2, term: TERM + 1 } as Partial<ToLeader>);
+  send(has('k'));
+  deliver({ ...has('of another term'), number: 2, term: TERM + 1 } as Partial<ToLeader>);
   await reply();
   expect(calls).toEqual(['has k']);
-  expect(sent.map(({ message }) => message)).toEqual([{ say: 'reply', term: TERM, id: 10, number: 1, reply: 'has' }]);
+  expect(sent.map(({ message }) => message)).toEqual([{ type: 'reply', term: TERM, id: 10, number: 1, reply: 'has' }]);
 });
 
 it('publishes the presence of a tab until the tab is gone', () => {
   join([]);
-  say({ say: 'present', id: 'ada', value: bytes(1) });
-  say({ say: 'present', id: 'ada', value: bytes(2) });
+  send({ type: 'present', id: 'ada', value: bytes(1) });
+  send({ type: 'present', id: 'ada', value: bytes(2) });
   join([], 2);
-  die();
+  killTab();
   expect(calls).toEqual(['present ada 1', 'present ada 2', 'present ada undefined']);
   // The presence of a tab that has removed it itself is not removed again.
   calls = [];
-  said = 0;
+  sentCount = 0;
   join([], 3);
-  say({ say: 'present', id: 'bob', value: bytes(3) });
-  say({ say: 'present', id: 'bob', value: undefined });
-  hear({ say: 'leave' });
+  send({ type: 'present', id: 'bob', value: bytes(3) });
+  send({ type: 'present', id: 'bob', value: undefined });
+  deliver({ type: 'leave' });
   expect(calls).toEqual(['present bob 3', 'present bob undefined']);
 });
 
 it('keeps the presence of a reloaded tab when its previous page is gone', () => {
   join([]);
-  say({ say: 'present', id: 'ada', value: bytes(1) });
-  const leave = die;
-  hear({ say: 'join', tab: 2, joinId: 1, watched: [], visible: true });
-  hear({ say: 'present', tab: 2, id: 'ada', value: bytes(2), number: 1 } as Partial<ToLeader>);
+  send({ type: 'present', id: 'ada', value: bytes(1) });
+  const leave = killTab;
+  deliver({ type: 'join', tab: 2, joinId: 1, watched: [], visible: true });
+  deliver({ type: 'present', tab: 2, id: 'ada', value: bytes(2), number: 1 } as Partial<ToLeader>);
   leave();
   expect(calls).toEqual(['present ada 1', 'present ada 2']);
-  die();
+  killTab();
   expect(calls.at(-1)).toBe('present ada undefined');
 });
 
 /** The last pong. */
-const pong = () => sent.findLast(({ message }) => message.say === 'pong')?.message;
+const pong = () => sent.findLast(({ message }) => message.type === 'pong')?.message;
 
 it('runs calls once and in order, even if messages are lost', async () => {
   join([]);
-  say(has('a'));
+  send(has('a'));
   // This message is lost.
-  said += 1;
+  sentCount += 1;
   const b = { ...has('b'), number: 2 } as Partial<ToLeader>;
-  const sayC = say(has('c'));
+  const resendC = send(has('c'));
   ping(0);
   expect(pong()).toMatchObject({ received: 1, resend: true });
-  hear(b);
-  sayC();
+  deliver(b);
+  resendC();
   // The replies were not acknowledged yet, so the tab sends its calls again.
-  hear(b);
-  sayC();
+  deliver(b);
+  resendC();
   ping(0);
   expect(pong()).toMatchObject({ received: 3, resend: false });
   expect(calls).toEqual(['has a', 'has b', 'has c']);
@@ -175,31 +176,31 @@ it('runs calls once and in order, even if messages are lost', async () => {
 
 it('sends lost replies and events again in order, but no acknowledged ones', async () => {
   join(['']);
-  say(has('a'));
-  say(has('b'));
+  send(has('a'));
+  send(has('b'));
   await reply();
-  tell(changed('k', 1));
+  emit(changed('k', 1));
   await reply();
-  const [, ...told] = sent.splice(0);
-  expect(told.map(({ message }) => message.say)).toEqual(['reply', 'event', 'reply']);
+  const [, ...messages] = sent.splice(0);
+  expect(messages.map(({ message }) => message.type)).toEqual(['reply', 'event', 'reply']);
   ping(1);
   expect(sent.splice(0).map(({ message }) => message)).toEqual([
-    { say: 'pong', term: TERM, sent: 3, received: 2, resend: false },
+    { type: 'pong', term: TERM, sent: 3, received: 2, resend: false },
   ]);
   ping(1, true);
-  expect(sent.splice(0, 2)).toEqual(told.slice(1));
+  expect(sent.splice(0, 2)).toEqual(messages.slice(1));
   expect(calls).toHaveLength(2);
 });
 
 it('continues with a tab that repeats its request to join, and starts again with one that returns', async () => {
   join(['']);
-  tell(changed('k', 1));
+  emit(changed('k', 1));
   join(['']);
   ping(0);
   expect(pong()).toMatchObject({ sent: 1 });
-  say(has('a'));
+  send(has('a'));
   join([''], 2);
-  said = 0;
+  sentCount = 0;
   sent.length = 0;
   // This reply is for a page that is gone.
   await reply();
@@ -211,9 +212,9 @@ it('continues with a tab that repeats its request to join, and starts again with
 it('keeps only the newest change of each key for an unresponsive tab, and sends it when the tab responds', () => {
   join(['']);
   events();
-  for (let n = 0; n < 10_000; n += 1) tell(changed(`k${n % 3}`, n % 250, n < 3 ? undefined : (n - 3) % 250));
-  tell({ event: 'status', status: { pending: 1 } as Status });
-  tell({ event: 'status', status: { pending: 0 } as Status });
+  for (let n = 0; n < 10_000; n += 1) emit(changed(`k${n % 3}`, n % 250, n < 3 ? undefined : (n - 3) % 250));
+  emit({ event: 'status', status: { pending: 1 } as Status });
+  emit({ event: 'status', status: { pending: 0 } as Status });
   const first = events();
   expect(first).toHaveLength(256);
   ping(0);
@@ -223,37 +224,37 @@ it('keeps only the newest change of each key for an unresponsive tab, and sends 
   expect(none).toEqual([]);
   expect(status).toEqual({ event: 'status', status: { pending: 0 } });
   expect([...late.keys].sort()).toEqual(['k0', 'k1', 'k2']);
-  for (const [at, key] of late.keys.entries()) {
+  for (const [i, key] of late.keys.entries()) {
     // The previous value is the last one that the tab received, and the value is the current one.
-    const told = (first as ChangedEvent[]).filter(({ keys }) => keys[0] === key).at(-1);
-    expect(late.previous[at]).toEqual(told?.values[0]);
+    const lastSent = (first as ChangedEvent[]).filter(({ keys }) => keys[0] === key).at(-1);
+    expect(late.previous[i]).toEqual(lastSent?.values[0]);
   }
-  tell(changed('after', 1));
+  emit(changed('after', 1));
   expect(events()).toHaveLength(1);
 });
 
 it('while closing, answers earlier calls but no pings or new calls', async () => {
   join(['']);
-  say({ say: 'ask', id: 1, request: { call: 'has', key: 'before' } });
+  send({ type: 'call', id: 1, request: { call: 'has', key: 'before' } });
   sent = [];
   server.close();
   expect(server.isClosing).toBe(true);
   ping(0);
-  say({ say: 'ask', id: 2, request: { call: 'has', key: 'after' } });
+  send({ type: 'call', id: 2, request: { call: 'has', key: 'after' } });
   expect(sent).toEqual([]);
   await reply();
-  expect(sent).toMatchObject([{ message: { say: 'reply', id: 1 } }]);
+  expect(sent).toMatchObject([{ message: { type: 'reply', id: 1 } }]);
   expect(calls).toEqual(['has before']);
 });
 
 it('asks a tab to join again if it was considered gone', () => {
   join([]);
-  die();
+  killTab();
   sent.length = 0;
-  hear(has('asked for once more when it has joined'));
+  deliver(has('asked for once more when it has joined'));
   expect(sent).toEqual([]);
   ping(0);
-  expect(sent).toEqual([{ tab: 1, message: { say: 'unknown', term: TERM } }]);
+  expect(sent).toEqual([{ tab: 1, message: { type: 'unknown', term: TERM } }]);
   server.close();
   ping(0);
   expect(sent).toHaveLength(1);

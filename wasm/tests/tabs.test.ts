@@ -81,10 +81,10 @@ const role = (page: Page) => page.evaluate(() => stores.list?.status.role);
 
 /** Blocks a tab, so that nothing runs in it. */
 async function freeze(page: Page): Promise<void> {
-  const asked = page.waitForEvent('dialog');
+  const dialogOpened = page.waitForEvent('dialog');
   // The call gets no answer, because the dialog stays open.
   page.evaluate(() => alert('nothing runs until this is closed')).catch(() => {});
-  await asked;
+  await dialogOpened;
 }
 
 /** Takes all Web Locks away from a tab, as WebKit does with pages in its back/forward cache. */

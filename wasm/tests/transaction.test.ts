@@ -24,8 +24,8 @@ it('writes everything at once and resolves with the result of the callback', asy
     ['b', 2],
   ]);
   await store.close();
-  const told = await collect(changes);
-  expect(told.map(({ key, value }) => [key, value]).sort()).toEqual([
+  const received = await collect(changes);
+  expect(received.map(({ key, value }) => [key, value]).sort()).toEqual([
     ['a', 3],
     ['b', 2],
     ['old', undefined],
@@ -179,7 +179,7 @@ it('fails and writes nothing if the callback changes a key that it has read thro
       tx.set('other', 1);
     }),
   );
-  expect(error.message).toContain('write by `tx`');
+  expect(error.message).toContain('write through `tx`');
   expect([runs, await store.has('other')]).toEqual([100, false]);
 });
 

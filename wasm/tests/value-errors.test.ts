@@ -105,8 +105,8 @@ describe('values that cannot be stored', () => {
       'value.broken threw an error',
     ],
   ])('%s', (_name, value, message) => {
-    const { code, message: given } = failure(() => encodeValue(value));
-    expect(given).toContain(message);
+    const { code, message: actual } = failure(() => encodeValue(value));
+    expect(actual).toContain(message);
     expect(code).toBe('ValueNotStorable');
     expect(hex(encodeValue([1]))).toBe('8101');
   });

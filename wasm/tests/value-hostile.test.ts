@@ -18,7 +18,7 @@ describe('hostile bytes', () => {
   it.each([
     ['nothing', ''],
     ['undefined by itself', 'f7'],
-    ['something after the end', '0000'],
+    ['trailing bytes', '0000'],
     ['an integer that is cut', '19ff'],
     ['an integer in a longer form', '1817'],
     ['a longer form of two bytes', '1900ff'],
@@ -165,8 +165,9 @@ function randomBytes(random: () => number): Uint8Array {
 function damaged(random: () => number, bytes: Uint8Array): Uint8Array {
   const copy = Uint8Array.from(bytes);
   for (let faults = 1 + Math.floor(random() * 2); faults > 0; faults--) {
-    const at = Math.floor(random() * copy.length);
-    copy[at] = random() < 0.5 ? Math.floor(random() * 256) : (copy[at] as number) ^ (1 << Math.floor(random() * 8));
+    const offset = Math.floor(random() * copy.length);
+    copy[offset] =
+      random() < 0.5 ? Math.floor(random() * 256) : (copy[offset] as number) ^ (1 << Math.floor(random() * 8));
   }
   return copy;
 }

@@ -102,6 +102,6 @@ describe('a collection whose size differs from its number of entries', () => {
     ['more', () => new Hidden(Object.entries({ a: 1, b: 2, c: 3 }))],
     ['endlessly many', () => new Endless()],
   ])('is refused: %s', (_name, make) => {
-    expect(() => encodeValue({ items: make() })).toThrow(/^value\.items.* has another size than entries/);
+    expect(() => encodeValue({ items: make() })).toThrow(/^value\.items.* has a wrong size/);
   });
 });

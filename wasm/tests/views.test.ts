@@ -69,8 +69,8 @@ it('shows the stored value again if a write fails', async () => {
 it('makes keys that sort between two others', () => {
   const keys = [between(undefined, undefined)];
   for (let n = 0; n < 500; n += 1) {
-    const at = Math.floor(Math.random() * (keys.length + 1));
-    keys.splice(at, 0, between(keys[at - 1], keys[at]));
+    const i = Math.floor(Math.random() * (keys.length + 1));
+    keys.splice(i, 0, between(keys[i - 1], keys[i]));
   }
   expect(keys).toEqual([...new Set(keys)].sort());
   expect(between(keys[0], keys[0]) > (keys[0] as string)).toBe(true);

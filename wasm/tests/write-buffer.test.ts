@@ -13,7 +13,7 @@ const FULL: Failure = { code: 'QuotaExceeded', message: 'no room' };
 
 /** A host that keeps what it is asked. It answers writes with their position. */
 class RecordingHost implements StoreHost {
-  readonly isOver = false;
+  readonly hasEnded = false;
   readonly requests: Request[] = [];
   failure: Failure | undefined;
 
@@ -107,8 +107,8 @@ describe('a store', () => {
     const changes = store.changes();
     await Promise.all([store.set('a', 1), store.set('b', 2), store.set('a', 3)]);
     expect(await store.get('a')).toBe(3);
-    const told = [(await changes.next()).value, (await changes.next()).value];
-    expect(told.map((change) => [change?.key, change?.value, change?.previous]).sort()).toEqual([
+    const received = [(await changes.next()).value, (await changes.next()).value];
+    expect(received.map((change) => [change?.key, change?.value, change?.previous]).sort()).toEqual([
       ['a', 3, undefined],
       ['b', 2, undefined],
     ]);
@@ -117,10 +117,10 @@ describe('a store', () => {
   it('keeps keys of any characters apart', async () => {
     const store = await open<number>();
     const keys = ['a', 'é', '\u{1F600}', '日本', '\0', 'é\u{1F600}b', 'z'];
-    await Promise.all(keys.map((key, at) => store.set(key, at)));
-    expect(await store.getMany(keys)).toEqual(keys.map((_, at) => at));
-    await store.setMany(keys.map((key, at) => [key, -at]));
-    expect(await store.getMany(keys)).toEqual(keys.map((_, at) => -at));
+    await Promise.all(keys.map((key, i) => store.set(key, i)));
+    expect(await store.getMany(keys)).toEqual(keys.map((_, i) => i));
+    await store.setMany(keys.map((key, i) => [key, -i]));
+    expect(await store.getMany(keys)).toEqual(keys.map((_, i) => -i));
     expect(store.size).toBe(keys.length);
   });
 

@@ -31,71 +31,78 @@ export function checkKey(key: unknown, limits: Limits): string {
 }
 
 /**
- * Returns the options of the call `of`. Throws if they are not an object or have an unknown
+ * Returns the options of `method`. Throws if they are not an object or have an unknown
  * property.
  */
 export function checkOptions<T extends object>(
-  of: string,
+  method: string,
   options: T | undefined,
-  known: readonly (keyof T & string)[],
+  allowed: readonly (keyof T & string)[],
 ): T {
   if (options === undefined) return {} as T;
   if (typeof options !== 'object' || options === null) {
-    throw invalidOptions(of, `the options are of type ${options === null ? 'null' : typeof options}; pass an object`);
+    throw invalidOptions(
+      method,
+      `the options are of type ${options === null ? 'null' : typeof options}; pass an object`,
+    );
   }
   for (const name of Object.keys(options)) {
-    if (!(known as readonly string[]).includes(name)) {
-      throw invalidOptions(of, `there is no option \`${name}\`; known are ${known.join(', ')}`);
+    if (!(allowed as readonly string[]).includes(name)) {
+      throw invalidOptions(method, `there is no option \`${name}\`; the options are ${allowed.join(', ')}`);
     }
   }
   return options;
 }
 
 /** Returns an optional string. */
-export function checkText(of: string, name: string, value: unknown): string | undefined {
+export function checkText(method: string, name: string, value: unknown): string | undefined {
   if (value === undefined) return undefined;
-  if (typeof value !== 'string') throw invalidOptions(of, `\`${name}\` is of type ${typeof value}; pass a string`);
+  if (typeof value !== 'string') throw invalidOptions(method, `\`${name}\` is of type ${typeof value}; pass a string`);
   if (!isWellFormed(value))
-    throw invalidOptions(of, `\`${name}\` holds half of a surrogate pair; pass whole characters`);
+    throw invalidOptions(method, `\`${name}\` holds half of a surrogate pair; pass whole characters`);
   return value;
 }
 
 /** Returns an optional abort signal. */
-export function checkSignal(of: string, signal: unknown): AbortSignal | undefined {
+export function checkSignal(method: string, signal: unknown): AbortSignal | undefined {
   if (signal === undefined) return undefined;
-  if (classOf(signal) !== 'AbortSignal') throw invalidOptions(of, '`signal` is not an AbortSignal');
+  if (classOf(signal) !== 'AbortSignal') throw invalidOptions(method, '`signal` is not an AbortSignal');
   return signal as AbortSignal;
 }
 
 /** Checks a required function. */
-export function checkFunction(of: string, name: string, value: unknown): void {
+export function checkFunction(method: string, name: string, value: unknown): void {
   if (typeof value === 'function') return;
-  throw invalidOptions(of, `\`${name}\` is ${typeName(value)}; pass a function`);
+  throw invalidOptions(method, `\`${name}\` is ${typeName(value)}; pass a function`);
 }
 
 /**
  * Returns an iterable of `items`. Rejects strings, although they are iterable: each character would
  * become a key.
  */
-export function checkIterable<T>(of: string, items: string, value: Iterable<T>): Iterable<T> {
-  const iterate = typeof value === 'object' && value !== null && value[Symbol.iterator];
-  if (typeof iterate === 'function') return value;
-  throw invalidOptions(of, `expected ${items}, in an array or another iterable, not ${typeName(value)}`);
+export function checkIterable<T>(method: string, items: string, value: Iterable<T>): Iterable<T> {
+  const iterator = typeof value === 'object' && value !== null && value[Symbol.iterator];
+  if (typeof iterator === 'function') return value;
+  throw invalidOptions(method, `expected ${items}, in an array or another iterable, not ${typeName(value)}`);
 }
 
 /** Checks one entry of a list of entries. */
-export function checkEntry<V>(of: string, entry: readonly [key: string, value: V], at: number): readonly [string, V] {
+export function checkEntry<V>(
+  method: string,
+  entry: readonly [key: string, value: V],
+  index: number,
+): readonly [string, V] {
   if (Array.isArray(entry) && entry.length === 2) return entry;
-  throw invalidOptions(of, `entry ${at} is ${typeName(entry)}; each must be an array of a key and a value`);
+  throw invalidOptions(method, `entry ${index} is ${typeName(entry)}; each must be an array of a key and a value`);
 }
 
 /** Returns the bytes of a file. */
-export async function checkFile(of: string, file: Blob | ArrayBuffer | Uint8Array): Promise<Uint8Array> {
+export async function checkFile(method: string, file: Blob | ArrayBuffer | Uint8Array): Promise<Uint8Array> {
   const kind = classOf(file);
   const content = kind === 'Blob' || kind === 'File' ? await (file as Blob).arrayBuffer() : file;
   const bytes = bytesOf(content);
   if (bytes) return bytes;
-  throw invalidOptions(of, `the file is ${typeName(file)}; pass a Blob, as from an input element, or its bytes`);
+  throw invalidOptions(method, `the file is ${typeName(file)}; pass a Blob, as from an input element, or its bytes`);
 }
 
 function typeName(value: unknown): string {
@@ -104,7 +111,7 @@ function typeName(value: unknown): string {
   return `of type ${typeof value}`;
 }
 
-/** Makes the `InvalidOptions` error of the call `of`. */
-export function invalidOptions(of: string, what: string, options?: ErrorOptions): GossipStoreError {
-  return new GossipStoreError('InvalidOptions', `${of}: ${what}`, options);
+/** Makes the `InvalidOptions` error of `method`. */
+export function invalidOptions(method: string, problem: string, options?: ErrorOptions): GossipStoreError {
+  return new GossipStoreError('InvalidOptions', `${method}: ${problem}`, options);
 }

@@ -3,7 +3,17 @@
  * hand because wasm-bindgen declares plain objects as `any`, and so that the facade can be
  * type-checked before the wasm is built.
  */
-import type { Calls, Context, Found, HostEvent, Invited, Page, Presented, ScanRequest, Status } from './engine/host.js';
+import type {
+  Calls,
+  Context,
+  DecodedInvitation,
+  HostEvent,
+  Page,
+  PresenceEntry,
+  ScanRequest,
+  Status,
+  ValueBytes,
+} from './engine/host.js';
 import type { Limits } from './engine/limits.js';
 
 /** Starts the engine. A `Response` is compiled while it arrives. */
@@ -23,7 +33,7 @@ export function limits(): Limits;
  * Parses an invitation. `now` is in seconds since 1970; an invitation that has expired by then is
  * rejected.
  */
-export function readInvitation(invitation: string, now: number): Invited;
+export function readInvitation(invitation: string, now: number): DecodedInvitation;
 
 /** Returns the id of the store that has this secret. */
 export function storeOf(secret: Uint8Array): string;
@@ -156,7 +166,7 @@ export class WasmStore {
   /**
    * This and the following methods return a promise if values must be read from the storage first.
    */
-  get(key: string): Found | undefined | Promise<Found | undefined>;
+  get(key: string): ValueBytes | undefined | Promise<ValueBytes | undefined>;
   has(key: string): boolean;
   getMany(keys: readonly string[]): Calls['get']['reply'] | Promise<Calls['get']['reply']>;
   siblings(key: string): Calls['siblings']['reply'] | Promise<Calls['siblings']['reply']>;
@@ -166,7 +176,7 @@ export class WasmStore {
   importFile(file: Uint8Array): Promise<undefined>;
   present(id: string, value: Uint8Array | undefined): void;
   recall(ids: readonly string[], values: readonly Uint8Array[], former: string | undefined): void;
-  presences(since: number): { home: string; changes: number; present: string[]; changed: Presented[] };
+  presences(since: number): { home: string; changes: number; present: string[]; changed: PresenceEntry[] };
   lastEvent(): string | undefined;
   networkChanged(): void;
   connect(other: WasmStore): () => void;

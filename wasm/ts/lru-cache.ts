@@ -9,7 +9,7 @@
  * both.
  */
 
-import { checkLimits, checkOptionNames, show } from './lru/limits.js';
+import { checkLimits, checkOptionNames, quote } from './lru/limits.js';
 import { payloadSize } from './lru/payload-size.js';
 import { NONE, Ring } from './lru/ring.js';
 
@@ -67,7 +67,7 @@ export interface LRUCacheOptions<V, K = unknown> {
  * Up to this `maxItems`, all slots are allocated at once, which makes filling a third faster. That
  * takes at most 3 MB. Larger caches grow as they are filled.
  */
-const RESERVED_SLOTS_MAX = 128 * 1024;
+const PREALLOCATED_SLOTS_MAX = 128 * 1024;
 
 const OPTION_NAMES: readonly (keyof LRUCacheOptions<unknown>)[] = [
   'maxItems',
@@ -95,9 +95,9 @@ export class LRUCache<K, V> {
   /** The bytes of each entry, if entries are measured. */
   readonly #sizes: number[] = [];
   /** Whether each entry was used since `'sieve'` last considered it for eviction. */
-  readonly #isUsed: boolean[] = [];
+  readonly #visited: boolean[] = [];
   /** The slot that `'sieve'` considers next, or none for the oldest. */
-  #next = NONE;
+  #hand = NONE;
   #bytes = 0;
   readonly #maxItems: number;
   readonly #maxBytes: number;
@@ -119,7 +119,7 @@ export class LRUCache<K, V> {
     checkFunction('sizeCalculator', sizeCalculator);
     checkFunction('onEvict', onEvict);
     if (policy !== undefined && policy !== 'lru' && policy !== 'sieve') {
-      throw new RangeError(`policy must be 'lru' or 'sieve', not ${show(policy)}.`);
+      throw new RangeError(`policy must be 'lru' or 'sieve', not ${quote(policy)}.`);
     }
     this.#isSieve = policy === 'sieve';
     this.#maxItems = maxItems ?? Number.POSITIVE_INFINITY;
@@ -132,7 +132,7 @@ export class LRUCache<K, V> {
     this.#sizeCalculator = sizeCalculator;
     this.#onEvict = onEvict;
     this.#isMeasured = this.#maxBytes !== Number.POSITIVE_INFINITY || sizeCalculator !== undefined;
-    const capacity = this.#maxItems <= RESERVED_SLOTS_MAX ? this.#maxItems : 1;
+    const capacity = this.#maxItems <= PREALLOCATED_SLOTS_MAX ? this.#maxItems : 1;
     this.#ring = new Ring(capacity);
     this.#keys = new Array(capacity);
     this.#values = new Array(capacity);
@@ -215,13 +215,13 @@ export class LRUCache<K, V> {
     } else if (this.#ring.size < this.#maxItems) {
       slot = this.#add(key);
     } else {
-      slot = this.#candidate(NONE);
+      slot = this.#nextVictim(NONE);
       if (this.#onEvict !== undefined) evicted = [this.#eviction(slot, 'max-items')];
       this.#reuse(slot, key);
     }
     this.#values[slot] = value;
-    if (this.#isMeasured) evicted = this.#weigh(slot, bytes, evicted);
-    if (evicted !== undefined) this.#report(evicted);
+    if (this.#isMeasured) evicted = this.#chargeBytes(slot, bytes, evicted);
+    if (evicted !== undefined) this.#notifyEvicted(evicted);
     return this;
   }
 
@@ -237,20 +237,20 @@ export class LRUCache<K, V> {
   clear(): void {
     this.#slots.clear();
     this.#ring = new Ring(1);
-    for (const column of [this.#keys, this.#values, this.#sizes, this.#isUsed]) column.length = 0;
-    this.#next = NONE;
+    for (const column of [this.#keys, this.#values, this.#sizes, this.#visited]) column.length = 0;
+    this.#hand = NONE;
     this.#bytes = 0;
   }
 
   /**
-   * Calls `visit` for each entry, newest first. It visits the entries that existed at the start, in
-   * the order at the start, skips those that were deleted meanwhile, and passes current values. So
-   * the cache may be changed during the iteration. For that, the keys are copied at the start.
+   * Calls `callback` for each entry, newest first. It visits the entries that existed at the start,
+   * in the order at the start, skips those that were deleted meanwhile, and passes current values.
+   * So the cache may be changed during the iteration. For that, the keys are copied at the start.
    */
-  forEach(visit: (value: V, key: K, cache: this) => void, thisArg?: unknown): void {
+  forEach(callback: (value: V, key: K, cache: this) => void, thisArg?: unknown): void {
     for (const key of this.#orderedKeys()) {
       const slot = this.#slots.get(key);
-      if (slot !== undefined) visit.call(thisArg, this.#values[slot] as V, key, this);
+      if (slot !== undefined) callback.call(thisArg, this.#values[slot] as V, key, this);
     }
   }
 
@@ -301,7 +301,7 @@ export class LRUCache<K, V> {
     const bytes = this.#sizeCalculator(value);
     if (!Number.isSafeInteger(bytes) || bytes < 0) {
       throw new RangeError(
-        `sizeCalculator must return a whole number from 0 up, for example with Math.ceil, not ${show(bytes)}.`,
+        `sizeCalculator must return a whole number from 0 up, for example with Math.ceil, not ${quote(bytes)}.`,
       );
     }
     return bytes;
@@ -309,14 +309,14 @@ export class LRUCache<K, V> {
 
   /** Gives a new key a slot, as the newest entry. */
   #add(key: K): number {
-    const slot = this.#ring.vacant;
+    const slot = this.#ring.nextFree;
     // This step may throw, because a `Map` holds at most about 16.7 million entries. Nothing has
     // changed before it.
     this.#slots.set(key, slot);
     this.#ring.add();
     this.#keys[slot] = key;
     if (this.#isMeasured) this.#sizes[slot] = 0;
-    if (this.#isSieve) this.#isUsed[slot] = false;
+    if (this.#isSieve) this.#visited[slot] = false;
     return slot;
   }
 
@@ -328,22 +328,22 @@ export class LRUCache<K, V> {
     this.#ring.makeNewest(slot);
   }
 
-  /** Returns the slot to evict next, but never `kept`. There must be another one. */
-  #candidate(kept: number): number {
-    return this.#isSieve ? this.#sift(kept) : this.#ring.oldest;
+  /** Returns the slot to evict next, but never `pinned`. There must be another one. */
+  #nextVictim(pinned: number): number {
+    return this.#isSieve ? this.#advanceHand(pinned) : this.#ring.oldest;
   }
 
-  #sift(kept: number): number {
+  #advanceHand(pinned: number): number {
     const ring = this.#ring;
-    for (let slot = this.#next; ; slot = ring.after(slot)) {
+    for (let slot = this.#hand; ; slot = ring.after(slot)) {
       if (slot === NONE) slot = ring.oldest;
-      if (slot === kept) continue;
-      if (!this.#isUsed[slot]) {
+      if (slot === pinned) continue;
+      if (!this.#visited[slot]) {
         const next = ring.after(slot);
-        this.#next = next === kept && next !== NONE ? ring.after(next) : next;
+        this.#hand = next === pinned && next !== NONE ? ring.after(next) : next;
         return slot;
       }
-      this.#isUsed[slot] = false;
+      this.#visited[slot] = false;
     }
   }
 
@@ -351,20 +351,20 @@ export class LRUCache<K, V> {
    * Sets the size of an entry that was just set, and evicts others until the byte limit holds.
    * Returns the evictions to report, after the ones in `before`.
    */
-  #weigh(kept: number, bytes: number, before: Evicted<K, V> | undefined): Evicted<K, V> | undefined {
+  #chargeBytes(pinned: number, bytes: number, before: Evicted<K, V> | undefined): Evicted<K, V> | undefined {
     let evicted = before;
-    this.#bytes -= this.#sizes[kept] as number;
+    this.#bytes -= this.#sizes[pinned] as number;
     // Compared as a difference, which is exact; the sum of two large sizes might not be. The entry
     // counts as 0 during the loop and fits alone, so the loop ends while there are others.
     while (bytes > this.#maxBytes - this.#bytes) {
-      const slot = this.#candidate(kept);
+      const slot = this.#nextVictim(pinned);
       if (this.#onEvict !== undefined) {
         evicted ??= [];
         evicted.push(this.#eviction(slot, 'max-memory'));
       }
       this.#remove(slot);
     }
-    this.#sizes[kept] = bytes;
+    this.#sizes[pinned] = bytes;
     this.#bytes += bytes;
     return evicted;
   }
@@ -377,7 +377,7 @@ export class LRUCache<K, V> {
    * Calls `onEvict` for evicted entries. Must be the last step, because the callback may use the
    * cache or throw.
    */
-  #report(evicted: Evicted<K, V>): void {
+  #notifyEvicted(evicted: Evicted<K, V>): void {
     let failure: { error: unknown } | undefined;
     for (const { value, key, reason } of evicted) {
       try {
@@ -392,7 +392,7 @@ export class LRUCache<K, V> {
   #remove(slot: number): void {
     this.#slots.delete(this.#keys[slot] as K);
     if (this.#isMeasured) this.#bytes -= this.#sizes[slot] as number;
-    if (this.#next === slot) this.#next = this.#ring.after(slot);
+    if (this.#hand === slot) this.#hand = this.#ring.after(slot);
     this.#ring.remove(slot);
     // So that both can be collected as garbage.
     this.#keys[slot] = undefined;
@@ -400,15 +400,15 @@ export class LRUCache<K, V> {
   }
 
   #touch(slot: number): void {
-    if (this.#isSieve) this.#isUsed[slot] = true;
+    if (this.#isSieve) this.#visited[slot] = true;
     else this.#ring.makeNewest(slot);
   }
 }
 
 type Evicted<K, V> = { key: K; value: V; reason: EvictionReason }[];
 
-function checkFunction(name: string, given: unknown): void {
-  if (given !== undefined && typeof given !== 'function') {
-    throw new RangeError(`${name} must be a function, not ${show(given)}.`);
+function checkFunction(name: string, value: unknown): void {
+  if (value !== undefined && typeof value !== 'function') {
+    throw new RangeError(`${name} must be a function, not ${quote(value)}.`);
   }
 }

@@ -156,17 +156,17 @@ function checkIce(server: IceServer): CheckedIceServer {
   const { urls, username, credential } = server?.urls
     ? server
     : checkOptions('open, `ice`', server, ['urls', 'username', 'credential']);
-  const all = typeof urls === 'string' ? [urls] : urls;
-  if (!Array.isArray(all) || all.length === 0) throw invalidOptions('open, `ice`', '`urls` names no server');
-  for (const url of all) {
+  const urlList = typeof urls === 'string' ? [urls] : urls;
+  if (!Array.isArray(urlList) || urlList.length === 0) throw invalidOptions('open, `ice`', '`urls` names no server');
+  for (const url of urlList) {
     if (typeof url !== 'string' || !/^(stun|turn)s?:[^/]/.test(url)) {
-      throw invalidOptions('open, `ice`', `\`${String(url)}\` is no address such as stun:stun.example.org:3478`);
+      throw invalidOptions('open, `ice`', `\`${String(url)}\` is not an address such as stun:stun.example.org:3478`);
     }
     if (url.startsWith('turn') && (typeof username !== 'string' || typeof credential !== 'string')) {
       throw invalidOptions('open, `ice`', `${url} needs \`username\` and \`credential\``);
     }
   }
-  return { urls: [...all], username, credential };
+  return { urls: [...urlList], username, credential };
 }
 
 function checkCache(cache: CacheOptions | undefined): CacheOptions {

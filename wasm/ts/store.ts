@@ -10,10 +10,10 @@ import { fromBytes, toBytes, toSink } from './codec/payload.js';
 import type { Collection, CollectionOptions } from './collections/collection.js';
 import { Collections } from './collections/collections.js';
 import { Client } from './engine/client.js';
-import { asFailure, toError } from './engine/failure.js';
-import type { Calls, Found, HostEvent, Status, StoreHost, Writes } from './engine/host.js';
+import { toError, toFailure } from './engine/failure.js';
+import type { Calls, HostEvent, Status, StoreHost, ValueBytes, Writes } from './engine/host.js';
 import type { Limits } from './engine/limits.js';
-import { type Holding, hold } from './engine/open-stores.js';
+import { type AcquiredStore, acquire } from './engine/open-stores.js';
 import { GossipStoreError } from './errors.js';
 import { eventsOf, StoreErrorEvent, StoreEventTarget } from './events.js';
 import {
@@ -25,16 +25,16 @@ import {
   readInvitation,
 } from './membership/invitation.js';
 import { checkLink, type LinkOptions, type OpenLinkOptions, openLink, toLink } from './membership/link.js';
-import { type BatchOptions, checkBatch, type ToWrite, writeBatch } from './operations/batch.js';
+import { type BatchOptions, checkBatch, type EncodeItem, writeBatch } from './operations/batch.js';
 import { type Change, ChangeStreams, type ChangesOptions, checkChanges } from './operations/changes.js';
 import { Counter } from './operations/counter.js';
-import { Pending } from './operations/pending-operations.js';
+import { PendingOperations } from './operations/pending-operations.js';
 import type { Presence } from './operations/presence.js';
 import { checkRange, type Range, RangeReader } from './operations/range.js';
-import { checkContext, fromEncoded, type Siblings, type WriteOptions } from './operations/siblings.js';
+import { checkContext, decodeSiblings, type Siblings, type WriteOptions } from './operations/siblings.js';
 import { checkSynced, type SyncedOptions, untilSynced } from './operations/synced.js';
-import { type Outcome, type Transaction, Transactions } from './operations/transaction.js';
-import { Undo } from './operations/undo-recorder.js';
+import { type CommitRequest, type Transaction, Transactions } from './operations/transaction.js';
+import { UndoRecorder } from './operations/undo-recorder.js';
 import { WatchedPrefixes } from './operations/watched-prefixes.js';
 import { type CheckedOptions, checkOpen, type EngineOptions, type OpenOptions, type StorageOption } from './options.js';
 import { forget } from './storage/forget.js';
@@ -52,15 +52,15 @@ import type { View } from './views/view.js';
  */
 export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   readonly #host: StoreHost;
-  readonly #engine: Client;
+  readonly #client: Client;
   readonly #storage: StorageOption;
   readonly #limits: Limits;
   readonly #transactions: Transactions<V>;
-  readonly #undo: Undo;
-  readonly #pending = new Pending();
-  readonly #ranges = new RangeReader((request) => this.#engine.ask(request));
+  readonly #undo: UndoRecorder;
+  readonly #pending = new PendingOperations();
+  readonly #ranges = new RangeReader((request) => this.#client.call(request));
   readonly #streams: ChangeStreams;
-  readonly #live: LiveRanges;
+  readonly #liveRanges: LiveRanges;
   readonly #collections: Collections;
   #status: Status;
   #size: number;
@@ -82,49 +82,51 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    */
   readonly me: string;
 
-  private constructor({ name, storage }: CheckedOptions, { host, opened, presence }: Holding) {
+  private constructor({ name, storage }: CheckedOptions, { host, opened, presence }: AcquiredStore) {
     super();
     this.#storage = storage;
     this.name = name;
     this.id = opened.store;
     this.me = opened.me;
     this.#host = host;
-    this.#engine = new Client(host);
+    this.#client = new Client(host);
     this.#limits = opened.limits;
     this.#status = opened.status;
     this.#size = opened.size;
     this.presence = presence as Presence<P>;
-    const siblings = (key: string) => this.#engine.ask({ call: 'siblings', key });
-    const commit = async (request: Outcome, written: Promise<unknown>) => {
+    const siblings = (key: string) => this.#client.call({ call: 'siblings', key });
+    const commit = async (request: CommitRequest, written: Promise<unknown>) => {
       await written;
-      this.#ranges.skip(request.keys.filter((_, at) => request.values[at] === null));
+      this.#ranges.skip(request.keys.filter((_, i) => request.values[i] === null));
     };
     const { limits } = opened;
-    this.#transactions = new Transactions(limits, siblings, (request) => commit(request, this.#record(request)));
+    this.#transactions = new Transactions(limits, siblings, (request) =>
+      commit(request, this.#transactUndoable(request)),
+    );
     // `undo` does not see these. Collections record their rows themselves.
     const unrecorded = new Transactions(limits, siblings, (request) => commit(request, this.#transact(request)));
     const watched = new WatchedPrefixes((prefixes) => {
       // Fails only if the engine has stopped. The streams are then ended by its `error` event.
-      if (!this.#isClosed) this.#engine.ask({ call: 'watch', prefixes }).catch(() => {});
+      if (!this.#isClosed) this.#client.call({ call: 'watch', prefixes }).catch(() => {});
     });
     this.#streams = new ChangeStreams(watched);
-    this.#live = new LiveRanges({ scan: (request) => this.#engine.ask({ call: 'scan', ...request }) }, watched);
+    this.#liveRanges = new LiveRanges({ scan: (request) => this.#client.call({ call: 'scan', ...request }) }, watched);
     const transact = (keys: readonly string[], values: Writes['values']) => this.#transact({ keys, values });
-    this.#undo = new Undo(this.#live, unrecorded, (key, amount) => transact([key], [amount]));
+    this.#undo = new UndoRecorder(this.#liveRanges, unrecorded, (key, amount) => transact([key], [amount]));
     this.#collections = new Collections({
       limits,
-      live: this.#live,
+      liveRanges: this.#liveRanges,
       undo: this.#undo,
       writer: opened.me + Math.random().toString(36).slice(2, 6),
       transact,
       transaction: (work) => this.#pending.add(unrecorded.run(work)),
       counter: (key) => this.counter(key),
-      report: (error) => this.#report(error),
+      reportError: (error) => this.#reportError(error),
     });
-    host.subscribe((event) => this.#hear(event));
+    host.subscribe((event) => this.#onHostEvent(event));
     const { lost } = opened.status.storage;
     if (lost !== undefined) {
-      const error = new GossipStoreError('StorageLost', `what was stored of the store is gone: ${lost}`);
+      const error = new GossipStoreError('StorageLost', `the stored data was lost: ${lost}`);
       // Deferred, so that the caller of `open` can add a listener first.
       setTimeout(() => this.dispatchEvent(new StoreErrorEvent(error)));
     }
@@ -192,9 +194,9 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
 
   static async #open<V, P>(checked: CheckedOptions): Promise<GossipStore<V, P>> {
     try {
-      return new GossipStore<V, P>(checked, await hold(checked));
+      return new GossipStore<V, P>(checked, await acquire(checked));
     } catch (error) {
-      throw toError(asFailure(error));
+      throw toError(toFailure(error));
     }
   }
 
@@ -211,7 +213,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     const bytes = await checkFile('import', file);
     const store = await GossipStore.open<V, P>(name, options);
     try {
-      await store.#engine.ask({ call: 'import', file: bytes });
+      await store.#client.call({ call: 'import', file: bytes });
       return store;
     } catch (error) {
       await store.close();
@@ -247,7 +249,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * `NoRelay` for a store without relays, because its members could not find each other.
    */
   async invite(options?: InviteOptions): Promise<string> {
-    return this.#engine.ask({ call: 'invite', expires: checkInvite(options, this.#status.relays.length) });
+    return this.#client.call({ call: 'invite', expires: checkInvite(options, this.#status.relays.length) });
   }
 
   /**
@@ -277,13 +279,13 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * latest by its writer's clock, the same on every replica.
    */
   async get<T = V>(key: string): Promise<T | undefined> {
-    const [bytes] = await this.#engine.ask({ call: 'get', keys: [checkKey(key, this.#limits)] });
+    const [bytes] = await this.#client.call({ call: 'get', keys: [checkKey(key, this.#limits)] });
     return fromBytes<T>(bytes);
   }
 
   /** Returns whether the key has a value. */
   async has(key: string): Promise<boolean> {
-    return this.#engine.ask({ call: 'has', key: checkKey(key, this.#limits) });
+    return this.#client.call({ call: 'has', key: checkKey(key, this.#limits) });
   }
 
   /**
@@ -304,8 +306,8 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   counter(key: string): Counter {
     const keys = [checkKey(key, this.#limits)];
     return new Counter(key, {
-      add: (amount) => this.#record({ keys, values: [amount] }),
-      read: async () => (await this.#engine.ask({ call: 'get', keys }))[0],
+      add: (amount) => this.#transactUndoable({ keys, values: [amount] }),
+      read: async () => (await this.#client.call({ call: 'get', keys }))[0],
     });
   }
 
@@ -315,8 +317,8 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    */
   async clear(): Promise<void> {
     this.#ranges.skip(undefined);
-    const done = this.#engine.ask({ call: 'clear' });
-    this.#live.clear(done);
+    const done = this.#client.call({ call: 'clear' });
+    this.#liveRanges.clear(done);
     await done;
   }
 
@@ -327,8 +329,8 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    */
   async setMany(entries: Iterable<readonly [key: string, value: V]>, options?: BatchOptions): Promise<void> {
     checkIterable('setMany', 'entries, each an array of a key and a value', entries);
-    await this.#writeMany('setMany', entries, options, (entry, at, values) => {
-      const [key, value] = checkEntry('setMany', entry, at);
+    await this.#writeMany('setMany', entries, options, (entry, index, values) => {
+      const [key, value] = checkEntry('setMany', entry, index);
       const checked = checkKey(key, this.#limits);
       toSink(value, values);
       return checked;
@@ -350,7 +352,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   /** Returns the values of these keys, in the same order, all read at one moment. */
   async getMany<T = V>(keys: Iterable<string>): Promise<(T | undefined)[]> {
     const checked = Array.from(checkIterable('getMany', 'keys', keys), (key) => checkKey(key, this.#limits));
-    const values = await this.#engine.ask({ call: 'get', keys: checked });
+    const values = await this.#client.call({ call: 'get', keys: checked });
     return values.map((bytes) => fromBytes<T>(bytes));
   }
 
@@ -360,7 +362,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    */
   async getSiblings<T = V>(key: string): Promise<Siblings<T>> {
     checkKey(key, this.#limits);
-    return fromEncoded<T>(await this.#engine.ask({ call: 'siblings', key }));
+    return decodeSiblings<T>(await this.#client.call({ call: 'siblings', key }));
   }
 
   /**
@@ -370,10 +372,10 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    */
   view<T = V>(range: { prefix: string }): View<ReadonlyMap<string, T>>;
   view<T = V>(key: string): View<T | undefined>;
-  view<T = V>(what: string | { prefix: string }): View<T | undefined> | View<ReadonlyMap<string, T>> {
-    if (typeof what === 'string') return this.#live.value<T>(checkKey(what, this.#limits));
-    const { prefix } = checkOptions('view', what, ['prefix']);
-    return this.#live.entries<T>(checkText('view', 'prefix', prefix) ?? '');
+  view<T = V>(target: string | { prefix: string }): View<T | undefined> | View<ReadonlyMap<string, T>> {
+    if (typeof target === 'string') return this.#liveRanges.value<T>(checkKey(target, this.#limits));
+    const { prefix } = checkOptions('view', target, ['prefix']);
+    return this.#liveRanges.entries<T>(checkText('view', 'prefix', prefix) ?? '');
   }
 
   /**
@@ -446,7 +448,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    */
   async export(): Promise<Blob> {
     await this.#pending.settled();
-    return new Blob([await this.#engine.ask({ call: 'export' })], { type: 'application/octet-stream' });
+    return new Blob([await this.#client.call({ call: 'export' })], { type: 'application/octet-stream' });
   }
 
   /**
@@ -458,7 +460,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   entries<T = V>(range?: Range): AsyncGenerator<[key: string, value: T], undefined, undefined> {
     return this.#ranges.read(checkRange('entries', range), { values: true }, (key, bytes) => [
       key,
-      fromBytes<T>(bytes as Found),
+      fromBytes<T>(bytes as ValueBytes),
     ]);
   }
 
@@ -466,10 +468,10 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   async toArray<T = V>(range?: Range): Promise<[key: string, value: T][]> {
     const checked = checkRange('toArray', range);
     const entries: [key: string, value: T][] = [];
-    const all = this.#ranges.read(checked, { values: true, bulk: true }, (key, bytes) => {
-      entries.push([key, fromBytes<T>(bytes as Found)]);
+    const iterator = this.#ranges.read(checked, { values: true, bulk: true }, (key, bytes) => {
+      entries.push([key, fromBytes<T>(bytes as ValueBytes)]);
     });
-    for await (const _ of all);
+    for await (const _ of iterator);
     return entries;
   }
 
@@ -480,7 +482,9 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
 
   /** Iterates over the values of a range in key order, as `entries` does. */
   values<T = V>(range?: Range): AsyncGenerator<T, undefined, undefined> {
-    return this.#ranges.read(checkRange('values', range), { values: true }, (_, bytes) => fromBytes<T>(bytes as Found));
+    return this.#ranges.read(checkRange('values', range), { values: true }, (_, bytes) =>
+      fromBytes<T>(bytes as ValueBytes),
+    );
   }
 
   /** Iterates over the keys of a range that have more than one value, as `entries` does. */
@@ -511,14 +515,14 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     const checked = checkSynced(options);
     await this.#pending.settled();
     await untilSynced(checked, {
-      read: () => this.#engine.ask({ call: 'status' }),
+      read: () => this.#client.call({ call: 'status' }),
       subscribe: (listener) => this.#host.subscribe((event) => event.event === 'status' && listener()),
     });
   }
 
   /** Deletes the encrypted copies at the relays. Members upload new ones at their next visit. */
   async eraseMailbox(): Promise<void> {
-    await this.#engine.ask({ call: 'eraseMailbox' });
+    await this.#client.call({ call: 'eraseMailbox' });
   }
 
   /** Deletes the store from this device only; see `GossipStore.forget`. */
@@ -541,50 +545,50 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     return this.close();
   }
 
-  #write(of: string, key: string, value: Uint8Array | null, options: WriteOptions | undefined): Promise<void> {
-    const context = options && checkContext(of, options);
+  #write(method: string, key: string, value: Uint8Array | null, options: WriteOptions | undefined): Promise<void> {
+    const context = options && checkContext(method, options);
     const write = { keys: [key], values: [value] };
-    return this.#record(context ? { ...write, contexts: [context] } : write);
+    return this.#transactUndoable(context ? { ...write, contexts: [context] } : write);
   }
 
   async #writeMany<T>(
-    of: string,
+    method: string,
     items: Iterable<T>,
     options: BatchOptions | undefined,
-    toWrite: ToWrite<T>,
+    encodeItem: EncodeItem<T>,
   ): Promise<void> {
     const transact = (writes: Writes) => this.#transact(writes);
-    await writeBatch(items, toWrite, this.#limits, transact, checkBatch(of, options));
+    await writeBatch(items, encodeItem, this.#limits, transact, checkBatch(method, options));
   }
 
   /**
    * Sends one transaction to the engine, and resolves when it is durable. Views show it at once.
    */
   #transact(request: Calls['transact']['request']): Promise<void> {
-    const { reply, written } = this.#engine.write(request);
-    this.#live.write(request, reply);
+    const { reply, written } = this.#client.write(request);
+    this.#liveRanges.write(request, reply);
     return written;
   }
 
   /** As `#transact`, for writes that can be undone. */
-  #record(request: Calls['transact']['request']): Promise<void> {
+  #transactUndoable(request: Calls['transact']['request']): Promise<void> {
     return this.#undo.record(request, () => this.#transact(request));
   }
 
-  #report(error: unknown): void {
-    this.dispatchEvent(new StoreErrorEvent(toError(asFailure(error))));
+  #reportError(error: unknown): void {
+    this.dispatchEvent(new StoreErrorEvent(toError(toFailure(error))));
   }
 
-  #hear(event: HostEvent): void {
-    this.#live.hear(event);
+  #onHostEvent(event: HostEvent): void {
+    this.#liveRanges.onHostEvent(event);
     if (event.event === 'changed') this.#streams.push(event);
     if (event.event === 'status') this.#status = event.status;
     if ('size' in event) this.#size = event.size;
-    for (const told of eventsOf(event)) {
+    for (const domEvent of eventsOf(event)) {
       // The engine has stopped, or the store was deleted: no more changes will come.
-      const isOver = told instanceof StoreErrorEvent && ['Internal', 'Forgotten'].includes(told.error.code);
-      if (isOver) this.#streams.fail(told.error);
-      this.dispatchEvent(told);
+      const isFatal = domEvent instanceof StoreErrorEvent && ['Internal', 'Forgotten'].includes(domEvent.error.code);
+      if (isFatal) this.#streams.fail(domEvent.error);
+      this.dispatchEvent(domEvent);
     }
   }
 
@@ -593,7 +597,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     const pending = this.#pending.settled();
     if (pending) await pending;
     try {
-      await this.#engine.ask({ call: 'close' });
+      await this.#client.call({ call: 'close' });
     } catch (error) {
       // An engine that has stopped has nothing left to close.
       if (!(error instanceof GossipStoreError && ['Closed', 'Internal'].includes(error.code))) throw error;

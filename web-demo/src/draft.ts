@@ -2,11 +2,11 @@
 // tab.
 
 /**
- * @param of the id of the list. Drafts are stored by id, not by name: a tab may open two lists of
- * the same name, one after the other
+ * @param storeId the id of the list. Drafts are stored by id, not by name: a tab may open two lists
+ * of the same name, one after the other
  */
-export function keepDraft(of: string, input: HTMLInputElement): void {
-  const name = `gossipstore-demo draft ${of}`;
+export function persistDraft(storeId: string, input: HTMLInputElement): void {
+  const name = `gossipstore-demo draft ${storeId}`;
   let storage: Storage;
   try {
     storage = sessionStorage;

@@ -20,18 +20,18 @@ function drawingOnAClock() {
       return { sliceMs: SLICE_MS };
     },
   });
-  const told: Drawn[] = [];
-  const seen = { goesOn: 0 };
-  const draw = async (what: Drawn) => {
+  const drawnEntries: Drawn[] = [];
+  const seen = { progressCalls: 0 };
+  const draw = async (entry: Drawn) => {
     now += DRAW_MS;
-    told.push(what);
-    frames.at(-1)?.push(what.key);
+    drawnEntries.push(entry);
+    frames.at(-1)?.push(entry.key);
   };
-  const drawing = new Drawing(draw, () => void seen.goesOn++, slices);
+  const drawing = new Drawing(draw, () => void seen.progressCalls++, slices);
   const drained = async () => {
     while (drawing.waiting > 0) await new Promise((resolve) => setImmediate(resolve));
   };
-  return { drawing, frames, told, seen, drained };
+  return { drawing, frames, drawnEntries, seen, drained };
 }
 
 async function* from(keys: Iterable<string>) {
@@ -41,14 +41,14 @@ const ofOthers = (key: string) => ({ key, remote: true });
 const key = (n: number) => String(n).padStart(5, '0');
 
 test('draws a change in the next frame without reporting a backlog', async () => {
-  const { drawing, frames, told, seen } = drawingOnAClock();
+  const { drawing, frames, drawnEntries, seen } = drawingOnAClock();
   await drawing.take(from(['a']), ofOthers);
   expect(drawing.waiting).toBe(1);
   await new Promise((resolve) => setImmediate(resolve));
   await new Promise((resolve) => setImmediate(resolve));
   expect(frames).toEqual([['a']]);
-  expect(told).toEqual([{ key: 'a', remote: true }]);
-  expect(seen.goesOn).toBe(0);
+  expect(drawnEntries).toEqual([{ key: 'a', remote: true }]);
+  expect(seen.progressCalls).toBe(0);
 });
 
 test('draws the newest entries first, as many as fit into each frame', async () => {
@@ -58,16 +58,16 @@ test('draws the newest entries first, as many as fit into each frame', async () 
   await drained();
   expect(frames.flat()).toEqual([...keys].reverse());
   expect(Math.max(...frames.map((drawn) => drawn.length))).toBe(SLICE_MS / DRAW_MS);
-  expect(seen.goesOn).toBeGreaterThan(200);
+  expect(seen.progressCalls).toBeGreaterThan(200);
 });
 
 test('draws a key once although it changed several times', async () => {
-  const { drawing, told, drained } = drawingOnAClock();
+  const { drawing, drawnEntries, drained } = drawingOnAClock();
   const changes = Array.from({ length: 100 }, (_, n) => ({ key: key(n % 10), remote: n < 95 }));
   await drawing.take(from(changes.map((_, n) => String(n))), (n) => changes[Number(n)] as Drawn);
   await drained();
-  expect(told.map(({ key }) => key)).toEqual(Array.from({ length: 10 }, (_, n) => key(9 - n)));
-  expect(told.filter(({ remote }) => remote)).toHaveLength(5);
+  expect(drawnEntries.map(({ key }) => key)).toEqual(Array.from({ length: 10 }, (_, n) => key(9 - n)));
+  expect(drawnEntries.filter(({ remote }) => remote)).toHaveLength(5);
 });
 
 test('shares the slices between two sources and draws later changes too', async () => {

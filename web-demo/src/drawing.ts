@@ -28,11 +28,11 @@ export class Drawing {
 
   /**
    * @param draw shows the current value of a key; must not reject
-   * @param goesOn called when more keys wait than can be drawn in one slice
+   * @param onProgress called when more keys wait than can be drawn in one slice
    */
   constructor(
-    private readonly draw: (what: Drawn) => Promise<void>,
-    private readonly goesOn: () => void,
+    private readonly draw: (entry: Drawn) => Promise<void>,
+    private readonly onProgress: () => void,
     private readonly slices: Slices = new Slices(),
   ) {}
 
@@ -45,9 +45,9 @@ export class Drawing {
    * Draws all keys from a source, until the source ends. Changes that were not taken yet wait in
    * the store.
    */
-  async take<T>(source: AsyncIterable<T>, what: (from: T) => Drawn): Promise<void> {
+  async take<T>(source: AsyncIterable<T>, toEntry: (from: T) => Drawn): Promise<void> {
     for await (const from of source) {
-      const { key, remote } = what(from);
+      const { key, remote } = toEntry(from);
       this.#queue.add(key, remote);
       this.#taken += 1;
       void this.#drawAll();
@@ -64,11 +64,11 @@ export class Drawing {
       await this.slices.next();
       // While full batches still arrive, newer keys may follow. Drawing waits, so that the newest
       // entry is drawn first.
-      const isPortion = this.#taken - seen >= TAKES_MAX;
+      const isBatchFull = this.#taken - seen >= TAKES_MAX;
       seen = this.#taken;
-      if (isPortion) continue;
+      if (isBatchFull) continue;
       while (this.#queue.size > 0 && !this.slices.over) await this.#drawSome();
-      if (this.#queue.size > 0) this.goesOn();
+      if (this.#queue.size > 0) this.onProgress();
     }
     this.#drawing = false;
   }

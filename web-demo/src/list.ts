@@ -115,13 +115,13 @@ export class List {
     const row = this.#rows.get(key);
     if (row === undefined) return;
     const index = this.#position(key);
-    const held = row.element.contains(document.activeElement);
+    const hadFocus = row.element.contains(document.activeElement);
     this.#rows.delete(key);
     this.#keys.splice(index, 1);
     const group = row.element.parentElement;
     row.element.remove();
     if (group?.childElementCount === 0) group.remove();
-    if (held) {
+    if (hadFocus) {
       const neighbour = this.#keys[index - 1] ?? this.#keys[index];
       (neighbour === undefined ? this.emptied : this.#rows.get(neighbour))?.focus();
     }
@@ -157,10 +157,10 @@ export class List {
   #split(group: Element): void {
     const other = element('div', { class: 'group', role: 'presentation' });
     const rows = [...group.children];
-    const held = rows.findIndex((row) => row.contains(document.activeElement));
+    const focusedIndex = rows.findIndex((row) => row.contains(document.activeElement));
     // Moving an element takes its focus, which would close the editor. So the half with the focus
     // stays where it is.
-    if (held < GROUP_ROWS) {
+    if (focusedIndex < GROUP_ROWS) {
       other.append(...rows.slice(GROUP_ROWS));
       group.after(other);
     } else {

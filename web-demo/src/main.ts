@@ -4,13 +4,13 @@
 import { GossipStore, GossipStoreError, type Status } from '@gossipstore/core';
 import { Arrival } from './arrival.js';
 import { byId, element, setText } from './dom.js';
-import { keepDraft } from './draft.js';
+import { persistDraft } from './draft.js';
 import { Drawing } from './drawing.js';
 import { cleanText, type Item, newKey, PREFIX, parseItem } from './item.js';
 import { formatList, OWN_LIST, parseLink } from './link.js';
 import { List } from './list.js';
 import { details, type Progress, showBadge } from './network.js';
-import { describeOffline, holdVersion, keepOffline, type Offline, pageVersion } from './offline.js';
+import { describeOffline, enableOffline, holdVersion, type Offline, pageVersion } from './offline.js';
 import { addRelays, openList } from './opening.js';
 import { People } from './people.js';
 import { offerLink, takeLinks } from './sharing.js';
@@ -32,7 +32,7 @@ holdVersion();
 const input = byId('new-text', HTMLInputElement);
 
 /** How many calls caused by the user are still running. */
-let unanswered = 0;
+let pendingWrites = 0;
 let opened: GossipStore | undefined;
 let offline: Offline = { state: 'preparing' };
 /** Updates the offline state where it is shown. */
@@ -46,7 +46,7 @@ const update = new Update({
     button.addEventListener('click', () => update.accept());
     notice.append(element('div', { class: 'toast' }, element('span', {}, 'A new version is ready'), button));
   },
-  isSaving: () => unanswered > 0 || (opened?.status.storage.unsaved ?? 0) > 0,
+  isSaving: () => pendingWrites > 0 || (opened?.status.storage.unsaved ?? 0) > 0,
   reload: () => location.reload(),
 });
 
@@ -60,26 +60,26 @@ function showNotice(text: string, problem = false): void {
 /** Explains that a list without relays stays on this device. */
 function showAlone(problem: string | undefined): void {
   setText(byId('empty-text', HTMLElement), 'Add the first entry above. It stays on this device.');
-  const why =
+  const reason =
     problem ??
     'This list is on this device only, because it has no relay. To share a list, open a link from someone else.';
-  showNotice(why, problem !== undefined);
+  showNotice(reason, problem !== undefined);
 }
 
 function run(store: GossipStore): void {
   opened = store;
   window.gossipstore = { store, GossipStore };
   /** Runs an action of the user, and shows an error message if it fails. */
-  const attempt = async (what: string, action: () => Promise<unknown>): Promise<boolean> => {
-    unanswered += 1;
+  const attempt = async (title: string, action: () => Promise<unknown>): Promise<boolean> => {
+    pendingWrites += 1;
     try {
       await action();
       return true;
     } catch (error) {
-      showError(what, error);
+      showError(title, error);
       return false;
     } finally {
-      unanswered -= 1;
+      pendingWrites -= 1;
       update.saved();
     }
   };
@@ -184,7 +184,7 @@ function run(store: GossipStore): void {
   );
 
   const drawing = new Drawing(
-    ({ key, remote }) => refresh(key, remote).catch(closedIsFine),
+    ({ key, remote }) => refresh(key, remote).catch(showUnlessClosed),
     () => arrival.drawing(),
   );
 
@@ -280,16 +280,16 @@ function run(store: GossipStore): void {
     if (event.persisted) location.reload();
   });
 
-  follow().catch((error) => closedIsFine(error, 'The list stopped updating; reload the page'));
+  follow().catch((error) => showUnlessClosed(error, 'The list stopped updating; reload the page'));
 }
 
 /**
  * Ignores errors caused by closing the store. That ends all its reads when the user leaves the
  * page.
  */
-function closedIsFine(error: unknown, what = 'An entry could not be read'): void {
+function showUnlessClosed(error: unknown, title = 'An entry could not be read'): void {
   if (error instanceof GossipStoreError && error.code === 'Closed') return;
-  showError(what, error);
+  showError(title, error);
 }
 
 /** Asks before the list uses relays that only a link names. */
@@ -324,7 +324,7 @@ takeLinks();
 try {
   const { store, problem, offered } = await openList(link);
   showName(store.name);
-  keepDraft(store.id, input);
+  persistDraft(store.id, input);
   // Remove the invitation from the address bar, because anyone who reads it can join. From here on
   // the list is opened by its name.
   if ('invitation' in link) history.replaceState(null, '', formatList(store.name));
@@ -339,7 +339,7 @@ try {
   showNotice(`The list could not be opened: ${error instanceof Error ? error.message : error}`, true);
 }
 
-void keepOffline(update, {
+void enableOffline(update, {
   changed(now) {
     offline = now;
     showOffline();

@@ -22,8 +22,8 @@ export function describe(status: Status, progress?: Progress): string {
   if (peers.length > 0) {
     const who = peers.length === 1 ? '1 other' : `${peers.length} others`;
     if (peers.every((peer) => peer.unresponsive)) return `${who} · not answering`;
-    const way = peers.every((peer) => peer.path === 'direct') ? 'direct' : 'via relay';
-    return `${who} · ${way} · ${inSync(status) ? 'in sync' : syncing(progress)}`;
+    const path = peers.every((peer) => peer.path === 'direct') ? 'direct' : 'via relay';
+    return `${who} · ${path} · ${inSync(status) ? 'in sync' : syncing(progress)}`;
   }
   if (network === 'connecting') return 'Connecting…';
   if (network === 'offline') return relays.some((relay) => relay.error) ? 'Offline · relay unreachable' : 'Offline';
@@ -104,11 +104,11 @@ function relayLine(relay: Status['relays'][number]): HTMLElement {
 }
 
 function storageLine({ storage, mailboxes, pending }: Status): string {
-  const room = storage.quotaBytes === undefined ? '' : ` of ${bytes(storage.quotaBytes)} allowed`;
+  const quota = storage.quotaBytes === undefined ? '' : ` of ${bytes(storage.quotaBytes)} allowed`;
   const where =
     storage.kind === 'memory'
       ? 'Not saved: the list is lost when the last tab that has it open is closed.'
-      : `Saved on this device (${bytes(storage.usedBytes)}${room}).`;
+      : `Saved on this device (${bytes(storage.usedBytes)}${quota}).`;
   if (storage.problem) return `${where} ${storage.problem}.`;
   if (pending === 0)
     return mailboxes.some(({ state }) => state === 'saved') ? `${where} The relay has an encrypted copy.` : where;

@@ -1,6 +1,6 @@
 // The page's side of its service worker. It registers the worker, shows whether the page can start
 // offline, and offers new versions.
-import { type About, type Ask, versionName } from '../worker/messages.js';
+import { versionName, type WorkerInfo, type WorkerRequest } from '../worker/messages.js';
 import type { Update } from './update.js';
 
 export type Offline =
@@ -39,7 +39,7 @@ export function pageVersion(): string {
 }
 
 /** Returns why service workers cannot be used here, or `undefined` if they can. */
-function obstacle(): string | undefined {
+function unsupportedReason(): string | undefined {
   if (pageVersion() === '') return 'this is a development server';
   if (!isSecureContext) return 'the page was not loaded over HTTPS';
   if (!('serviceWorker' in navigator))
@@ -54,7 +54,7 @@ function obstacle(): string | undefined {
  * without a lock.
  */
 export function holdVersion(): void {
-  if (obstacle() !== undefined) return;
+  if (unsupportedReason() !== undefined) return;
   const name = versionName(document.baseURI, pageVersion());
   navigator.locks.request(name, { mode: 'shared' }, () => new Promise<never>(() => {})).catch(() => {});
 }
@@ -69,8 +69,8 @@ export interface OfflineListener {
  * Registers the service worker and watches for new versions. Must be called when everything is
  * loaded: the worker downloads all files again, which must not slow down the first visit.
  */
-export async function keepOffline(update: Update, listener: OfflineListener): Promise<void> {
-  const why = obstacle();
+export async function enableOffline(update: Update, listener: OfflineListener): Promise<void> {
+  const why = unsupportedReason();
   if (why !== undefined) {
     listener.changed({ state: 'unavailable', why });
     return;
@@ -80,11 +80,11 @@ export async function keepOffline(update: Update, listener: OfflineListener): Pr
    * Calls `then` if the worker belongs to another version than this page. A worker whose
    * installation failed never answers.
    */
-  const ifOther = async (worker: ServiceWorker, then: () => void) => {
-    if ((await about(worker)).version !== pageVersion()) then();
+  const ifOtherVersion = async (worker: ServiceWorker, callback: () => void) => {
+    if ((await queryWorker(worker)).version !== pageVersion()) callback();
   };
   workers.addEventListener('controllerchange', () => {
-    if (workers.controller !== null) void ifOther(workers.controller, () => update.tookOver());
+    if (workers.controller !== null) void ifOtherVersion(workers.controller, () => update.tookOver());
   });
 
   listener.changed({ state: 'preparing' });
@@ -98,11 +98,12 @@ export async function keepOffline(update: Update, listener: OfflineListener): Pr
   }
 
   const showActive = async (active: ServiceWorker) => {
-    const { complete } = await about(active);
+    const { complete } = await queryWorker(active);
     const lost = 'the browser has deleted some of its files';
     listener.changed(complete ? { state: 'ready' } : { state: 'failed', why: lost });
   };
-  const offer = (waiting: ServiceWorker) => ifOther(waiting, () => update.waits(() => tell(waiting, 'take over')));
+  const offer = (waiting: ServiceWorker) =>
+    ifOtherVersion(waiting, () => update.waits(() => postToWorker(waiting, 'take over')));
   const watched = new WeakSet<ServiceWorker>();
   const watch = (worker: ServiceWorker | null) => {
     if (worker === null || watched.has(worker)) return;
@@ -124,7 +125,7 @@ export async function keepOffline(update: Update, listener: OfflineListener): Pr
   if (registration.waiting !== null) void offer(registration.waiting);
   if (registration.active !== null) {
     void showActive(registration.active);
-    tell(registration.active, 'tidy');
+    postToWorker(registration.active, 'tidy');
   }
 
   let checked = performance.now();
@@ -138,17 +139,17 @@ export async function keepOffline(update: Update, listener: OfflineListener): Pr
   window.addEventListener('online', check);
 }
 
-function tell(worker: ServiceWorker, ask: Ask['ask'], ports: MessagePort[] = []): void {
-  worker.postMessage({ ask } satisfies Ask, ports);
+function postToWorker(worker: ServiceWorker, type: WorkerRequest['type'], ports: MessagePort[] = []): void {
+  worker.postMessage({ type } satisfies WorkerRequest, ports);
 }
 
-function about(worker: ServiceWorker): Promise<About> {
+function queryWorker(worker: ServiceWorker): Promise<WorkerInfo> {
   return new Promise((resolve) => {
     const { port1, port2 } = new MessageChannel();
-    port1.onmessage = ({ data }: MessageEvent<About>) => {
+    port1.onmessage = ({ data }: MessageEvent<WorkerInfo>) => {
       port1.close();
       resolve(data);
     };
-    tell(worker, 'about', [port2]);
+    postToWorker(worker, 'about', [port2]);
   });
 }

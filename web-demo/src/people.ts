@@ -2,7 +2,7 @@
 // the entry they are editing, as presence.
 import type { Presence } from '@gossipstore/core';
 import { element } from './dom.js';
-import { called, cleanName, hueOf, type Person, parsePerson } from './person.js';
+import { cleanName, displayName, hueOf, type Person, parsePerson } from './person.js';
 
 const STORED_NAME = 'gossipstore-demo name';
 
@@ -28,8 +28,8 @@ export class People {
     const take = () => {
       this.#name = cleanName(field.value);
       field.value = this.#name;
-      keepName(this.#name);
-      this.#say();
+      saveName(this.#name);
+      this.#publish();
     };
     field.addEventListener('blur', take);
     field.addEventListener('keydown', ({ key }) => {
@@ -40,23 +40,23 @@ export class People {
     });
     presence.subscribe(() => this.#show());
     this.#show();
-    this.#say();
+    this.#publish();
   }
 
   /** Publishes which entry this user is editing; `undefined` means none. */
   edits(key: string | undefined): void {
     this.#editing = key;
-    this.#say();
+    this.#publish();
   }
 
-  #say(): void {
+  #publish(): void {
     this.presence.set({ name: this.#name, ...(this.#editing !== undefined && { editing: this.#editing }) });
   }
 
   #show(): void {
     const others = this.presence.others.map(({ id, value }) => ({ id, ...parsePerson(value) }));
     const chips = others.slice(0, CHIPS_MAX).map((person) => {
-      const name = called(person);
+      const name = displayName(person);
       const dot = element('span', { class: 'person-dot', 'aria-hidden': 'true' }, name.slice(0, 1).toUpperCase());
       dot.style.setProperty('--hue', String(hueOf(person.id)));
       return element('li', { class: 'person' }, dot, element('span', { class: 'person-name' }, name));
@@ -72,7 +72,7 @@ export class People {
   }
 }
 
-function keepName(name: string): void {
+function saveName(name: string): void {
   try {
     storage()?.setItem(STORED_NAME, name);
   } catch {

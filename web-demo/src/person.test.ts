@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { called, cleanName, hueOf, NAME_CHARS_MAX, parsePerson, whoEdits } from './person.js';
+import { cleanName, describeEditors, displayName, hueOf, NAME_CHARS_MAX, parsePerson } from './person.js';
 
 test('any presence value parses as a person', () => {
   expect(parsePerson({ name: ' Ada \n L. ', editing: 'item/1', admin: true })).toEqual({
@@ -15,9 +15,9 @@ test('any presence value parses as a person', () => {
 
 test('shows names, and “Somebody” for people without a name', () => {
   const [ada, ben, nobody] = [{ name: 'Ada' }, { name: 'Ben' }, { name: '' }];
-  expect([ada, nobody].map(called)).toEqual(['Ada', 'Somebody']);
-  expect(whoEdits([ada])).toBe('Ada is editing');
-  expect(whoEdits([ada, nobody, ben])).toBe('Ada, Somebody and Ben are editing');
+  expect([ada, nobody].map(displayName)).toEqual(['Ada', 'Somebody']);
+  expect(describeEditors([ada])).toBe('Ada is editing');
+  expect(describeEditors([ada, nobody, ben])).toBe('Ada, Somebody and Ben are editing');
 });
 
 test('derives a hue from the id of a tab', () => {

@@ -26,13 +26,13 @@ export function parsePerson(value: unknown): Person {
 }
 
 /** Returns the name to show for a person. */
-export function called({ name }: Person): string {
+export function displayName({ name }: Person): string {
   return name === '' ? 'Somebody' : name;
 }
 
 /** Returns a text such as `Ada is editing` or `Ada and Ben are editing`. */
-export function whoEdits(people: readonly Person[]): string {
-  const names = people.map(called);
+export function describeEditors(people: readonly Person[]): string {
+  const names = people.map(displayName);
   const [last] = names.splice(-1);
   return names.length === 0 ? `${last} is editing` : `${names.join(', ')} and ${last} are editing`;
 }

@@ -3,7 +3,7 @@
 import type { Siblings } from '@gossipstore/core';
 import { element, setText } from './dom.js';
 import { cleanText, type Item, parseItem, TEXT_CHARS_MAX } from './item.js';
-import { type Person, whoEdits } from './person.js';
+import { describeEditors, type Person } from './person.js';
 
 /**
  * The actions that a row needs from the page. The page shows an error message if one fails. Only
@@ -86,7 +86,7 @@ export class Row {
     this.#conflict = conflict;
     this.#gone = false;
     this.#show();
-    if (this.#editor !== undefined && item.text !== before.text) this.#say(`Changed elsewhere to “${item.text}”`);
+    if (this.#editor !== undefined && item.text !== before.text) this.#showHint(`Changed elsewhere to “${item.text}”`);
     if (this.#choice !== undefined) {
       if (conflict) void this.#fillChoice();
       else this.#closeChoice();
@@ -97,14 +97,14 @@ export class Row {
   markGone(): boolean {
     if (this.#editor === undefined) return true;
     this.#gone = true;
-    this.#say('Deleted elsewhere. Press Enter to keep your version, or Escape to discard it.');
+    this.#showHint('Deleted elsewhere. Press Enter to keep your version, or Escape to discard it.');
     return false;
   }
 
   /** Shows the people who are editing this entry elsewhere. */
   showEditors(people: readonly Person[]): void {
     this.#editors.hidden = people.length === 0;
-    setText(this.#editors, people.length === 0 ? '' : whoEdits(people));
+    setText(this.#editors, people.length === 0 ? '' : describeEditors(people));
   }
 
   focus(): void {
@@ -133,7 +133,7 @@ export class Row {
     this.element.classList.toggle('conflict', this.#conflict);
   }
 
-  #say(hint: string | undefined): void {
+  #showHint(hint: string | undefined): void {
     this.#hint.hidden = hint === undefined;
     setText(this.#hint, hint ?? '');
   }
@@ -161,18 +161,19 @@ export class Row {
 
     // Removing the editor from the page triggers `blur`, which would call `end` again.
     let ended = false;
-    const end = (how: 'enter' | 'blur' | 'escape') => {
+    const end = (trigger: 'enter' | 'blur' | 'escape') => {
       if (ended) return;
       ended = true;
       const text = cleanText(editor.value);
       // If the entry was deleted elsewhere, Enter saves it again, even if the text is the same.
-      const wanted = how !== 'escape' && text !== '' && (text !== before || (this.#gone && how === 'enter'));
+      const shouldSave =
+        trigger !== 'escape' && text !== '' && (text !== before || (this.#gone && trigger === 'enter'));
       this.#editor = undefined;
       this.actions.editing(undefined);
       editor.replaceWith(this.#text);
-      this.#say(undefined);
-      if (how !== 'blur') this.#text.focus();
-      if (wanted) void this.#saveEdit(text, seen);
+      this.#showHint(undefined);
+      if (trigger !== 'blur') this.#text.focus();
+      if (shouldSave) void this.#saveEdit(text, seen);
       else if (this.#gone) this.actions.dropped(this.key);
     };
     editor.addEventListener('keydown', (event) => {
@@ -215,11 +216,11 @@ export class Row {
   }
 
   #closeChoice(): void {
-    const held = this.#choice?.contains(document.activeElement) === true;
+    const hadFocus = this.#choice?.contains(document.activeElement) === true;
     this.#choice?.remove();
     this.#choice = undefined;
     this.#mark.setAttribute('aria-expanded', 'false');
-    if (held) this.#text.focus();
+    if (hadFocus) this.#text.focus();
   }
 
   /** Lists the siblings. The user's choice supersedes exactly the siblings in the list. */

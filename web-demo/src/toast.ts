@@ -18,9 +18,9 @@ export function showInfo(message: string, action?: Action): void {
 }
 
 /** Shows which action failed, and the message of the error, which explains how to fix it. */
-export function showError(what: string, error: unknown): void {
-  const why = error instanceof Error ? error.message : String(error);
-  show(`${what}: ${why}`, 'alert', ERROR_MS);
+export function showError(title: string, error: unknown): void {
+  const reason = error instanceof Error ? error.message : String(error);
+  show(`${title}: ${reason}`, 'alert', ERROR_MS);
 }
 
 function show(message: string, role: 'status' | 'alert', ms: number, action?: Action): void {

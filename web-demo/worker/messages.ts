@@ -4,19 +4,19 @@
  * A request of the page to its worker. The worker answers `about` through the message port that
  * comes with it, and does not answer the others.
  */
-export type Ask =
-  | { readonly ask: 'about' }
+export type WorkerRequest =
+  | { readonly type: 'about' }
   /**
    * Activates this version at once, without waiting until all pages of the old version are closed.
    */
-  | { readonly ask: 'take over' }
+  | { readonly type: 'take over' }
   /**
    * Deletes files that only older versions need. Sent by a page that has loaded everything it will
    * ever need.
    */
-  | { readonly ask: 'tidy' };
+  | { readonly type: 'tidy' };
 
-export interface About {
+export interface WorkerInfo {
   readonly version: string;
   /** Whether all files that the page needs to start are cached. */
   readonly complete: boolean;

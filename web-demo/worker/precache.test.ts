@@ -40,10 +40,10 @@ function world() {
   const server = new Map<string, string>();
   /** The browser's HTTP cache. */
   const http = new Map<string, string>();
-  const asked: string[] = [];
+  const requested: string[] = [];
   const fetch = async (request: Request | string, { cache }: RequestInit = {}) => {
     const url = typeof request === 'string' ? request : request.url;
-    asked.push(url);
+    requested.push(url);
     const body = (cache === 'default' ? http.get(url) : undefined) ?? server.get(url);
     return new Response(body ?? 'not found', { status: body === undefined ? 404 : 200 });
   };
@@ -55,7 +55,7 @@ function world() {
     server.clear();
     for (const [path, text] of Object.entries(files)) server.set(at(path === 'index.html' ? '' : path), text);
   };
-  return { caches, server, http, asked, version, publish };
+  return { caches, server, http, requested, version, publish };
 }
 
 const FILES = { 'index.html': 'page 1', 'assets/a-1.js': 'script 1', 'assets/core.wasm': 'engine' };
@@ -90,15 +90,15 @@ test('a missing or wrong file stores nothing and keeps the old version', async (
 });
 
 test('reuses unchanged files and rejects stale copies', async () => {
-  const { version, publish, asked, http } = world();
+  const { version, publish, requested, http } = world();
   publish(FILES);
   await (await version('1', FILES)).fill();
   publish(NEXT);
   http.set(at('assets/a-2.js'), 'of an earlier try');
-  asked.length = 0;
+  requested.length = 0;
   const two = await version('2', NEXT);
   await two.fill();
-  expect(asked.sort()).toEqual([SCOPE, at('assets/a-2.js'), at('assets/a-2.js')]);
+  expect(requested.sort()).toEqual([SCOPE, at('assets/a-2.js'), at('assets/a-2.js')]);
   expect(await read(two, at('assets/a-2.js'))).toBe('script 2');
 });
 
@@ -115,9 +115,9 @@ test('serves old pages until their cache is deleted, and leaves other caches alo
   expect(await read(two, at('index.html'))).toBe('page 2');
   expect(await read(two, at('assets/a-1.js'))).toBe('script 1');
 
-  await two.tidy(new Set([one.name, two.name]));
+  await two.prune(new Set([one.name, two.name]));
   expect(await read(two, at('assets/a-1.js'))).toBe('script 1');
-  await two.tidy(new Set([two.name]));
+  await two.prune(new Set([two.name]));
   expect(await caches.keys()).toEqual([...others, two.name]);
   expect(await read(two, at('assets/a-1.js'))).toBe('not found');
 });

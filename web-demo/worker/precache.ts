@@ -19,7 +19,7 @@ export interface PrecacheList {
 }
 
 /** The browser functions in use. Tests replace them. */
-export interface Surroundings {
+export interface Environment {
   readonly caches: Pick<CacheStorage, 'open' | 'keys' | 'delete' | 'match'>;
   fetch(request: Request | string, init?: RequestInit): Promise<Response>;
 }
@@ -36,7 +36,7 @@ export class Precache {
     readonly version: string,
     files: PrecacheList['files'],
     private readonly scope: string,
-    private readonly surroundings: Surroundings,
+    private readonly environment: Environment,
   ) {
     this.name = versionName(scope, version);
     for (const [path, hash] of Object.entries(files)) this.#hashes.set(new URL(path, scope).href, hash);
@@ -47,7 +47,7 @@ export class Precache {
    * stores nothing.
    */
   async fill(): Promise<void> {
-    const { caches } = this.surroundings;
+    const { caches } = this.environment;
     const earlier = await this.#family();
     // The cache exists already if a server went back to an older version whose pages are still
     // open. Do not delete it then.
@@ -68,7 +68,7 @@ export class Precache {
   /** Returns whether all files are cached. */
   async isComplete(): Promise<boolean> {
     if (!(await this.#family()).includes(this.name)) return false;
-    const cache = await this.surroundings.caches.open(this.name);
+    const cache = await this.environment.caches.open(this.name);
     const found = await Promise.all([...this.#hashes.keys()].map((url) => cache.match(url)));
     return found.every((response) => response !== undefined);
   }
@@ -77,9 +77,9 @@ export class Precache {
    * Returns the URL under which the requested file is cached, or `undefined` if the request is not
    * for a file of this page.
    */
-  urlOf({ method, mode, url: asked }: Pick<Request, 'method' | 'mode' | 'url'>): string | undefined {
-    if (method !== 'GET' || !asked.startsWith(this.scope)) return undefined;
-    const url = new URL(asked);
+  urlOf({ method, mode, url: requested }: Pick<Request, 'method' | 'mode' | 'url'>): string | undefined {
+    if (method !== 'GET' || !requested.startsWith(this.scope)) return undefined;
+    const url = new URL(requested);
     const index = new URL(INDEX, this.scope).href;
     const bare = new URL(url.pathname, url).href;
     // The query does not matter: it is the same page.
@@ -93,7 +93,7 @@ export class Precache {
    * cache, else from the network.
    */
   async answer(url: string, request: Request): Promise<Response> {
-    const { caches, fetch } = this.surroundings;
+    const { caches, fetch } = this.environment;
     const options = { cacheName: this.name, ignoreVary: true };
     const own = this.#hashes.has(url) ? await caches.match(url, options) : undefined;
     if (own !== undefined) return own;
@@ -105,14 +105,14 @@ export class Precache {
   }
 
   /** Deletes the caches of all other versions that are not in use. */
-  async tidy(inUse: ReadonlySet<string>): Promise<void> {
+  async prune(inUse: ReadonlySet<string>): Promise<void> {
     for (const name of await this.#family()) {
-      if (name !== this.name && !inUse.has(name)) await this.surroundings.caches.delete(name);
+      if (name !== this.name && !inUse.has(name)) await this.environment.caches.delete(name);
     }
   }
 
   async #family(): Promise<string[]> {
-    const names = await this.surroundings.caches.keys();
+    const names = await this.environment.caches.keys();
     return names.filter((name) => name.startsWith(familyOf(this.scope)));
   }
 
@@ -121,10 +121,10 @@ export class Precache {
    * it has not changed, as is often the case for the wasm. Otherwise it is downloaded.
    */
   async #obtain(url: string, hash: string): Promise<Response> {
-    const { caches, fetch } = this.surroundings;
+    const { caches, fetch } = this.environment;
     for (const cacheName of await this.#family()) {
-      const kept = await proven(await caches.match(url, { cacheName, ignoreVary: true }), hash);
-      if (kept !== undefined) return kept;
+      const cached = await verified(await caches.match(url, { cacheName, ignoreVary: true }), hash);
+      if (cached !== undefined) return cached;
     }
     // Many servers redirect from `index.html` to the folder, and a redirected response must not
     // answer a navigation. So request the folder.
@@ -132,7 +132,7 @@ export class Precache {
     // Try the HTTP cache first: the page itself has just loaded most files. But the cached file may
     // be of another version, so download it again if the hash is wrong.
     for (const cache of ['default', 'reload'] as const) {
-      const fetched = await proven(await fetch(source, { cache }), hash);
+      const fetched = await verified(await fetch(source, { cache }), hash);
       if (fetched !== undefined) return fetched;
     }
     throw new Error(`${url} is missing on the server, or not of this version`);
@@ -143,7 +143,7 @@ export class Precache {
  * Returns the response if the file has this hash. It is a new response without a URL, so that it
  * does not count as redirected.
  */
-async function proven(response: Response | undefined, hash: string): Promise<Response | undefined> {
+async function verified(response: Response | undefined, hash: string): Promise<Response | undefined> {
   if (!response?.ok) return undefined;
   const bytes = await response.arrayBuffer();
   const digest = new Uint8Array(await crypto.subtle.digest('SHA-256', bytes));

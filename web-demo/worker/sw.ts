@@ -1,7 +1,7 @@
 // The page's service worker. After one visit, the page starts without a network. The worker caches
 // only the files of its own version. It does not see the list's data: the store stores it, and
 // synchronises it through WebSockets and WebRTC.
-import { type About, type Ask, familyOf } from './messages.js';
+import { familyOf, type WorkerInfo, type WorkerRequest } from './messages.js';
 import { Precache, type PrecacheList } from './precache.js';
 
 declare const self: ServiceWorkerGlobalScope;
@@ -38,11 +38,14 @@ self.addEventListener('fetch', (event) => {
 });
 
 self.addEventListener('message', (event) => {
-  const { ask } = event.data as Ask;
-  switch (ask) {
+  const { type } = event.data as WorkerRequest;
+  switch (type) {
     case 'about': {
       const [port] = event.ports;
-      const about = async (): Promise<About> => ({ version: precache.version, complete: await precache.isComplete() });
+      const about = async (): Promise<WorkerInfo> => ({
+        version: precache.version,
+        complete: await precache.isComplete(),
+      });
       event.waitUntil(about().then((answer) => port?.postMessage(answer)));
       break;
     }
@@ -68,6 +71,6 @@ async function tidy(): Promise<void> {
     // A page without a lock has only just begun to load, and its version is unknown, so nothing is
     // deleted. One lock is subtracted for `CACHES_LOCK`, which this function holds.
     if (inUse.length - 1 < pages) return;
-    await precache.tidy(new Set(inUse));
+    await precache.prune(new Set(inUse));
   });
 }

@@ -46,14 +46,14 @@ export function itemStorage(
     getKeys: async (base) => (await keys(base)).map((key) => key.slice(prefix.length)),
     clear: async (base) => (await store).deleteMany(await keys(base)),
     watch(callback) {
-      const following = Promise.resolve(store).then((open) => open.changes({ prefix }));
-      const follow = async () => {
-        for await (const { key, value } of await following) {
+      const stream = Promise.resolve(store).then((open) => open.changes({ prefix }));
+      const forwardChanges = async () => {
+        for await (const { key, value } of await stream) {
           callback(value === undefined ? 'remove' : 'update', key.slice(prefix.length));
         }
       };
-      void follow();
-      return () => void following.then((changes) => changes.return?.());
+      void forwardChanges();
+      return () => void stream.then((changes) => changes.return?.());
     },
   };
 }

@@ -16,30 +16,30 @@ export class KeyvGossip {
   readonly opts = {};
   /** Keyv sets this. It also puts it before each key. */
   namespace: string | undefined;
-  readonly #opening: GossipStore | Promise<GossipStore>;
+  readonly #store: GossipStore | Promise<GossipStore>;
 
   constructor(store: GossipStore | Promise<GossipStore>) {
-    this.#opening = store;
+    this.#store = store;
   }
 
   async get<T>(key: string): Promise<T | undefined> {
-    return (await this.#opening).get<T>(key);
+    return (await this.#store).get<T>(key);
   }
 
   async getMany<T>(keys: string[]): Promise<(T | undefined)[]> {
-    return (await this.#opening).getMany<T>(keys);
+    return (await this.#store).getMany<T>(keys);
   }
 
   async has(key: string): Promise<boolean> {
-    return (await this.#opening).has(key);
+    return (await this.#store).has(key);
   }
 
   async set(key: string, value: unknown): Promise<void> {
-    await (await this.#opening).set(key, value);
+    await (await this.#store).set(key, value);
   }
 
   async setMany(entries: KeyvEntry[]): Promise<void> {
-    await (await this.#opening).setMany(entries.map(({ key, value }) => [key, value]));
+    await (await this.#store).setMany(entries.map(({ key, value }) => [key, value]));
   }
 
   async delete(key: string): Promise<boolean> {
@@ -48,15 +48,15 @@ export class KeyvGossip {
 
   /** Returns whether one of the keys had a value. */
   async deleteMany(keys: string[]): Promise<boolean> {
-    const store = await this.#opening;
-    const found = await store.getMany(keys);
+    const store = await this.#store;
+    const values = await store.getMany(keys);
     await store.deleteMany(keys);
-    return found.some((value) => value !== undefined);
+    return values.some((value) => value !== undefined);
   }
 
   /** Deletes the keys of the namespace, on all replicas. */
   async clear(): Promise<void> {
-    const store = await this.#opening;
+    const store = await this.#store;
     const range = this.namespace === undefined ? {} : { prefix: `${this.namespace}:` };
     await store.deleteMany(await keysIn(store, range));
   }

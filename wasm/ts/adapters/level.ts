@@ -27,32 +27,32 @@ type Change = { type: 'put'; key: Uint8Array; value: Uint8Array } | { type: 'del
  * ASCII keys are the same in the store. Values are `Uint8Array`s in the store.
  */
 export class GossipLevel<K = string, V = string> extends AbstractLevel<Uint8Array, K, V> {
-  readonly #opening: GossipStore | Promise<GossipStore>;
+  readonly #pendingStore: GossipStore | Promise<GossipStore>;
   readonly #prefix: string;
   #store!: GossipStore;
 
   /** @param store stays open when the database is closed */
   constructor(store: GossipStore | Promise<GossipStore>, options: GossipLevelOptions<K, V> = {}) {
-    const { prefix = 'level/', ...others } = options;
-    super({ encodings: { view: true }, has: true, implicitSnapshots: false }, others);
-    this.#opening = store;
+    const { prefix = 'level/', ...rest } = options;
+    super({ encodings: { view: true }, has: true, implicitSnapshots: false }, rest);
+    this.#pendingStore = store;
     this.#prefix = prefix;
   }
 
   async _open(): Promise<void> {
-    this.#store = await this.#opening;
+    this.#store = await this.#pendingStore;
   }
 
   async _get(key: Uint8Array): Promise<Uint8Array | undefined> {
-    return this.#store.get<Uint8Array>(this.#name(key));
+    return this.#store.get<Uint8Array>(this.#toStoreKey(key));
   }
 
   async _getMany(keys: Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
-    return this.#store.getMany<Uint8Array>(keys.map((key) => this.#name(key)));
+    return this.#store.getMany<Uint8Array>(keys.map((key) => this.#toStoreKey(key)));
   }
 
   async _has(key: Uint8Array): Promise<boolean> {
-    return this.#store.has(this.#name(key));
+    return this.#store.has(this.#toStoreKey(key));
   }
 
   async _hasMany(keys: Uint8Array[]): Promise<boolean[]> {
@@ -60,17 +60,17 @@ export class GossipLevel<K = string, V = string> extends AbstractLevel<Uint8Arra
   }
 
   async _put(key: Uint8Array, value: Uint8Array): Promise<void> {
-    await this.#store.set(this.#name(key), value);
+    await this.#store.set(this.#toStoreKey(key), value);
   }
 
   async _del(key: Uint8Array): Promise<void> {
-    await this.#store.delete(this.#name(key));
+    await this.#store.delete(this.#toStoreKey(key));
   }
 
   async _batch(changes: Change[]): Promise<void> {
     await this.#store.transaction((tx) => {
       for (const change of changes) {
-        const name = this.#name(change.key);
+        const name = this.#toStoreKey(change.key);
         if (change.type === 'put') tx.set(name, change.value);
         else tx.delete(name);
       }
@@ -78,27 +78,27 @@ export class GossipLevel<K = string, V = string> extends AbstractLevel<Uint8Arra
   }
 
   async _clear(bounds: Bounds): Promise<void> {
-    await this.#store.deleteMany(await keysIn(this.#store, this.#range(bounds)));
+    await this.#store.deleteMany(await keysIn(this.#store, this.#toRange(bounds)));
   }
 
   _iterator(options: Bounds): GossipIterator<K, V> {
-    const entries = (bounds: Bounds) => this.#store.entries<Uint8Array>(this.#range(bounds));
-    return new GossipIterator<K, V>(this, options, entries, (name) => this.#key(name));
+    const entries = (bounds: Bounds) => this.#store.entries<Uint8Array>(this.#toRange(bounds));
+    return new GossipIterator<K, V>(this, options, entries, (name) => this.#toLevelKey(name));
   }
 
-  #name(key: Uint8Array): string {
+  #toStoreKey(key: Uint8Array): string {
     let name = this.#prefix;
     for (const byte of key) name += String.fromCharCode(byte);
     return name;
   }
 
-  #key(name: string): Uint8Array {
+  #toLevelKey(name: string): Uint8Array {
     return Uint8Array.from(name.slice(this.#prefix.length), (character) => character.charCodeAt(0));
   }
 
-  #range({ gte, gt, lte, lt, reverse, limit = -1 }: Bounds): Range {
-    const from = gte ? { gte: this.#name(gte) } : gt && { gt: this.#name(gt) };
-    const to = lte ? { lte: this.#name(lte) } : lt && { lt: this.#name(lt) };
+  #toRange({ gte, gt, lte, lt, reverse, limit = -1 }: Bounds): Range {
+    const from = gte ? { gte: this.#toStoreKey(gte) } : gt && { gt: this.#toStoreKey(gt) };
+    const to = lte ? { lte: this.#toStoreKey(lte) } : lt && { lt: this.#toStoreKey(lt) };
     return { prefix: this.#prefix, ...from, ...to, reverse, ...(limit >= 0 && { limit }) };
   }
 }
@@ -108,26 +108,26 @@ type Entries = AsyncGenerator<[name: string, value: Uint8Array], undefined, unde
 class GossipIterator<K, V> extends AbstractIterator<GossipLevel<K, V>, K, V> {
   readonly #bounds: Bounds;
   readonly #read: (bounds: Bounds) => Entries;
-  readonly #key: (name: string) => Uint8Array;
+  readonly #toLevelKey: (name: string) => Uint8Array;
   #entries: Entries;
 
   constructor(
     level: GossipLevel<K, V>,
     options: Bounds,
     read: (bounds: Bounds) => Entries,
-    key: (name: string) => Uint8Array,
+    toLevelKey: (name: string) => Uint8Array,
   ) {
     super(level, options as object);
     // The base class counts entries.
     this.#bounds = { ...options, limit: -1 };
     this.#read = read;
-    this.#key = key;
+    this.#toLevelKey = toLevelKey;
     this.#entries = read(this.#bounds);
   }
 
   async _next(): Promise<[Uint8Array, Uint8Array] | undefined> {
     const { value } = await this.#entries.next();
-    return value && [this.#key(value[0]), value[1]];
+    return value && [this.#toLevelKey(value[0]), value[1]];
   }
 
   async _nextv(size: number): Promise<[Uint8Array, Uint8Array][]> {
@@ -142,7 +142,7 @@ class GossipIterator<K, V> extends AbstractIterator<GossipLevel<K, V>, K, V> {
 
   _seek(target: Uint8Array): void {
     void this.#entries.return(undefined);
-    this.#entries = this.#read(this.#from(target));
+    this.#entries = this.#read(this.#boundsFrom(target));
   }
 
   async _close(): Promise<void> {
@@ -150,21 +150,21 @@ class GossipIterator<K, V> extends AbstractIterator<GossipLevel<K, V>, K, V> {
   }
 
   /** Returns the bounds with another beginning. A target outside the range leaves nothing. */
-  #from(target: Uint8Array): Bounds {
+  #boundsFrom(target: Uint8Array): Bounds {
     const { reverse, gte, gt, lte, lt } = this.#bounds;
-    const [near, isNearIncluded] = reverse ? [lte ?? lt, lte !== undefined] : [gte ?? gt, gte !== undefined];
-    const order = near ? compare(target, near) * (reverse ? -1 : 1) : 1;
-    const isOutside = order < 0 || (order === 0 && !isNearIncluded);
+    const [start, isStartIncluded] = reverse ? [lte ?? lt, lte !== undefined] : [gte ?? gt, gte !== undefined];
+    const order = start ? compare(target, start) * (reverse ? -1 : 1) : 1;
+    const isOutside = order < 0 || (order === 0 && !isStartIncluded);
     if (isOutside) return { ...this.#bounds, limit: 0 };
     return reverse ? { ...this.#bounds, lte: target } : { ...this.#bounds, gte: target };
   }
 }
 
 /** Compares two keys byte by byte. */
-function compare(one: Uint8Array, other: Uint8Array): number {
-  for (let at = 0; at < Math.min(one.length, other.length); at += 1) {
-    const difference = (one[at] as number) - (other[at] as number);
+function compare(a: Uint8Array, b: Uint8Array): number {
+  for (let i = 0; i < Math.min(a.length, b.length); i += 1) {
+    const difference = (a[i] as number) - (b[i] as number);
     if (difference !== 0) return difference;
   }
-  return one.length - other.length;
+  return a.length - b.length;
 }

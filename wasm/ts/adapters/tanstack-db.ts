@@ -18,13 +18,13 @@ export function gossipCollectionOptions<T extends object>(
       rowUpdateMode: 'full',
       sync({ begin, write, commit, markReady }) {
         const view = rows.view();
-        let shown: ReadonlyMap<string, Item<T>> = new Map();
+        let previous: ReadonlyMap<string, Item<T>> = new Map();
         const stop = view.subscribe((current) => {
           const next = new Map(current.map((row) => [row.id, row as Item<T>]));
           begin();
-          for (const change of differences(shown, next)) write(change);
+          for (const change of diff(previous, next)) write(change);
           commit();
-          shown = next;
+          previous = next;
         });
         view.ready.then(markReady);
         return stop;
@@ -37,8 +37,8 @@ export function gossipCollectionOptions<T extends object>(
       }
     },
     async onUpdate({ transaction }) {
-      const written = transaction.mutations.map(({ key, changes }) => rows.update(key, changes as Partial<T>));
-      await Promise.all(written);
+      const updates = transaction.mutations.map(({ key, changes }) => rows.update(key, changes as Partial<T>));
+      await Promise.all(updates);
     },
     async onDelete({ transaction }) {
       await Promise.all(transaction.mutations.map(({ key }) => rows.delete(key)));
@@ -47,7 +47,7 @@ export function gossipCollectionOptions<T extends object>(
 }
 
 /** Yields what has changed. A row is the same object until something in it changes. */
-function* differences<T extends object>(
+function* diff<T extends object>(
   before: ReadonlyMap<string, T>,
   after: ReadonlyMap<string, T>,
 ): Generator<ChangeMessageOrDeleteKeyMessage<T, string>> {

@@ -22,9 +22,9 @@ export async function connect<V, P>(one: GossipStore<V, P>, other: GossipStore<V
 }
 
 function hostOf<V, P>({ name, id, me }: GossipStore<V, P>): LocalHost {
-  const found = [...openStores().values()].find(({ known }) => known?.opened.store === id && known.opened.me === me);
-  const host = found?.host.local;
+  const entry = [...openStores().values()].find(({ state }) => state?.opened.store === id && state.opened.me === me);
+  const host = entry?.host.local;
   if (host) return host;
-  const problem = found ? 'shares its data with other tabs' : 'is closed';
+  const problem = entry ? 'shares its data with other tabs' : 'is closed';
   throw new Error(`connect: the store \`${name}\` ${problem}; open it with \`storage: 'memory'\``);
 }

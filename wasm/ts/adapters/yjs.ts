@@ -18,7 +18,7 @@ interface Cursor {
  * between tabs, so that not all merge at the same time.
  */
 const UPDATES_MAX = 100;
-const SPREAD = 50;
+const UPDATES_MAX_JITTER = 50;
 
 /**
  * Keeps a document in a store: each edit is an entry under `name/`. Edits made offline and by
@@ -33,16 +33,16 @@ export class GossipProvider {
   readonly #store: GossipStore;
   readonly #name: string;
   readonly #cursors: PresenceChannel<Cursor>;
-  readonly #stop: (() => void)[];
+  readonly #cleanups: (() => void)[];
   /** The entries that are in the document, with their lengths. */
   readonly #applied = new Map<string, number>();
-  readonly #updatesMax = UPDATES_MAX + Math.random() * SPREAD;
+  readonly #updatesMax = UPDATES_MAX + Math.random() * UPDATES_MAX_JITTER;
   /** Edits that are not written yet. Those of one turn become one entry. */
   #pending: Uint8Array[] = [];
   #flushing: Promise<void> | undefined;
   #clients = new Set<number>();
   /** Settles when all edits so far are stored, or one could not be. */
-  #writing: Promise<unknown> = Promise.resolve();
+  #lastWrite: Promise<unknown> = Promise.resolve();
   #isCompacting = false;
 
   constructor(store: GossipStore, name: string, doc: Doc) {
@@ -52,30 +52,33 @@ export class GossipProvider {
     this.#name = name;
     this.#cursors = store.presence.channel(`yjs/${name}`);
     const updates = store.view<Uint8Array>({ prefix: `${name}/` });
-    doc.on('update', this.#edited);
-    this.awareness.on('update', this.#moved);
-    this.#stop = [updates.subscribe((entries) => this.#apply(entries)), this.#cursors.subscribe(() => this.#point())];
-    this.#point();
+    doc.on('update', this.#onDocUpdate);
+    this.awareness.on('update', this.#onAwareness);
+    this.#cleanups = [
+      updates.subscribe((entries) => this.#apply(entries)),
+      this.#cursors.subscribe(() => this.#syncCursors()),
+    ];
+    this.#syncCursors();
     this.whenSynced = updates.ready.then(() => {});
   }
 
   /** Stops following the document. Resolves when its last edit is stored, or rejects. */
   async destroy(): Promise<void> {
-    for (const stop of this.#stop) stop();
-    this.doc.off('update', this.#edited);
+    for (const cleanup of this.#cleanups) cleanup();
+    this.doc.off('update', this.#onDocUpdate);
     this.awareness.destroy();
     this.#cursors.set(undefined);
     this.#flush();
-    await this.#writing;
+    await this.#lastWrite;
   }
 
-  readonly #edited = (update: Uint8Array, origin: unknown): void => {
+  readonly #onDocUpdate = (update: Uint8Array, origin: unknown): void => {
     if (origin === this) return;
     this.#pending.push(update);
     this.#flushing ??= Promise.resolve().then(() => this.#flush());
   };
 
-  readonly #moved = ({ added, updated, removed }: Record<'added' | 'updated' | 'removed', number[]>): void => {
+  readonly #onAwareness = ({ added, updated, removed }: Record<'added' | 'updated' | 'removed', number[]>): void => {
     const client = this.doc.clientID;
     if (removed.includes(client)) this.#cursors.set(undefined);
     else if (added.includes(client) || updated.includes(client)) {
@@ -103,7 +106,7 @@ export class GossipProvider {
     const key = `${this.#name}/${newId()}`;
     this.#applied.set(key, update.length);
     const written = this.#store.setMany([[key, update]]);
-    this.#writing = written;
+    this.#lastWrite = written;
     try {
       await written;
       await this.#store.deleteMany(replaced);
@@ -117,13 +120,13 @@ export class GossipProvider {
   #apply(entries: ReadonlyMap<string, Uint8Array>): void {
     for (const key of this.#applied.keys()) if (!entries.has(key)) this.#applied.delete(key);
     // A value that has not arrived yet is no `Uint8Array`.
-    const fresh = [...entries].filter(([key, update]) => !this.#applied.has(key) && update instanceof Uint8Array);
-    if (fresh.length === 0) return;
-    for (const [key, update] of fresh) this.#applied.set(key, update.length);
+    const unapplied = [...entries].filter(([key, update]) => !this.#applied.has(key) && update instanceof Uint8Array);
+    if (unapplied.length === 0) return;
+    for (const [key, update] of unapplied) this.#applied.set(key, update.length);
     transact(
       this.doc,
       () => {
-        for (const [, update] of fresh) applyUpdate(this.doc, update, this);
+        for (const [, update] of unapplied) applyUpdate(this.doc, update, this);
       },
       this,
     );
@@ -135,25 +138,25 @@ export class GossipProvider {
    * text does not stay for ever.
    */
   async #compact(): Promise<void> {
-    const all = [...this.#applied].sort(([, one], [, other]) => other - one);
+    const all = [...this.#applied].sort(([, a], [, b]) => b - a);
     const [[, longest] = ['', 0], ...others] = all;
-    const rest = others.reduce((sum, [, length]) => sum + length, 0);
+    const othersLength = others.reduce((sum, [, length]) => sum + length, 0);
     const keysOf = (entries: readonly [string, number][]) => entries.map(([key]) => key);
-    if (rest > longest / 2) return this.#write(encodeStateAsUpdate(this.doc), keysOf(all));
-    const found = await this.#store.getMany<Uint8Array>(keysOf(others));
-    const updates = found.filter((update) => update instanceof Uint8Array);
+    if (othersLength > longest / 2) return this.#write(encodeStateAsUpdate(this.doc), keysOf(all));
+    const values = await this.#store.getMany<Uint8Array>(keysOf(others));
+    const updates = values.filter((update) => update instanceof Uint8Array);
     if (updates.length === others.length) await this.#write(mergeUpdates(updates), keysOf(others));
   }
 
   /** Shows the cursors of others, and removes those of tabs that have left. */
-  #point(): void {
+  #syncCursors(): void {
     const clients = new Set<number>();
     for (const { value } of this.#cursors.others) {
       clients.add(value.client);
       applyAwarenessUpdate(this.awareness, value.update, this);
     }
-    const gone = [...this.#clients].filter((client) => !clients.has(client));
-    removeAwarenessStates(this.awareness, gone, this);
+    const departed = [...this.#clients].filter((client) => !clients.has(client));
+    removeAwarenessStates(this.awareness, departed, this);
     this.#clients = clients;
   }
 }

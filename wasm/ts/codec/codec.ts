@@ -43,10 +43,10 @@ import { Encoder } from './encoder.js';
 import type { ByteSink } from './packed-values.js';
 
 /**
- * The encoder that is free for use. A getter may store another value while its own object is being
+ * `undefined` while it is in use. A getter may store another value while its own object is being
  * encoded; that needs a second encoder.
  */
-let idle: Encoder | undefined;
+let idleEncoder: Encoder | undefined;
 const decoder = new Decoder();
 
 /**
@@ -65,12 +65,12 @@ export function encodeValueTo(value: unknown, sink: ByteSink): void {
 }
 
 function withEncoder<T>(use: (encoder: Encoder) => T): T {
-  const encoder = idle ?? new Encoder();
-  idle = undefined;
+  const encoder = idleEncoder ?? new Encoder();
+  idleEncoder = undefined;
   try {
     return use(encoder);
   } finally {
-    idle = encoder;
+    idleEncoder = encoder;
   }
 }
 

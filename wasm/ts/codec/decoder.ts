@@ -1,6 +1,6 @@
 /** Decodes values from untrusted bytes. `codec.ts` describes the format. */
 
-import { fromHalf, halfOf } from './float.js';
+import { fromHalf, toHalf } from './float.js';
 import {
   ARRAY,
   BIGINT_BYTES_MAX,
@@ -43,7 +43,7 @@ export class Decoder {
       if (bytes.length > VALUE_BYTES_MAX) throw this.#reader.corrupt('too long');
       if (bytes[0] === UNDEFINED) throw this.#reader.corrupt('no value');
       const value = this.#value();
-      if (this.#reader.at !== bytes.length) throw this.#reader.corrupt('something after the end');
+      if (this.#reader.offset !== bytes.length) throw this.#reader.corrupt('trailing bytes');
       return value;
     } finally {
       this.#reader.close();
@@ -103,15 +103,15 @@ export class Decoder {
   #float16(): number {
     const bits = this.#reader.uint16();
     const value = fromHalf(bits);
-    const canonical = Number.isNaN(value) ? bits === 0x7e00 : !Number.isInteger(value) || Object.is(value, -0);
-    if (!canonical) throw this.#reader.corrupt('a number in a longer form than it needs');
+    const isCanonical = Number.isNaN(value) ? bits === 0x7e00 : !Number.isInteger(value) || Object.is(value, -0);
+    if (!isCanonical) throw this.#reader.corrupt('a number that is not in its shortest form');
     return value;
   }
 
   #float32(): number {
     const value = this.#reader.float32();
-    if (!Number.isFinite(value) || Number.isSafeInteger(value) || halfOf(value) !== undefined) {
-      throw this.#reader.corrupt('a number in a longer form than it needs');
+    if (!Number.isFinite(value) || Number.isSafeInteger(value) || toHalf(value) !== undefined) {
+      throw this.#reader.corrupt('a number that is not in its shortest form');
     }
     return value;
   }
@@ -119,7 +119,7 @@ export class Decoder {
   #float64(): number {
     const value = this.#reader.float64();
     if (Number.isNaN(value) || Number.isSafeInteger(value) || Math.fround(value) === value) {
-      throw this.#reader.corrupt('a number in a longer form than it needs');
+      throw this.#reader.corrupt('a number that is not in its shortest form');
     }
     return value;
   }
@@ -139,9 +139,9 @@ export class Decoder {
     let previousStart = 0;
     let previousEnd = 0;
     for (let i = 0; i < count; i++) {
-      const start = this.#reader.at;
+      const start = this.#reader.offset;
       const key = this.#key();
-      const end = this.#reader.at;
+      const end = this.#reader.offset;
       if (i > 0 && !this.#reader.isBefore(previousStart, previousEnd, start, end)) {
         throw this.#reader.corrupt('keys that are repeated or out of order');
       }
@@ -163,7 +163,7 @@ export class Decoder {
     const first = this.#reader.byte();
     if (first >> 5 === TEXT) return this.#reader.key(this.#reader.argument(first));
     if (first >> 5 === TAG && this.#reader.argument(first) === TAG_WTF8) return this.#wtf8();
-    throw this.#reader.corrupt('a key that is no text');
+    throw this.#reader.corrupt('a key that is not text');
   }
 
   #wtf8(): string {
@@ -191,16 +191,16 @@ export class Decoder {
     const kind = KINDS_BY_TAG.get(tag);
     if (kind === undefined) throw this.#reader.corrupt(`an unknown tag, ${tag}`);
     const bytes = this.#tagBytes();
-    if (bytes.length % kind.width !== 0) throw this.#reader.corrupt(`a ${kind.name} of ${bytes.length} bytes`);
-    return kind.make(bytes.buffer);
+    if (bytes.length % kind.elementBytes !== 0) throw this.#reader.corrupt(`a ${kind.name} of ${bytes.length} bytes`);
+    return kind.create(bytes.buffer);
   }
 
   #date(): Date {
     const first = this.#reader.byte();
     // Checked before the value is read. Otherwise a chain of tags would recurse once for each byte.
     const isNumber = first >> 5 === UNSIGNED || first >> 5 === NEGATIVE || (first >= FLOAT16 && first <= FLOAT64);
-    if (!isNumber) throw this.#reader.corrupt('a date that is no number');
-    this.#reader.at--;
+    if (!isNumber) throw this.#reader.corrupt('a date that is not a number');
+    this.#reader.offset--;
     const seconds = this.#value() as number;
     const date = new Date(Math.round(seconds * 1000));
     if (!Object.is(date.getTime() / 1000, seconds)) {
@@ -213,7 +213,7 @@ export class Decoder {
     const bytes = this.#tagBytes();
     if (bytes.length > BIGINT_BYTES_MAX) throw this.#reader.corrupt('a bigint that is too long');
     if (bytes.length === 0) return 0n;
-    if (bytes[0] === 0) throw this.#reader.corrupt('a bigint in a longer form than it needs');
+    if (bytes[0] === 0) throw this.#reader.corrupt('a bigint that is not in its shortest form');
     const digits: string[] = [];
     for (const byte of bytes) digits.push(byte < 16 ? `0${byte.toString(16)}` : byte.toString(16));
     return BigInt(`0x${digits.join('')}`);
@@ -223,8 +223,8 @@ export class Decoder {
     const count = this.#headOf(ARRAY);
     this.#enter(count);
     const set = new Set();
-    for (let i = 0; i < count; i++) set.add(this.#collectable());
-    if (set.size !== count) throw this.#reader.corrupt('an item of a Set twice');
+    for (let i = 0; i < count; i++) set.add(this.#collectionKey());
+    if (set.size !== count) throw this.#reader.corrupt('a duplicate item in a Set');
     this.#depth--;
     return set;
   }
@@ -234,16 +234,16 @@ export class Decoder {
     this.#enter(count * 2);
     const map = new Map();
     for (let i = 0; i < count; i++) {
-      const key = this.#collectable();
+      const key = this.#collectionKey();
       map.set(key, this.#value());
     }
-    if (map.size !== count) throw this.#reader.corrupt('a key of a Map twice');
+    if (map.size !== count) throw this.#reader.corrupt('a duplicate key in a Map');
     this.#depth--;
     return map;
   }
 
   /** Reads an item of a Set or a key of a Map. */
-  #collectable(): unknown {
+  #collectionKey(): unknown {
     const value = this.#value();
     if (Object.is(value, -0)) throw this.#reader.corrupt('-0 where a Set or Map holds 0');
     return value;
@@ -264,7 +264,7 @@ export class Decoder {
    * high fails here.
    */
   #enter(items: number): void {
-    this.#reader.need(items);
+    this.#reader.ensure(items);
     if (++this.#depth > NESTING_MAX) throw this.#reader.corrupt(`more than ${NESTING_MAX} levels`);
   }
 }

@@ -61,16 +61,16 @@ export class Encoder {
   #encode<T>(value: unknown, take: () => T): T {
     try {
       if (value === undefined) {
-        throw this.#refusal('is undefined, which stands for a missing key', 'store null, or delete the key');
+        throw this.#error('is undefined, which stands for a missing key', 'store null, or delete the key');
       }
       this.#value(value);
-      this.#writer.checkRoom(0);
+      this.#writer.checkSize(0);
       return take();
     } catch (error) {
       const thrown =
         error instanceof GossipStoreError
           ? error
-          : this.#refusal('threw an error when it was read', 'see the cause, and store a plain copy', error);
+          : this.#error('threw an error when it was read', 'see the cause, and store a plain copy', error);
       this.#containers.length = 0;
       throw thrown;
     } finally {
@@ -100,22 +100,22 @@ export class Encoder {
         else this.#object(value);
         break;
       default:
-        throw this.#notStorable(value);
+        throw this.#unsupportedTypeError(value);
     }
   }
 
   #object(value: object): void {
     if (Array.isArray(value)) this.#array(value);
-    else if (isPlain(value)) this.#plain(value as Record<string, unknown>);
+    else if (isPlain(value)) this.#plainObject(value as Record<string, unknown>);
     else if (ArrayBuffer.isView(value)) this.#typedArray(value);
-    else if (!this.#builtIn(value)) throw this.#notStorable(value);
+    else if (!this.#builtIn(value)) throw this.#unsupportedTypeError(value);
   }
 
   /** Encodes a Date, Map, Set or ArrayBuffer. Returns whether the value was one. */
   #builtIn(value: object): boolean {
     switch (classOf(value)) {
       case 'Date': {
-        const milliseconds = ask(timeOf, value);
+        const milliseconds = tryCall(timeOf, value);
         if (milliseconds === undefined) return false;
         this.#date(value as Date, milliseconds);
         return true;
@@ -129,7 +129,7 @@ export class Encoder {
         this.#set(value as Set<unknown>);
         return true;
       case 'ArrayBuffer': {
-        const length = ask(byteLengthOf, value);
+        const length = tryCall(byteLengthOf, value);
         if (length === undefined) return false;
         this.#rawBytes(value as ArrayBuffer, 0, length);
         return true;
@@ -144,7 +144,7 @@ export class Encoder {
     const count = items.length;
     // Checked first: an array may consist of a billion holes, and each item takes at least one
     // byte.
-    this.#writer.checkRoom(count);
+    this.#writer.checkSize(count);
     this.#writer.head(ARRAY, count);
     for (let i = 0; i < count; i++) {
       this.#steps[depth] = i;
@@ -153,9 +153,9 @@ export class Encoder {
     this.#leave();
   }
 
-  #plain(object: Record<string, unknown>): void {
+  #plainObject(object: Record<string, unknown>): void {
     const depth = this.#enter(object);
-    const keys = this.#keyOrder.of(object);
+    const keys = this.#keyOrder.sortedKeys(object);
     this.#writer.head(MAP, keys.length);
     for (const key of keys) {
       this.#steps[depth] = key;
@@ -172,13 +172,13 @@ export class Encoder {
     this.#writer.head(MAP, size);
     let step = 0;
     for (const [key, value] of map) {
-      if (step === size * 2) throw this.#changed();
+      if (step === size * 2) throw this.#modifiedError();
       this.#steps[depth] = step++;
       this.#value(key);
       this.#steps[depth] = step++;
       this.#value(value);
     }
-    if (step !== size * 2) throw this.#changed();
+    if (step !== size * 2) throw this.#modifiedError();
     this.#leave();
   }
 
@@ -189,17 +189,17 @@ export class Encoder {
     this.#writer.head(ARRAY, size);
     let step = 0;
     for (const item of set) {
-      if (step === size) throw this.#changed();
+      if (step === size) throw this.#modifiedError();
       this.#steps[depth] = step++;
       this.#value(item);
     }
-    if (step !== size) throw this.#changed();
+    if (step !== size) throw this.#modifiedError();
     this.#leave();
   }
 
   #typedArray(array: ArrayBufferView): void {
     const kind = KINDS_BY_NAME.get(String(typedArrayName.call(array)));
-    if (kind === undefined) throw this.#notStorable(array);
+    if (kind === undefined) throw this.#unsupportedTypeError(array);
     this.#writer.head(TAG, kind.tag);
     this.#rawBytes(array.buffer as ArrayBuffer, array.byteOffset, array.byteLength);
   }
@@ -211,7 +211,7 @@ export class Encoder {
     } catch (error) {
       // A buffer that was transferred to a worker has length 0. It must not be stored as if it were
       // empty.
-      throw this.#refusal('was transferred away and is empty', 'store it before, or a copy', error);
+      throw this.#error('was transferred away and is empty', 'store it before the transfer, or store a copy', error);
     }
     this.#writer.bytes(source);
   }
@@ -219,8 +219,8 @@ export class Encoder {
   #date(date: Date, milliseconds: number): void {
     const seconds = milliseconds / 1000;
     if (Math.round(seconds * 1000) !== milliseconds && !Number.isNaN(milliseconds)) {
-      const fault = `is a date in the year ${date.getUTCFullYear()}, whose milliseconds a float of seconds cannot hold`;
-      throw this.#refusal(fault, 'store its getTime()');
+      const problem = `is a date in the year ${date.getUTCFullYear()}, whose milliseconds a float of seconds cannot hold`;
+      throw this.#error(problem, 'store its getTime()');
     }
     this.#writer.head(TAG, TAG_DATE);
     this.#number(seconds);
@@ -239,13 +239,13 @@ export class Encoder {
   }
 
   #bigint(value: bigint): void {
-    const negative = value < 0n;
-    const magnitude = negative ? -1n - value : value;
+    const isNegative = value < 0n;
+    const magnitude = isNegative ? -1n - value : value;
     if (magnitude >> BIGINT_BITS_MAX !== 0n) {
-      const fault = `is a bigint of more than ${BIGINT_BYTES_MAX} bytes, which some browsers cannot hold`;
-      throw this.#refusal(fault, 'store a Uint8Array');
+      const problem = `is a bigint of more than ${BIGINT_BYTES_MAX} bytes, which some browsers cannot hold`;
+      throw this.#error(problem, 'store a Uint8Array');
     }
-    this.#writer.head(TAG, negative ? TAG_NEGATIVE_BIGINT : TAG_BIGINT);
+    this.#writer.head(TAG, isNegative ? TAG_NEGATIVE_BIGINT : TAG_BIGINT);
     let digits = magnitude === 0n ? '' : magnitude.toString(16);
     if (digits.length % 2 === 1) digits = `0${digits}`;
     const bytes = new Uint8Array(digits.length / 2);
@@ -261,12 +261,12 @@ export class Encoder {
     for (let i = 0; i < depth; i++) {
       if (this.#containers[i] === container) {
         const target = pathOf(this.#containers.slice(0, i), this.#steps);
-        throw this.#refusal(`refers back to ${target}, a cycle`, 'store the key or id of what it refers to');
+        throw this.#error(`refers back to ${target}, a cycle`, 'store the key or id of the target');
       }
     }
     if (depth === NESTING_MAX) {
-      const fault = `lies deeper than ${NESTING_MAX} levels, the most that can be stored`;
-      throw this.#refusal(fault, 'spread it over several keys');
+      const problem = `is nested deeper than ${NESTING_MAX} levels, the most that can be stored`;
+      throw this.#error(problem, 'spread it over several keys');
     }
     this.#containers.push(container);
     return depth;
@@ -276,20 +276,20 @@ export class Encoder {
     this.#containers.pop();
   }
 
-  #notStorable(value: unknown): GossipStoreError {
-    const { what, remedy } = describe(value);
-    return this.#refusal(`is ${what}, which cannot be stored`, remedy);
+  #unsupportedTypeError(value: unknown): GossipStoreError {
+    const { kind, remedy } = describe(value);
+    return this.#error(`is ${kind}, which cannot be stored`, remedy);
   }
 
-  #changed(): GossipStoreError {
-    return this.#refusal('has another size than entries, or was changed while it was being read', 'store a copy');
+  #modifiedError(): GossipStoreError {
+    return this.#error('has a wrong size, or was changed while it was being read', 'store a copy');
   }
 
-  #refusal(fault: string, remedy: string, cause?: unknown): GossipStoreError {
+  #error(problem: string, remedy: string, cause?: unknown): GossipStoreError {
     const path = pathOf(this.#containers, this.#steps);
     return new GossipStoreError(
       'ValueNotStorable',
-      `${path} ${fault}; ${remedy}`,
+      `${path} ${problem}; ${remedy}`,
       cause === undefined ? {} : { cause },
     );
   }
@@ -299,7 +299,7 @@ function getterOf(prototype: object, name: PropertyKey): (this: unknown) => unkn
   return Object.getOwnPropertyDescriptor(prototype, name)?.get as (this: unknown) => unknown;
 }
 
-function ask<T>(method: (this: never) => T, value: unknown): T | undefined {
+function tryCall<T>(method: (this: never) => T, value: unknown): T | undefined {
   try {
     return method.call(value as never);
   } catch {
@@ -313,8 +313,8 @@ function ask<T>(method: (this: never) => T, value: unknown): T | undefined {
  * content elsewhere.
  */
 function isCollection(value: object): boolean {
-  const { size, [Symbol.iterator]: iterate } = value as Partial<Set<unknown>>;
-  return Number.isSafeInteger(size) && (size as number) >= 0 && typeof iterate === 'function';
+  const { size, [Symbol.iterator]: iterator } = value as Partial<Set<unknown>>;
+  return Number.isSafeInteger(size) && (size as number) >= 0 && typeof iterator === 'function';
 }
 
 /**

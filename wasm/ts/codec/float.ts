@@ -21,7 +21,7 @@ export function fromHalf(bits: number): number {
  * Returns the bits of the 16-bit float that exactly equals `value`, or `undefined` if there is
  * none. `value` must be a 32-bit float.
  */
-export function halfOf(value: number): number | undefined {
+export function toHalf(value: number): number | undefined {
   if (Number.isNaN(value)) return 0x7e00;
   float32[0] = value;
   const bits = float32Bits[0] as number;

@@ -40,12 +40,12 @@ export const TAG_SET = 258;
 export const TAG_MAP = 259;
 export const TAG_WTF8 = 273;
 
-/** A type of typed array and its CBOR tag. `width` is the size of an element in bytes. */
+/** A type of typed array and its CBOR tag. `elementBytes` is the size of an element in bytes. */
 export interface TypedArrayKind {
   readonly tag: number;
   readonly name: string;
-  readonly width: number;
-  make(buffer: ArrayBuffer): ArrayBufferView;
+  readonly elementBytes: number;
+  create(buffer: ArrayBuffer): ArrayBufferView;
 }
 
 /**
@@ -53,15 +53,15 @@ export interface TypedArrayKind {
  * the byte order of every JavaScript engine that supports wasm.
  */
 export const TYPED_ARRAYS: readonly TypedArrayKind[] = [
-  { tag: 64, name: 'Uint8Array', width: 1, make: (buffer) => new Uint8Array(buffer) },
-  { tag: 68, name: 'Uint8ClampedArray', width: 1, make: (buffer) => new Uint8ClampedArray(buffer) },
-  { tag: 69, name: 'Uint16Array', width: 2, make: (buffer) => new Uint16Array(buffer) },
-  { tag: 70, name: 'Uint32Array', width: 4, make: (buffer) => new Uint32Array(buffer) },
-  { tag: 71, name: 'BigUint64Array', width: 8, make: (buffer) => new BigUint64Array(buffer) },
-  { tag: 72, name: 'Int8Array', width: 1, make: (buffer) => new Int8Array(buffer) },
-  { tag: 77, name: 'Int16Array', width: 2, make: (buffer) => new Int16Array(buffer) },
-  { tag: 78, name: 'Int32Array', width: 4, make: (buffer) => new Int32Array(buffer) },
-  { tag: 79, name: 'BigInt64Array', width: 8, make: (buffer) => new BigInt64Array(buffer) },
-  { tag: 85, name: 'Float32Array', width: 4, make: (buffer) => new Float32Array(buffer) },
-  { tag: 86, name: 'Float64Array', width: 8, make: (buffer) => new Float64Array(buffer) },
+  { tag: 64, name: 'Uint8Array', elementBytes: 1, create: (buffer) => new Uint8Array(buffer) },
+  { tag: 68, name: 'Uint8ClampedArray', elementBytes: 1, create: (buffer) => new Uint8ClampedArray(buffer) },
+  { tag: 69, name: 'Uint16Array', elementBytes: 2, create: (buffer) => new Uint16Array(buffer) },
+  { tag: 70, name: 'Uint32Array', elementBytes: 4, create: (buffer) => new Uint32Array(buffer) },
+  { tag: 71, name: 'BigUint64Array', elementBytes: 8, create: (buffer) => new BigUint64Array(buffer) },
+  { tag: 72, name: 'Int8Array', elementBytes: 1, create: (buffer) => new Int8Array(buffer) },
+  { tag: 77, name: 'Int16Array', elementBytes: 2, create: (buffer) => new Int16Array(buffer) },
+  { tag: 78, name: 'Int32Array', elementBytes: 4, create: (buffer) => new Int32Array(buffer) },
+  { tag: 79, name: 'BigInt64Array', elementBytes: 8, create: (buffer) => new BigInt64Array(buffer) },
+  { tag: 85, name: 'Float32Array', elementBytes: 4, create: (buffer) => new Float32Array(buffer) },
+  { tag: 86, name: 'Float64Array', elementBytes: 8, create: (buffer) => new Float64Array(buffer) },
 ];

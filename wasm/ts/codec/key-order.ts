@@ -6,11 +6,11 @@ import { encodeWtf8, isWellFormed } from './text.js';
  * Up to this number of keys, insertion sort is faster than calling `sort`. Larger objects are not
  * cached either, because few of them have the same keys.
  */
-const FEW_KEYS = 12;
+const SMALL_OBJECT_KEYS = 12;
 /** The size of the cache of object shapes; a power of two. */
-const REMEMBERED_SHAPES = 64;
+const SHAPE_CACHE_SIZE = 64;
 /** Shapes with a longer key are not cached. That limits the cache's memory to about 50 KiB. */
-const REMEMBERED_KEY_UNITS = 32;
+const CACHED_KEY_UNITS_MAX = 32;
 
 /**
  * Sorts keys and caches the result. The objects of a program have few shapes, each with its keys in
@@ -18,18 +18,18 @@ const REMEMBERED_KEY_UNITS = 32;
  * encoding a small object.
  */
 export class KeyOrder {
-  readonly #shapes: ({ keys: string[]; sorted: string[] } | undefined)[] = new Array(REMEMBERED_SHAPES).fill(undefined);
+  readonly #shapes: ({ keys: string[]; sorted: string[] } | undefined)[] = new Array(SHAPE_CACHE_SIZE).fill(undefined);
 
   /** Returns the object's own enumerable string keys in canonical order. */
-  of(object: object): readonly string[] {
+  sortedKeys(object: object): readonly string[] {
     const keys = Object.keys(object);
     const count = keys.length;
-    if (count < 2 || count > FEW_KEYS) return sortKeys(keys);
+    if (count < 2 || count > SMALL_OBJECT_KEYS) return sortKeys(keys);
     const slot = slotOf(keys);
     const shape = this.#shapes[slot];
-    if (shape !== undefined && isSame(shape.keys, keys)) return shape.sorted;
+    if (shape !== undefined && areEqual(shape.keys, keys)) return shape.sorted;
     const sorted = sortKeys(keys.slice());
-    if (keys.every((key) => key.length <= REMEMBERED_KEY_UNITS)) this.#shapes[slot] = { keys, sorted };
+    if (keys.every((key) => key.length <= CACHED_KEY_UNITS_MAX)) this.#shapes[slot] = { keys, sorted };
     return sorted;
   }
 }
@@ -38,10 +38,10 @@ export class KeyOrder {
 function slotOf(keys: readonly string[]): number {
   const first = keys[0] as string;
   const last = keys[keys.length - 1] as string;
-  return (keys.length * 31 + first.length * 7 + last.length * 3 + last.charCodeAt(0)) & (REMEMBERED_SHAPES - 1);
+  return (keys.length * 31 + first.length * 7 + last.length * 3 + last.charCodeAt(0)) & (SHAPE_CACHE_SIZE - 1);
 }
 
-function isSame(a: readonly string[], b: readonly string[]): boolean {
+function areEqual(a: readonly string[], b: readonly string[]): boolean {
   if (a.length !== b.length) return false;
   for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;
   return true;
@@ -50,7 +50,7 @@ function isSame(a: readonly string[], b: readonly string[]): boolean {
 /** Sorts keys in place by their encodings. */
 function sortKeys(keys: string[]): string[] {
   for (const key of keys) if (!isAscii(key)) return sortByBytes(keys);
-  if (keys.length > FEW_KEYS) return keys.sort((a, b) => (isBefore(a, b) ? -1 : 1));
+  if (keys.length > SMALL_OBJECT_KEYS) return keys.sort((a, b) => (isBefore(a, b) ? -1 : 1));
   for (let i = 1; i < keys.length; i++) {
     const key = keys[i] as string;
     let j = i;
@@ -82,8 +82,8 @@ function sortByBytes(keys: string[]): string[] {
   encoded.sort((a, b) => {
     if (a.wellFormed !== b.wellFormed) return a.wellFormed ? -1 : 1;
     if (a.bytes.length !== b.bytes.length) return a.bytes.length - b.bytes.length;
-    const differing = a.bytes.findIndex((byte, i) => byte !== b.bytes[i]);
-    return differing === -1 ? 0 : (a.bytes[differing] as number) - (b.bytes[differing] as number);
+    const mismatch = a.bytes.findIndex((byte, i) => byte !== b.bytes[i]);
+    return mismatch === -1 ? 0 : (a.bytes[mismatch] as number) - (b.bytes[mismatch] as number);
   });
   return encoded.map(({ key }) => key);
 }

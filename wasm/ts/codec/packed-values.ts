@@ -21,9 +21,9 @@ export function unpack({ bytes, lengths }: PackedValues): (Uint8Array | null)[] 
   });
 }
 
-/** Packs values; `null` is a deletion. `room` is at least their size in bytes. */
-export function pack(values: readonly (Uint8Array | null)[], room: number): PackedValues {
-  const packer = new Packer(room);
+/** Packs values; `null` is a deletion. `capacity` is at least their size in bytes. */
+export function pack(values: readonly (Uint8Array | null)[], capacity: number): PackedValues {
+  const packer = new Packer(capacity);
   for (const value of values) {
     if (value) packer.append(value, value.length);
     else packer.delete();
@@ -43,9 +43,9 @@ export class Packer implements ByteSink {
   #end = 0;
   #lengths: number[] = [];
 
-  /** @param room the initial buffer size in bytes; the buffer grows when needed */
-  constructor(room: number) {
-    this.#bytes = new Uint8Array(room);
+  /** @param capacity the initial buffer size in bytes; the buffer grows when needed */
+  constructor(capacity: number) {
+    this.#bytes = new Uint8Array(capacity);
   }
 
   append(bytes: Uint8Array, length: number): void {
@@ -56,7 +56,7 @@ export class Packer implements ByteSink {
       this.#bytes = grown;
     }
     // A loop is faster than a view of the few bytes that most values have.
-    if (length < 64) for (let at = 0; at < length; at += 1) this.#bytes[this.#end + at] = bytes[at] as number;
+    if (length < 64) for (let i = 0; i < length; i += 1) this.#bytes[this.#end + i] = bytes[i] as number;
     else this.#bytes.set(length === bytes.length ? bytes : bytes.subarray(0, length), this.#end);
     this.#end = end;
     this.#lengths.push(length);
@@ -68,18 +68,18 @@ export class Packer implements ByteSink {
   }
 
   /** The length of the last value; 0 for a deletion or if there are no values. */
-  get last(): number {
+  get lastLength(): number {
     return Math.max(0, this.#lengths.at(-1) ?? 0);
   }
 
-  /** Removes and returns all values except the last `stay`. */
-  take(stay = 0): PackedValues {
-    const lengths = Int32Array.from(this.#lengths.slice(0, this.#lengths.length - stay));
+  /** Removes and returns all values except the last `keepCount`. */
+  take(keepCount = 0): PackedValues {
+    const lengths = Int32Array.from(this.#lengths.slice(0, this.#lengths.length - keepCount));
     this.#lengths = this.#lengths.slice(lengths.length);
-    const kept = this.#lengths.reduce((sum, length) => sum + Math.max(0, length), 0);
-    const bytes = this.#bytes.slice(0, this.#end - kept);
+    const keptBytes = this.#lengths.reduce((sum, length) => sum + Math.max(0, length), 0);
+    const bytes = this.#bytes.slice(0, this.#end - keptBytes);
     this.#bytes.copyWithin(0, bytes.length, this.#end);
-    this.#end = kept;
+    this.#end = keptBytes;
     return { bytes, lengths };
   }
 }

@@ -3,7 +3,7 @@
 import { classOf } from '../built-in.js';
 
 /** The highest number of characters that are shown of a key or path. */
-const SHOWN_MAX = 200;
+const CHARS_MAX = 200;
 
 const IDENTIFIER = /^[A-Za-z_$][\w$]*$/;
 
@@ -15,19 +15,19 @@ export function pathOf(containers: readonly object[], steps: readonly (string | 
   let path = 'value';
   for (const [depth, container] of containers.entries()) {
     const step = steps[depth];
-    if (step !== undefined) path += stepOf(container, step);
+    if (step !== undefined) path += formatStep(container, step);
   }
-  return path.length > SHOWN_MAX ? `${path.slice(0, SHOWN_MAX / 2)}…${path.slice(-SHOWN_MAX / 2)}` : path;
+  return path.length > CHARS_MAX ? `${path.slice(0, CHARS_MAX / 2)}…${path.slice(-CHARS_MAX / 2)}` : path;
 }
 
-function stepOf(container: object, step: string | number): string {
-  if (typeof step === 'string') return IDENTIFIER.test(step) ? `.${step}` : `[${JSON.stringify(cut(step))}]`;
+function formatStep(container: object, step: string | number): string {
+  if (typeof step === 'string') return IDENTIFIER.test(step) ? `.${step}` : `[${JSON.stringify(truncate(step))}]`;
   if (Array.isArray(container)) return `[${step}]`;
   if (classOf(container) === 'Map') {
     const index = step >> 1;
     if (step % 2 === 0) return `.keys()[${index}]`;
     const key = keyAt(container as Map<unknown, unknown>, index);
-    return typeof key === 'string' ? `.get(${JSON.stringify(cut(key))})` : `.values()[${index}]`;
+    return typeof key === 'string' ? `.get(${JSON.stringify(truncate(key))})` : `.values()[${index}]`;
   }
   return `.values()[${step}]`;
 }
@@ -35,37 +35,37 @@ function stepOf(container: object, step: string | number): string {
 /** Returns the key of an entry; `undefined` if the Map has changed or can no longer be read. */
 function keyAt(map: Map<unknown, unknown>, index: number): unknown {
   try {
-    let at = 0;
-    for (const [key] of map) if (at++ === index) return key;
+    let i = 0;
+    for (const [key] of map) if (i++ === index) return key;
   } catch {}
   return undefined;
 }
 
-function cut(text: string): string {
-  return text.length > SHOWN_MAX ? `${text.slice(0, SHOWN_MAX)}…` : text;
+function truncate(text: string): string {
+  return text.length > CHARS_MAX ? `${text.slice(0, CHARS_MAX)}…` : text;
 }
 
 /** Names a value that cannot be stored, and the remedy. */
-export function describe(value: unknown): { what: string; remedy: string } {
-  if (typeof value === 'function') return { what: 'a function', remedy: 'keep functions in code and store plain data' };
-  if (typeof value === 'symbol') return { what: 'a symbol', remedy: 'store a string instead' };
+export function describe(value: unknown): { kind: string; remedy: string } {
+  if (typeof value === 'function') return { kind: 'a function', remedy: 'keep functions in code and store plain data' };
+  if (typeof value === 'symbol') return { kind: 'a symbol', remedy: 'store a string instead' };
   try {
     return describeObject(value as { constructor?: { name?: unknown }; nodeType?: unknown; then?: unknown });
   } catch {
     // A proxy, or a getter that throws when it is read.
-    return { what: 'an object that cannot be looked into', remedy: 'store a plain object' };
+    return { kind: 'an object that cannot be inspected', remedy: 'store a plain object' };
   }
 }
 
 function describeObject(value: { constructor?: { name?: unknown }; nodeType?: unknown; then?: unknown }) {
-  const given = value.constructor?.name;
-  const name = typeof given === 'string' && given !== '' ? cut(given) : undefined;
+  const className = value.constructor?.name;
+  const name = typeof className === 'string' && className !== '' ? truncate(className) : undefined;
   if (typeof value.nodeType === 'number') {
-    return { what: `a DOM node (${name})`, remedy: 'store what it shows, such as its text' };
+    return { kind: `a DOM node (${name})`, remedy: 'store its content, such as its text' };
   }
-  if (typeof value.then === 'function') return { what: 'a promise', remedy: 'await it and store what it resolves to' };
+  if (typeof value.then === 'function') return { kind: 'a promise', remedy: 'await it and store its result' };
   return {
-    what: name === undefined ? 'an object with a prototype of its own' : `an instance of ${name}`,
+    kind: name === undefined ? 'an object with a prototype of its own' : `an instance of ${name}`,
     remedy: REMEDIES.get(name ?? '') ?? 'store a plain object with the fields that matter',
   };
 }
@@ -73,7 +73,7 @@ function describeObject(value: { constructor?: { name?: unknown }; nodeType?: un
 const REMEDIES: ReadonlyMap<string, string> = new Map([
   ['WeakMap', 'store a Map'],
   ['WeakSet', 'store a Set'],
-  ['WeakRef', 'store what it refers to'],
+  ['WeakRef', 'store its target'],
   ['RegExp', 'store its source and flags'],
   ['Error', 'store its name and message'],
   ['DataView', 'store a Uint8Array of its bytes'],

@@ -1,6 +1,6 @@
 /** Converts between the application's values and the bytes that are sent to the engine. */
 
-import type { Found } from '../engine/host.js';
+import type { ValueBytes } from '../engine/host.js';
 import { GossipStoreError } from '../errors.js';
 import { decodeValue, encodeValue, encodeValueTo } from './codec.js';
 import type { ByteSink } from './packed-values.js';
@@ -22,7 +22,7 @@ export class UnreadableValue {
   }
 }
 
-function lost(): GossipStoreError {
+function valueLostError(): GossipStoreError {
   const remedy = 'it is fetched from the next peer that has it; or write another';
   return new GossipStoreError('ValueLost', `the value is not on this device, or damaged; ${remedy}`);
 }
@@ -45,11 +45,11 @@ export function toSink(value: unknown, sink: ByteSink): void {
  * Decodes bytes from the engine; `undefined` stays `undefined`. Never throws: a value that cannot
  * be read is returned as an {@link UnreadableValue}.
  */
-export function fromBytes<V>(bytes: Found): V;
-export function fromBytes<V>(bytes: Found | undefined): V | undefined;
-export function fromBytes<V>(bytes: Found | undefined): V | undefined {
+export function fromBytes<V>(bytes: ValueBytes): V;
+export function fromBytes<V>(bytes: ValueBytes | undefined): V | undefined;
+export function fromBytes<V>(bytes: ValueBytes | undefined): V | undefined {
   if (bytes === undefined) return undefined;
-  if (bytes === null) return new UnreadableValue(undefined, lost()) as V;
+  if (bytes === null) return new UnreadableValue(undefined, valueLostError()) as V;
   try {
     return decodeValue(bytes) as V;
   } catch (error) {

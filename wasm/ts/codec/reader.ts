@@ -3,12 +3,12 @@ import { GossipStoreError } from '../errors.js';
 /** Text up to this length is decoded byte by byte, which is faster than calling `TextDecoder`. */
 const SHORT_TEXT_BYTES = 40;
 /** Keys up to this length are cached, which avoids creating equal strings again. */
-const REMEMBERED_KEY_BYTES = 32;
+const CACHED_KEY_BYTES_MAX = 32;
 /**
- * The size of the cache of keys; a power of two. Each key is at most {@link REMEMBERED_KEY_BYTES}
+ * The size of the cache of keys; a power of two. Each key is at most {@link CACHED_KEY_BYTES_MAX}
  * long.
  */
-const REMEMBERED_KEYS = 512;
+const KEY_CACHE_SIZE = 512;
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const NO_BYTES = new Uint8Array(0);
@@ -18,13 +18,12 @@ export class Reader {
   #bytes: Uint8Array = NO_BYTES;
   /** A view on the same bytes, created for the first float, because most values have none. */
   #view: DataView | undefined;
-  readonly #keys: string[] = new Array(REMEMBERED_KEYS).fill('');
-  /** The place of the next byte. */
-  at = 0;
+  readonly #keyCache: string[] = new Array(KEY_CACHE_SIZE).fill('');
+  offset = 0;
 
   open(bytes: Uint8Array): void {
     this.#bytes = bytes;
-    this.at = 0;
+    this.offset = 0;
   }
 
   /** Releases the bytes. */
@@ -38,31 +37,31 @@ export class Reader {
     const info = first & 0x1f;
     if (info < 24) return info;
     let argument: number;
-    let least: number;
+    let min: number;
     if (info === 24) {
       argument = this.byte();
-      least = 24;
+      min = 24;
     } else if (info === 25) {
       argument = this.uint16();
-      least = 0x100;
+      min = 0x100;
     } else if (info === 26) {
       argument = this.uint16() * 0x10000 + this.uint16();
-      least = 0x10000;
+      min = 0x10000;
     } else if (info === 27) {
       const high = this.uint16() * 0x10000 + this.uint16();
       argument = high * 0x100000000 + this.uint16() * 0x10000 + this.uint16();
-      least = 0x100000000;
+      min = 0x100000000;
     } else {
       throw this.corrupt('an indefinite length');
     }
-    if (argument < least) throw this.corrupt('a length or integer in a longer form than it needs');
+    if (argument < min) throw this.corrupt('a length or integer that is not in its shortest form');
     if (argument > Number.MAX_SAFE_INTEGER) throw this.corrupt('an integer beyond 2^53');
     return argument;
   }
 
   byte(): number {
-    if (this.at >= this.#bytes.length) throw this.corrupt('an end too early');
-    return this.#bytes[this.at++] as number;
+    if (this.offset >= this.#bytes.length) throw this.corrupt('unexpected end of input');
+    return this.#bytes[this.offset++] as number;
   }
 
   uint16(): number {
@@ -71,25 +70,25 @@ export class Reader {
   }
 
   float32(): number {
-    return this.#floats(4).getFloat32(this.at - 4);
+    return this.#floatView(4).getFloat32(this.offset - 4);
   }
 
   float64(): number {
-    return this.#floats(8).getFloat64(this.at - 8);
+    return this.#floatView(8).getFloat64(this.offset - 8);
   }
 
   /** Returns a copy of the next bytes. */
   copy(length: number): Uint8Array<ArrayBuffer> {
-    this.need(length);
+    this.ensure(length);
     const copy = new Uint8Array(length);
-    copy.set(this.#bytes.subarray(this.at, this.at + length));
-    this.at += length;
+    copy.set(this.#bytes.subarray(this.offset, this.offset + length));
+    this.offset += length;
     return copy;
   }
 
   /** Throws if fewer bytes are left. */
-  need(length: number): void {
-    if (length > this.#bytes.length - this.at) throw this.corrupt('an end too early');
+  ensure(length: number): void {
+    if (length > this.#bytes.length - this.offset) throw this.corrupt('unexpected end of input');
   }
 
   /** Returns whether the encoded key in the first range comes before the one in the second. */
@@ -106,36 +105,36 @@ export class Reader {
 
   /** Reads the text of a key. Most short keys were read before and are in the cache. */
   key(length: number): string {
-    if (length > REMEMBERED_KEY_BYTES) return this.text(length);
-    this.need(length);
+    if (length > CACHED_KEY_BYTES_MAX) return this.text(length);
+    this.ensure(length);
     const bytes = this.#bytes;
-    const start = this.at;
+    const start = this.offset;
     let hash = length;
     for (let i = 0; i < length; i++) hash = (Math.imul(hash, 31) + (bytes[start + i] as number)) | 0;
-    const slot = (hash ^ (hash >>> 9)) & (REMEMBERED_KEYS - 1);
-    const remembered = this.#keys[slot] as string;
-    if (remembered.length === length) {
+    const slot = (hash ^ (hash >>> 9)) & (KEY_CACHE_SIZE - 1);
+    const cached = this.#keyCache[slot] as string;
+    if (cached.length === length) {
       let i = 0;
       // Equal UTF-16 units mean equal bytes only for ASCII. Other keys have more bytes than units,
       // so their lengths differ already.
-      while (i < length && remembered.charCodeAt(i) === bytes[start + i]) i++;
+      while (i < length && cached.charCodeAt(i) === bytes[start + i]) i++;
       if (i === length) {
-        this.at = start + length;
-        return remembered;
+        this.offset = start + length;
+        return cached;
       }
     }
     const key = this.text(length);
-    if (key.length === length) this.#keys[slot] = key;
+    if (key.length === length) this.#keyCache[slot] = key;
     return key;
   }
 
   text(length: number): string {
-    this.need(length);
-    const start = this.at;
+    this.ensure(length);
+    const start = this.offset;
     const end = start + length;
-    this.at = end;
+    this.offset = end;
     if (length <= SHORT_TEXT_BYTES) {
-      const text = readShort(this.#bytes, start, end);
+      const text = decodeShortText(this.#bytes, start, end);
       if (text !== undefined) return text;
     }
     try {
@@ -145,18 +144,18 @@ export class Reader {
     }
   }
 
-  /** Makes the error for invalid bytes at this place. */
-  corrupt(fault: string, cause?: unknown): GossipStoreError {
+  /** Makes the error for invalid bytes at this offset. */
+  corrupt(problem: string, cause?: unknown): GossipStoreError {
     const message =
-      `these bytes are not a value: ${fault}, at byte ${this.at} of ${this.#bytes.length}; update GossipStore, in case a newer ` +
-      'version wrote them, or set the key anew';
+      `these bytes are not a value: ${problem}, at byte ${this.offset} of ${this.#bytes.length}; update GossipStore, in case a newer ` +
+      'version wrote them, or overwrite the key';
     return new GossipStoreError('ValueCorrupt', message, cause === undefined ? {} : { cause });
   }
 
   /** Skips the bytes of a float and returns a view for reading them. */
-  #floats(length: number): DataView {
-    this.need(length);
-    this.at += length;
+  #floatView(length: number): DataView {
+    this.ensure(length);
+    this.offset += length;
     this.#view ??= new DataView(this.#bytes.buffer, this.#bytes.byteOffset, this.#bytes.byteLength);
     return this.#view;
   }
@@ -167,36 +166,36 @@ export class Reader {
  * bytes, valid or not. Calling `String.fromCharCode` is more expensive than its arguments, so ASCII
  * is read eight bytes at a time.
  */
-function readShort(bytes: Uint8Array, start: number, end: number): string | undefined {
+function decodeShortText(bytes: Uint8Array, start: number, end: number): string | undefined {
   let text = '';
-  let at = start;
-  for (; at + 8 <= end; at += 8) {
-    const a = bytes[at] as number;
-    const b = bytes[at + 1] as number;
-    const c = bytes[at + 2] as number;
-    const d = bytes[at + 3] as number;
-    const e = bytes[at + 4] as number;
-    const f = bytes[at + 5] as number;
-    const g = bytes[at + 6] as number;
-    const h = bytes[at + 7] as number;
+  let offset = start;
+  for (; offset + 8 <= end; offset += 8) {
+    const a = bytes[offset] as number;
+    const b = bytes[offset + 1] as number;
+    const c = bytes[offset + 2] as number;
+    const d = bytes[offset + 3] as number;
+    const e = bytes[offset + 4] as number;
+    const f = bytes[offset + 5] as number;
+    const g = bytes[offset + 6] as number;
+    const h = bytes[offset + 7] as number;
     if ((a | b | c | d | e | f | g | h) >= 0x80) break;
     text += String.fromCharCode(a, b, c, d, e, f, g, h);
   }
-  while (at < end) {
-    const first = bytes[at++] as number;
+  while (offset < end) {
+    const first = bytes[offset++] as number;
     if (first < 0x80) {
       text += String.fromCharCode(first);
       continue;
     }
-    if (at === end) return undefined;
-    const second = bytes[at++] as number;
+    if (offset === end) return undefined;
+    const second = bytes[offset++] as number;
     if ((second & 0xc0) !== 0x80) return undefined;
     if (first >= 0xc2 && first < 0xe0) {
       text += String.fromCharCode(((first & 0x1f) << 6) | (second & 0x3f));
       continue;
     }
-    if (first < 0xe0 || first > 0xef || at === end) return undefined;
-    const third = bytes[at++] as number;
+    if (first < 0xe0 || first > 0xef || offset === end) return undefined;
+    const third = bytes[offset++] as number;
     const unit = ((first & 0x0f) << 12) | ((second & 0x3f) << 6) | (third & 0x3f);
     if ((third & 0xc0) !== 0x80 || unit < 0x800 || (unit & 0xf800) === 0xd800) return undefined;
     text += String.fromCharCode(unit);

@@ -17,26 +17,26 @@ export function isWellFormed(text: string): boolean {
 /** Returns the WTF-8 encoding of a string. */
 export function encodeWtf8(text: string): Uint8Array {
   const bytes = new Uint8Array(text.length * 3);
-  let at = 0;
+  let offset = 0;
   for (const character of text) {
-    const point = character.codePointAt(0) as number;
-    if (point < 0x80) {
-      bytes[at++] = point;
-    } else if (point < 0x800) {
-      bytes[at++] = 0xc0 | (point >> 6);
-      bytes[at++] = 0x80 | (point & 0x3f);
-    } else if (point < 0x10000) {
-      bytes[at++] = 0xe0 | (point >> 12);
-      bytes[at++] = 0x80 | ((point >> 6) & 0x3f);
-      bytes[at++] = 0x80 | (point & 0x3f);
+    const codePoint = character.codePointAt(0) as number;
+    if (codePoint < 0x80) {
+      bytes[offset++] = codePoint;
+    } else if (codePoint < 0x800) {
+      bytes[offset++] = 0xc0 | (codePoint >> 6);
+      bytes[offset++] = 0x80 | (codePoint & 0x3f);
+    } else if (codePoint < 0x10000) {
+      bytes[offset++] = 0xe0 | (codePoint >> 12);
+      bytes[offset++] = 0x80 | ((codePoint >> 6) & 0x3f);
+      bytes[offset++] = 0x80 | (codePoint & 0x3f);
     } else {
-      bytes[at++] = 0xf0 | (point >> 18);
-      bytes[at++] = 0x80 | ((point >> 12) & 0x3f);
-      bytes[at++] = 0x80 | ((point >> 6) & 0x3f);
-      bytes[at++] = 0x80 | (point & 0x3f);
+      bytes[offset++] = 0xf0 | (codePoint >> 18);
+      bytes[offset++] = 0x80 | ((codePoint >> 12) & 0x3f);
+      bytes[offset++] = 0x80 | ((codePoint >> 6) & 0x3f);
+      bytes[offset++] = 0x80 | (codePoint & 0x3f);
     }
   }
-  return bytes.slice(0, at);
+  return bytes.slice(0, offset);
 }
 
 /**
@@ -44,16 +44,16 @@ export function encodeWtf8(text: string): Uint8Array {
  */
 export function decodeWtf8(bytes: Uint8Array): string | undefined {
   let text = '';
-  for (let at = 0; at < bytes.length; ) {
-    const first = bytes[at++] as number;
-    const following = first < 0x80 ? 0 : first < 0xe0 ? 1 : first < 0xf0 ? 2 : 3;
-    let point = following === 0 ? first : first & (0x3f >> following);
-    for (let i = 0; i < following; i++) point = (point << 6) | ((bytes[at++] ?? 0) & 0x3f);
-    if (point > 0x10ffff) return undefined;
-    text += String.fromCodePoint(point);
+  for (let offset = 0; offset < bytes.length; ) {
+    const first = bytes[offset++] as number;
+    const trailing = first < 0x80 ? 0 : first < 0xe0 ? 1 : first < 0xf0 ? 2 : 3;
+    let codePoint = trailing === 0 ? first : first & (0x3f >> trailing);
+    for (let i = 0; i < trailing; i++) codePoint = (codePoint << 6) | ((bytes[offset++] ?? 0) & 0x3f);
+    if (codePoint > 0x10ffff) return undefined;
+    text += String.fromCodePoint(codePoint);
   }
   // Encoding the result again finds every error: overlong forms, missing or stray bytes, and a pair
   // that is written as two halves.
-  const again = encodeWtf8(text);
-  return again.length === bytes.length && again.every((byte, i) => byte === bytes[i]) ? text : undefined;
+  const reencoded = encodeWtf8(text);
+  return reencoded.length === bytes.length && reencoded.every((byte, i) => byte === bytes[i]) ? text : undefined;
 }

@@ -1,5 +1,5 @@
 import { GossipStoreError } from '../errors.js';
-import { halfOf } from './float.js';
+import { toHalf } from './float.js';
 import { BYTES, FLOAT16, FLOAT32, FLOAT64, TAG, TAG_WTF8, TEXT, VALUE_BYTES_MAX } from './format.js';
 import type { ByteSink } from './packed-values.js';
 import { encodeWtf8, isWellFormed } from './text.js';
@@ -8,9 +8,9 @@ import { encodeWtf8, isWellFormed } from './text.js';
  * The initial size of the output buffer, which is reused for all values. Most values are far
  * smaller.
  */
-const FIRST_BUFFER_BYTES = 4 * 1024;
+const INITIAL_BUFFER_BYTES = 4 * 1024;
 /** A buffer that has grown beyond this size for one value is not kept for the next. */
-const KEPT_BUFFER_BYTES = 256 * 1024;
+const RETAINED_BUFFER_BYTES_MAX = 256 * 1024;
 /** The highest size of an item's head: one byte and a length of eight bytes. */
 const HEAD_BYTES_MAX = 9;
 /**
@@ -22,29 +22,29 @@ const utf8 = new TextEncoder();
 
 /** Writes the items of a value to a buffer. Throws `ValueTooLarge` if they take too many bytes. */
 export class Writer {
-  #bytes = new Uint8Array(FIRST_BUFFER_BYTES);
+  #bytes = new Uint8Array(INITIAL_BUFFER_BYTES);
   #view = new DataView(this.#bytes.buffer);
-  #at = 0;
+  #offset = 0;
 
   /** Removes everything that was written. */
   clear(): void {
-    this.#at = 0;
-    if (this.#bytes.length > KEPT_BUFFER_BYTES) this.#resize(FIRST_BUFFER_BYTES);
+    this.#offset = 0;
+    if (this.#bytes.length > RETAINED_BUFFER_BYTES_MAX) this.#resize(INITIAL_BUFFER_BYTES);
   }
 
   /** Returns a copy of everything that was written. */
   copy(): Uint8Array {
-    return new Uint8Array(this.#bytes.subarray(0, this.#at));
+    return new Uint8Array(this.#bytes.subarray(0, this.#offset));
   }
 
   /** Appends everything that was written to a sink. */
   copyTo(sink: ByteSink): void {
-    sink.append(this.#bytes, this.#at);
+    sink.append(this.#bytes, this.#offset);
   }
 
   /** Throws `ValueTooLarge` if the value is too long with this number of further bytes. */
-  checkRoom(length: number): void {
-    if (this.#at + length <= VALUE_BYTES_MAX) return;
+  checkSize(length: number): void {
+    if (this.#offset + length <= VALUE_BYTES_MAX) return;
     const mebibytes = VALUE_BYTES_MAX / 1024 / 1024;
     const message = `the value takes more than ${mebibytes} MiB when encoded, the most that one key can hold; split it over several keys`;
     throw new GossipStoreError('ValueTooLarge', message);
@@ -52,69 +52,69 @@ export class Writer {
 
   byte(byte: number): void {
     this.#reserve(1);
-    this.#bytes[this.#at++] = byte;
+    this.#bytes[this.#offset++] = byte;
   }
 
   /** Writes the head of an item: its major type and its argument, in the shortest form. */
   head(major: number, argument: number): void {
     this.#reserve(HEAD_BYTES_MAX);
     const bytes = this.#bytes;
-    const at = this.#at;
+    const offset = this.#offset;
     const type = major << 5;
     if (argument < 24) {
-      bytes[at] = type | argument;
-      this.#at = at + 1;
+      bytes[offset] = type | argument;
+      this.#offset = offset + 1;
     } else if (argument < 0x100) {
-      bytes[at] = type | 24;
-      bytes[at + 1] = argument;
-      this.#at = at + 2;
+      bytes[offset] = type | 24;
+      bytes[offset + 1] = argument;
+      this.#offset = offset + 2;
     } else if (argument < 0x10000) {
-      bytes[at] = type | 25;
-      bytes[at + 1] = argument >> 8;
-      bytes[at + 2] = argument;
-      this.#at = at + 3;
+      bytes[offset] = type | 25;
+      bytes[offset + 1] = argument >> 8;
+      bytes[offset + 2] = argument;
+      this.#offset = offset + 3;
     } else if (argument < 0x100000000) {
-      bytes[at] = type | 26;
-      this.#view.setUint32(at + 1, argument);
-      this.#at = at + 5;
+      bytes[offset] = type | 26;
+      this.#view.setUint32(offset + 1, argument);
+      this.#offset = offset + 5;
     } else {
-      bytes[at] = type | 27;
-      this.#view.setUint32(at + 1, Math.floor(argument / 0x100000000));
-      this.#view.setUint32(at + 5, argument >>> 0);
-      this.#at = at + 9;
+      bytes[offset] = type | 27;
+      this.#view.setUint32(offset + 1, Math.floor(argument / 0x100000000));
+      this.#view.setUint32(offset + 5, argument >>> 0);
+      this.#offset = offset + 9;
     }
   }
 
   /** Writes a float of 16, 32 or 64 bits: the shortest that holds the value exactly. */
   float(value: number): void {
     this.#reserve(HEAD_BYTES_MAX);
-    const at = this.#at;
+    const offset = this.#offset;
     if (Number.isNaN(value) || Math.fround(value) === value) {
-      const half = halfOf(value);
+      const half = toHalf(value);
       if (half !== undefined) {
-        this.#bytes[at] = FLOAT16;
-        this.#view.setUint16(at + 1, half);
-        this.#at = at + 3;
+        this.#bytes[offset] = FLOAT16;
+        this.#view.setUint16(offset + 1, half);
+        this.#offset = offset + 3;
       } else {
-        this.#bytes[at] = FLOAT32;
-        this.#view.setFloat32(at + 1, value);
-        this.#at = at + 5;
+        this.#bytes[offset] = FLOAT32;
+        this.#view.setFloat32(offset + 1, value);
+        this.#offset = offset + 5;
       }
     } else {
-      this.#bytes[at] = FLOAT64;
-      this.#view.setFloat64(at + 1, value);
-      this.#at = at + 9;
+      this.#bytes[offset] = FLOAT64;
+      this.#view.setFloat64(offset + 1, value);
+      this.#offset = offset + 9;
     }
   }
 
   /** Writes an item of bytes. */
   bytes(source: Uint8Array): void {
     const { length } = source;
-    this.checkRoom(length);
+    this.checkSize(length);
     this.head(BYTES, length);
     this.#reserve(length);
-    this.#bytes.set(source, this.#at);
-    this.#at += length;
+    this.#bytes.set(source, this.#offset);
+    this.#offset += length;
   }
 
   /** Writes an item of text. */
@@ -126,34 +126,34 @@ export class Writer {
     }
     this.#reserve(SHORT_TEXT_UNITS * 3 + HEAD_BYTES_MAX);
     const bytes = this.#bytes;
-    const start = this.#at;
-    let at = start + headBytes(units);
+    const start = this.#offset;
+    let offset = start + headBytes(units);
     for (let i = 0; i < units; i++) {
       const unit = text.charCodeAt(i);
       if (unit < 0x80) {
-        bytes[at++] = unit;
+        bytes[offset++] = unit;
       } else if (unit < 0x800) {
-        bytes[at++] = 0xc0 | (unit >> 6);
-        bytes[at++] = 0x80 | (unit & 0x3f);
+        bytes[offset++] = 0xc0 | (unit >> 6);
+        bytes[offset++] = 0x80 | (unit & 0x3f);
       } else if ((unit & 0xf800) !== 0xd800) {
-        bytes[at++] = 0xe0 | (unit >> 12);
-        bytes[at++] = 0x80 | ((unit >> 6) & 0x3f);
-        bytes[at++] = 0x80 | (unit & 0x3f);
+        bytes[offset++] = 0xe0 | (unit >> 12);
+        bytes[offset++] = 0x80 | ((unit >> 6) & 0x3f);
+        bytes[offset++] = 0x80 | (unit & 0x3f);
       } else {
         // Part of a surrogate pair. These are rare, and their rules are longer.
         this.#longText(text);
         return;
       }
     }
-    this.#finishText(units, at - start - headBytes(units));
+    this.#finishText(units, offset - start - headBytes(units));
   }
 
   /** Encodes text of any length and any characters. */
   #longText(text: string): void {
     const units = text.length;
-    this.checkRoom(units);
+    this.checkSize(units);
     this.#reserve(units * 3 + HEAD_BYTES_MAX);
-    const { written } = utf8.encodeInto(text, this.#bytes.subarray(this.#at + headBytes(units)));
+    const { written } = utf8.encodeInto(text, this.#bytes.subarray(this.#offset + headBytes(units)));
     // The string contains half a surrogate pair, which `encodeInto` has replaced. Encode it as
     // WTF-8.
     if (written !== units && !isWellFormed(text)) {
@@ -170,19 +170,20 @@ export class Writer {
    * head; if a longer one is needed, the text is moved.
    */
   #finishText(units: number, written: number): void {
-    const guess = headBytes(units);
+    const reserved = headBytes(units);
     const head = headBytes(written);
-    if (head !== guess) this.#bytes.copyWithin(this.#at + head, this.#at + guess, this.#at + guess + written);
+    if (head !== reserved)
+      this.#bytes.copyWithin(this.#offset + head, this.#offset + reserved, this.#offset + reserved + written);
     this.head(TEXT, written);
-    this.#at += written;
+    this.#offset += written;
   }
 
   #reserve(length: number): void {
-    if (this.#at + length <= this.#bytes.length) return;
-    this.checkRoom(0);
+    if (this.#offset + length <= this.#bytes.length) return;
+    this.checkSize(0);
     const written = this.#bytes;
-    this.#resize(Math.max(this.#bytes.length * 2, this.#at + length));
-    this.#bytes.set(written.subarray(0, this.#at));
+    this.#resize(Math.max(this.#bytes.length * 2, this.#offset + length));
+    this.#bytes.set(written.subarray(0, this.#offset));
   }
 
   #resize(length: number): void {

@@ -6,7 +6,7 @@ import { invalidOptions } from '../check.js';
  * How often the space between two keys is halved at random. Two people who insert at the same place
  * at the same time get the same key once in a million times.
  */
-const HALVINGS = 20;
+const JITTER_BITS = 20;
 
 /**
  * Returns a text that sorts between two others, for a field by which rows are ordered:
@@ -20,7 +20,7 @@ export function between(before?: string, after?: string): string {
   let high = after && (!low || after > low) ? after : null;
   try {
     let key = generateKeyBetween(low, high);
-    for (let halving = 0; halving < HALVINGS; halving += 1) {
+    for (let bit = 0; bit < JITTER_BITS; bit += 1) {
       if (Math.random() < 0.5) low = key;
       else high = key;
       key = generateKeyBetween(low, high);

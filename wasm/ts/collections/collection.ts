@@ -5,14 +5,14 @@ import type { Limits } from '../engine/limits.js';
 import { GossipStoreError } from '../errors.js';
 import type { Counter } from '../operations/counter.js';
 import type { Transaction } from '../operations/transaction.js';
-import type { Undo } from '../operations/undo-recorder.js';
+import type { UndoRecorder } from '../operations/undo-recorder.js';
 import type { LiveRanges } from '../views/live-ranges.js';
 import type { View } from '../views/view.js';
 import { FieldEditor } from './field-editor.js';
 import { newId } from './id.js';
-import { RESERVED, type Row } from './row.js';
+import { RESERVED_FIELDS, type Row } from './row.js';
 import { RowRestorer } from './row-restorer.js';
-import { EMPTY, edit, fromStored, merge, type RowState, toStored } from './row-state.js';
+import { EMPTY_ROW, edit, fromStored, merge, type RowState, toStored } from './row-state.js';
 import { type RowQuery, Rows } from './rows.js';
 import { type StandardSchema, validate } from './schema.js';
 
@@ -30,18 +30,18 @@ export interface CollectionOptions<T> {
 /** The store, as a collection uses it. */
 export interface CollectionStore {
   readonly limits: Limits;
-  readonly live: LiveRanges;
+  readonly liveRanges: LiveRanges;
   /** The name under which this tab edits rows. */
   readonly writer: string;
   /** Writes keys in one transaction; `null` deletes one. It is not recorded. */
   transact(keys: readonly string[], values: readonly (Uint8Array | null)[]): Promise<unknown>;
   /** Runs a transaction that is not recorded. */
-  transaction<R>(work: (tx: Transaction) => Promise<R>): Promise<R>;
+  transaction<R>(callback: (tx: Transaction) => Promise<R>): Promise<R>;
   counter(key: string): Counter;
   /** Records changes, so that they can be undone. */
-  readonly undo: Undo;
+  readonly undo: UndoRecorder;
   /** Reports an error that belongs to no call. */
-  report(error: unknown): void;
+  reportError(error: unknown): void;
 }
 
 /** Changes of a row: new values of some fields, or a function that returns them. */
@@ -60,7 +60,7 @@ export class Collection<T extends object = Record<string, unknown>> {
   readonly #rows: Rows<T>;
   readonly #restorer: RowRestorer<T>;
   /** The ids of rows that were reported because they do not fit the schema. */
-  readonly #reported = new Set<string>();
+  readonly #reportedIds = new Set<string>();
 
   /** @internal */
   constructor(name: string, options: CollectionOptions<T> | undefined, store: CollectionStore) {
@@ -70,15 +70,15 @@ export class Collection<T extends object = Record<string, unknown>> {
     this.#store = store;
     this.#defaults = defaults;
     this.#schema = schema;
-    this.#rows = store.live.reader(
+    this.#rows = store.liveRanges.reader(
       `${name}/`,
       'rows',
-      (range, all) => new Rows<T>(range, all, (row) => this.#fit(row)),
+      (range, subscribed) => new Rows<T>(range, subscribed, (row) => this.#completeRow(row)),
     );
     this.#restorer = new RowRestorer<T>({
       get: (id) => this.get(id),
       insert: (id, fields) => void this.#insert(id, fields),
-      change: (id, change) => this.#commit(id, (row) => this.#edited(id, row, change)),
+      change: (id, change) => this.#commit(id, (row) => this.#applyChanges(id, row, change)),
       delete: (id) => this.#delete(id),
     });
   }
@@ -93,8 +93,8 @@ export class Collection<T extends object = Record<string, unknown>> {
       throw invalidOptions('insert', 'an id is a text with at least one character and without a slash');
     }
     if (this.get(id)) throw invalidOptions('insert', `${this.name} has a row ${id} already; use update`);
-    const checked = this.#checked('insert', fields, fields) as Partial<T>;
-    const change = { by: this.#restorer, target: id, before: undefined, after: checked };
+    const checked = this.#checkFields('insert', fields, fields) as Partial<T>;
+    const change = { restorer: this.#restorer, target: id, before: undefined, after: checked };
     this.#store.undo.history.record(change, this.#insert(id, checked));
     return id;
   }
@@ -114,8 +114,8 @@ export class Collection<T extends object = Record<string, unknown>> {
       let changed: Partial<T> = {};
       const before = this.get(id);
       const done = this.#commit(id, (row) =>
-        this.#edited(id, row, (shown) => {
-          changed = changes(shown);
+        this.#applyChanges(id, row, (current) => {
+          changed = changes(current);
           return changed;
         }),
       );
@@ -123,9 +123,9 @@ export class Collection<T extends object = Record<string, unknown>> {
       this.#record(id, before, changed, done);
       return;
     }
-    await this.#change(
+    await this.#writeOptimistically(
       id,
-      this.#edited(id, this.#rows.state(id), () => changes),
+      this.#applyChanges(id, this.#rows.state(id), () => changes),
       changes,
     );
   }
@@ -137,14 +137,14 @@ export class Collection<T extends object = Record<string, unknown>> {
    */
   edit<K extends keyof T & string>(row: Row<T>, field: K): FieldEditor<T[K]> {
     const { id } = row;
-    return new FieldEditor<T[K]>(this.#rows.stateOf(row) ?? EMPTY, (base, value) => {
+    return new FieldEditor<T[K]>(this.#rows.stateOf(row) ?? EMPTY_ROW, (base, value) => {
       try {
-        const changed = this.#edited(id, base, () => ({ [field]: value }) as object);
-        const done = this.#change(id, changed, { [field]: value } as unknown as Partial<T>);
-        done.catch((error) => this.#store.report(error));
+        const changed = this.#applyChanges(id, base, () => ({ [field]: value }) as object);
+        const done = this.#writeOptimistically(id, changed, { [field]: value } as unknown as Partial<T>);
+        done.catch((error) => this.#store.reportError(error));
         return changed;
       } catch (error) {
-        this.#store.report(error);
+        this.#store.reportError(error);
         return base;
       }
     });
@@ -152,17 +152,17 @@ export class Collection<T extends object = Record<string, unknown>> {
 
   /** Deletes a row. If somebody edits it at the same time, the whole row comes back. */
   async delete(id: string): Promise<void> {
-    const { history, counters } = this.#store.undo;
-    const amounts = this.#rows.counters(id).map((key) => ({ key, amount: this.#rows.range.get(key) }));
+    const { history, counterRestorer } = this.#store.undo;
+    const amounts = this.#rows.counterKeys(id).map((key) => ({ key, amount: this.#rows.range.get(key) }));
     const row = this.get(id);
     const done = this.#delete(id);
     // Undone in reverse order: the row is inserted first.
     for (const { key, amount } of amounts) {
-      history.record({ by: counters, target: { key }, before: amount, after: 0 }, done);
+      history.record({ restorer: counterRestorer, target: { key }, before: amount, after: 0 }, done);
     }
     const names = amounts.map(({ key }) => key.slice(key.lastIndexOf('/') + 1));
     if (row) {
-      history.record({ by: this.#restorer, target: id, before: fieldsOf(row, names), after: undefined }, done);
+      history.record({ restorer: this.#restorer, target: id, before: fieldsOf(row, names), after: undefined }, done);
     }
     await done;
   }
@@ -191,14 +191,14 @@ export class Collection<T extends object = Record<string, unknown>> {
   }
 
   #insert(id: string, fields: Partial<T>): Promise<unknown> {
-    const state = edit(EMPTY, fields as Record<string, unknown>, this.#store.writer, Date.now());
+    const state = edit(EMPTY_ROW, fields as Record<string, unknown>, this.#store.writer, Date.now());
     const done = this.#store.transact([this.#key(id)], [toBytes(toStored(state))]);
-    done.catch((error) => this.#store.report(error));
+    done.catch((error) => this.#store.reportError(error));
     return done;
   }
 
   #delete(id: string): Promise<unknown> {
-    const keys = [this.#key(id), ...this.#rows.counters(id)];
+    const keys = [this.#key(id), ...this.#rows.counterKeys(id)];
     return this.#store.transact(
       keys,
       keys.map(() => null),
@@ -209,16 +209,16 @@ export class Collection<T extends object = Record<string, unknown>> {
   #record(id: string, before: Row<T> | undefined, changes: Partial<T>, done: Promise<unknown>): void {
     const { history } = this.#store.undo;
     for (const [field, value] of Object.entries(changes)) {
-      const was = before?.[field as keyof Row<T>];
-      history.record({ by: this.#restorer, target: `${id}/${field}`, before: was, after: value }, done);
+      const previous = before?.[field as keyof Row<T>];
+      history.record({ restorer: this.#restorer, target: `${id}/${field}`, before: previous, after: value }, done);
     }
   }
 
   /** Shows a changed row at once, merges it with what is stored, and records the changes. */
-  #change(id: string, changed: RowState, changes: Partial<T>): Promise<unknown> {
+  #writeOptimistically(id: string, changed: RowState, changes: Partial<T>): Promise<unknown> {
     const before = this.get(id);
     const done = this.#commit(id, (stored) => (stored ? merge(stored, changed) : changed));
-    this.#store.live.anticipate([[this.#key(id), toBytes(toStored(changed))]], done);
+    this.#store.liveRanges.writeOptimistically([[this.#key(id), toBytes(toStored(changed))]], done);
     this.#record(id, before, changes, done);
     return done;
   }
@@ -235,37 +235,37 @@ export class Collection<T extends object = Record<string, unknown>> {
   /**
    * Applies changes to a row. Throws if there is none, or if the result does not fit the schema.
    */
-  #edited(id: string, state: RowState | undefined, changes: (row: Row<T>) => Partial<T>): RowState {
+  #applyChanges(id: string, state: RowState | undefined, changes: (row: Row<T>) => Partial<T>): RowState {
     if (!state || state.fields.size === 0) {
       throw new GossipStoreError('NoSuchRow', `${this.name} has no row ${id}; it was deleted, or never inserted`);
     }
-    const row = this.#rows.show(id, state);
+    const row = this.#rows.buildRow(id, state);
     const changed = changes(row);
-    return edit(state, this.#checked('update', { ...row, ...changed }, changed), this.#store.writer, Date.now());
+    return edit(state, this.#checkFields('update', { ...row, ...changed }, changed), this.#store.writer, Date.now());
   }
 
   /** Returns the fields to write. `row` has all fields as they will be. */
-  #checked(of: string, row: object, changed: object): Record<string, unknown> {
-    const reserved = Object.keys(changed).find((name) => RESERVED.includes(name) || name === '');
-    if (reserved !== undefined) throw invalidOptions(of, `every row has its own \`${reserved}\`; use another name`);
+  #checkFields(method: string, row: object, changed: object): Record<string, unknown> {
+    const reserved = Object.keys(changed).find((name) => RESERVED_FIELDS.includes(name) || name === '');
+    if (reserved !== undefined) throw invalidOptions(method, `every row has its own \`${reserved}\`; use another name`);
     if (!this.#schema) return changed as Record<string, unknown>;
     const result = validate(this.#schema, fieldsOf(row));
-    if ('fault' in result)
-      throw new GossipStoreError('InvalidRow', `${of}: the row does not fit the schema: ${result.fault}`);
+    if ('problem' in result)
+      throw new GossipStoreError('InvalidRow', `${method}: the row does not fit the schema: ${result.problem}`);
     const checked = result.value as Record<string, unknown>;
     return row === changed ? checked : Object.fromEntries(Object.keys(changed).map((name) => [name, checked[name]]));
   }
 
   /** Adds defaults to a row. Returns `undefined` if it does not fit the schema. */
-  #fit(row: Row<T>): Row<T> | undefined {
+  #completeRow(row: Row<T>): Row<T> | undefined {
     const complete = { ...this.#defaults, ...row };
     if (!this.#schema) return complete;
     const result = validate(this.#schema, fieldsOf(complete));
     if ('value' in result) return { ...complete, ...result.value };
-    if (!this.#reported.has(row.id)) {
-      this.#reported.add(row.id);
-      const message = `a row of ${this.name} is not shown, because it does not fit the schema: ${row.id}: ${result.fault}`;
-      this.#store.report(new GossipStoreError('InvalidRow', message));
+    if (!this.#reportedIds.has(row.id)) {
+      this.#reportedIds.add(row.id);
+      const message = `a row of ${this.name} is not shown, because it does not fit the schema: ${row.id}: ${result.problem}`;
+      this.#store.reportError(new GossipStoreError('InvalidRow', message));
     }
     return undefined;
   }
@@ -275,7 +275,9 @@ export class Collection<T extends object = Record<string, unknown>> {
   }
 }
 
-/** Returns the fields of a row without the properties that every row has, and without `others`. */
-function fieldsOf(row: object, others: readonly string[] = []): object {
-  return Object.fromEntries(Object.entries(row).filter(([name]) => !RESERVED.includes(name) && !others.includes(name)));
+/** Returns the fields of a row without the reserved ones and without `excluded`. */
+function fieldsOf(row: object, excluded: readonly string[] = []): object {
+  return Object.fromEntries(
+    Object.entries(row).filter(([name]) => !RESERVED_FIELDS.includes(name) && !excluded.includes(name)),
+  );
 }

@@ -5,7 +5,7 @@ import { Collection, type CollectionOptions, type CollectionStore } from './coll
 export class Collections {
   readonly #store: CollectionStore;
   /** Held weakly: a collection that nobody uses costs nothing. */
-  readonly #known = new Map<string, WeakRef<object>>();
+  readonly #byName = new Map<string, WeakRef<object>>();
 
   constructor(store: CollectionStore) {
     this.#store = store;
@@ -13,10 +13,10 @@ export class Collections {
 
   /** Returns the collection of this name. The options of the first call count. */
   get<T extends object>(name: string, options: CollectionOptions<T> | undefined): Collection<T> {
-    const known = this.#known.get(name)?.deref();
-    if (known) return known as Collection<T>;
-    const made = new Collection<T>(checkKey(name, this.#store.limits), options, this.#store);
-    this.#known.set(name, new WeakRef(made));
-    return made;
+    const existing = this.#byName.get(name)?.deref();
+    if (existing) return existing as Collection<T>;
+    const collection = new Collection<T>(checkKey(name, this.#store.limits), options, this.#store);
+    this.#byName.set(name, new WeakRef(collection));
+    return collection;
   }
 }

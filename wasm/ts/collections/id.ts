@@ -2,7 +2,7 @@
 
 /** The digits of ids, in the order of their characters. */
 const DIGITS = '0123456789ABCDEFGHJKMNPQRSTVWXYZ';
-const BITS = 5;
+const DIGIT_BITS = 5;
 
 /** Enough for 48 bits of milliseconds, until the year 10889. */
 const TIME_DIGITS = 10;
@@ -10,8 +10,7 @@ const TIME_DIGITS = 10;
 /** 60 random bits: two devices that insert a row in the same millisecond get different ids. */
 const RANDOM_DIGITS = 12;
 
-/** The time of the last id. */
-let last = 0;
+let lastTime = 0;
 
 /**
  * Returns a new id: letters and digits that sort after those of earlier ids, by this tab and, as
@@ -19,13 +18,13 @@ let last = 0;
  * substitute for: that is missing in pages without TLS.
  */
 export function newId(now = Date.now()): string {
-  last = Math.max(now, last + 1);
-  let time = last;
+  lastTime = Math.max(now, lastTime + 1);
+  let time = lastTime;
   let id = '';
-  for (let at = 0; at < TIME_DIGITS; at += 1) {
-    id = DIGITS.charAt(time % 2 ** BITS) + id;
-    time = Math.floor(time / 2 ** BITS);
+  for (let i = 0; i < TIME_DIGITS; i += 1) {
+    id = DIGITS.charAt(time % 2 ** DIGIT_BITS) + id;
+    time = Math.floor(time / 2 ** DIGIT_BITS);
   }
-  for (const byte of crypto.getRandomValues(new Uint8Array(RANDOM_DIGITS))) id += DIGITS.charAt(byte % 2 ** BITS);
+  for (const byte of crypto.getRandomValues(new Uint8Array(RANDOM_DIGITS))) id += DIGITS.charAt(byte % 2 ** DIGIT_BITS);
   return id;
 }

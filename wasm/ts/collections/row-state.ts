@@ -41,7 +41,7 @@ export interface RowState {
  */
 const WRITERS_MAX = 24;
 
-export const EMPTY: RowState = { fields: new Map(), seen: new Map() };
+export const EMPTY_ROW: RowState = { fields: new Map(), seen: new Map() };
 
 /** Joins two states of a row. The result has every version that neither state has replaced. */
 export function merge(a: RowState, b: RowState): RowState {
@@ -49,8 +49,8 @@ export function merge(a: RowState, b: RowState): RowState {
   for (const name of new Set([...a.fields.keys(), ...b.fields.keys()])) {
     const [ours, theirs] = [a.fields.get(name) ?? [], b.fields.get(name) ?? []];
     const kept = [
-      ...ours.filter((version) => isIn(theirs, version) || !includes(b, version)),
-      ...theirs.filter((version) => !isIn(ours, version) && !includes(a, version)),
+      ...ours.filter((version) => contains(theirs, version) || !hasSeen(b, version)),
+      ...theirs.filter((version) => !contains(ours, version) && !hasSeen(a, version)),
     ];
     if (kept.length > 0) fields.set(name, kept.sort(newestFirst));
   }
@@ -73,11 +73,11 @@ export function edit(row: RowState, changes: Readonly<Record<string, unknown>>, 
   return { fields, seen: new Map(row.seen).set(writer, time) };
 }
 
-function includes({ seen }: RowState, { edit: { writer, time } }: Version): boolean {
+function hasSeen({ seen }: RowState, { edit: { writer, time } }: Version): boolean {
   return (seen.get(writer) ?? 0) >= time;
 }
 
-function isIn(versions: readonly Version[], { edit: { writer, time } }: Version): boolean {
+function contains(versions: readonly Version[], { edit: { writer, time } }: Version): boolean {
   return versions.some(({ edit }) => edit.writer === writer && edit.time === time);
 }
 
@@ -86,22 +86,22 @@ function newestFirst(a: Version, b: Version): number {
 }
 
 /** The name under which a stored row has its metadata. Fields have other names. */
-const META = '';
+const META_KEY = '';
 
 /**
  * A row as it is stored: its fields by name, as a plain read shows them, and the metadata.
  *
  * The metadata lists the edits as `[writer, time, writer, time, …]`: first those of the current
- * versions, then the last of every other known writer. `at` gives the edit of each field that is
- * not of the first edit, by its index. `more` lists the other versions of fields in conflict, each
- * with the index of its edit.
+ * versions, then the last of every other known writer. `editIndexes` gives the edit of each field
+ * that is not of the first edit, by its index. `conflicts` lists the other versions of fields in
+ * conflict, each with the index of its edit.
  */
 interface StoredRow {
   [field: string]: unknown;
-  [META]: readonly [
+  [META_KEY]: readonly [
     edits: readonly (string | number)[],
-    at?: Readonly<Record<string, number>>,
-    more?: Readonly<Record<string, readonly unknown[]>>,
+    editIndexes?: Readonly<Record<string, number>>,
+    conflicts?: Readonly<Record<string, readonly unknown[]>>,
   ];
 }
 
@@ -109,18 +109,18 @@ interface StoredRow {
 export function toStored({ fields, seen }: RowState): StoredRow {
   const edits: (string | number)[] = [];
   const indexOf = ({ writer, time }: Edit): number => {
-    for (let at = 0; at < edits.length; at += 2) if (edits[at] === writer && edits[at + 1] === time) return at / 2;
+    for (let i = 0; i < edits.length; i += 2) if (edits[i] === writer && edits[i + 1] === time) return i / 2;
     return edits.push(writer, time) / 2 - 1;
   };
-  const at: Record<string, number> = {};
-  const more: Record<string, unknown[]> = {};
+  const editIndexes: Record<string, number> = {};
+  const conflicts: Record<string, unknown[]> = {};
   const row: Record<string, unknown> = {};
   for (const [name, [winner, ...others]] of fields) {
     if (!winner) continue;
     row[name] = winner.value;
     const index = indexOf(winner.edit);
-    if (index > 0) at[name] = index;
-    if (others.length > 0) more[name] = others.flatMap(({ value, edit }) => [value, indexOf(edit)]);
+    if (index > 0) editIndexes[name] = index;
+    if (others.length > 0) conflicts[name] = others.flatMap(({ value, edit }) => [value, indexOf(edit)]);
   }
   const current = new Map<string, number>();
   for (let index = 0; index < edits.length; index += 2) {
@@ -130,13 +130,17 @@ export function toStored({ fields, seen }: RowState): StoredRow {
   const others = [...seen].filter(([writer, time]) => time > (current.get(writer) ?? 0));
   others.sort(([, a], [, b]) => b - a);
   for (const [writer, time] of others.slice(0, WRITERS_MAX)) edits.push(writer, time);
-  const hasMore = Object.keys(more).length > 0;
-  const meta = hasMore ? [edits, at, more] : Object.keys(at).length > 0 ? [edits, at] : [edits];
-  return { ...row, [META]: meta as unknown as StoredRow[typeof META] };
+  const hasConflicts = Object.keys(conflicts).length > 0;
+  const meta = hasConflicts
+    ? [edits, editIndexes, conflicts]
+    : Object.keys(editIndexes).length > 0
+      ? [edits, editIndexes]
+      : [edits];
+  return { ...row, [META_KEY]: meta as unknown as StoredRow[typeof META_KEY] };
 }
 
 /** The edit of fields without readable metadata. Every other edit replaces it. */
-const UNKNOWN: Edit = { writer: '', time: 0 };
+const UNKNOWN_EDIT: Edit = { writer: '', time: 0 };
 
 /**
  * Reads a stored value. Returns `undefined` if it is no row. Metadata that makes no sense, which
@@ -145,8 +149,8 @@ const UNKNOWN: Edit = { writer: '', time: 0 };
 export function fromStored(value: unknown): RowState | undefined {
   if (typeof value !== 'object' || value === null || Object.getPrototypeOf(value) !== Object.prototype)
     return undefined;
-  const { [META]: meta, ...row } = value as Partial<StoredRow>;
-  const [stored, at, more] = (Array.isArray(meta) ? meta : []) as Partial<StoredRow[typeof META]>;
+  const { [META_KEY]: meta, ...row } = value as Partial<StoredRow>;
+  const [stored, editIndexes, conflicts] = (Array.isArray(meta) ? meta : []) as Partial<StoredRow[typeof META_KEY]>;
   const edits: Edit[] = [];
   const seen = new Map<string, number>();
   for (let index = 0; Array.isArray(stored) && index < stored.length; index += 2) {
@@ -157,8 +161,8 @@ export function fromStored(value: unknown): RowState | undefined {
   }
   const fields = new Map<string, readonly Version[]>();
   for (const [name, value] of Object.entries(row)) {
-    const versions = [{ value, edit: edits[Number(at?.[name] ?? 0)] ?? UNKNOWN }];
-    const others = more?.[name];
+    const versions = [{ value, edit: edits[Number(editIndexes?.[name] ?? 0)] ?? UNKNOWN_EDIT }];
+    const others = conflicts?.[name];
     for (let index = 0; Array.isArray(others) && index < others.length; index += 2) {
       const edit = edits[Number(others[index + 1])];
       if (edit) versions.push({ value: others[index], edit });

@@ -27,17 +27,17 @@ export interface RowInfo<T> {
 export type Row<T> = Readonly<T> & RowInfo<T>;
 
 /** The names that a field cannot have, because every row has these properties. */
-export const RESERVED: readonly string[] = [
+export const RESERVED_FIELDS: readonly string[] = [
   'id',
   'updatedAt',
   'updatedBy',
   'conflicts',
 ] satisfies (keyof RowInfo<unknown>)[];
 
-/** The length of the identity at the start of a writer's name. */
-const IDENTITY_LENGTH = 11;
+/** The length of the replica id at the start of a writer's name. */
+const REPLICA_ID_LENGTH = 11;
 
-const identityOf = ({ writer }: Edit) => writer.slice(0, IDENTITY_LENGTH);
+const replicaIdOf = ({ writer }: Edit) => writer.slice(0, REPLICA_ID_LENGTH);
 
 const NO_CONFLICTS = Object.freeze({});
 
@@ -45,24 +45,24 @@ const NO_CONFLICTS = Object.freeze({});
 export function toRow<T>(id: string, state: RowState, counters: ReadonlyMap<string, unknown>): Row<T> {
   const fields: Record<string, unknown> = {};
   const conflicts: Record<string, readonly FieldSibling[]> = {};
-  let last: Edit = { writer: '', time: 0 };
+  let lastEdit: Edit = { writer: '', time: 0 };
   for (const [name, versions] of state.fields) {
     const distinct = versions.filter(
-      ({ value }, at) => !versions.slice(0, at).some((earlier) => areEqual(earlier.value, value)),
+      ({ value }, i) => !versions.slice(0, i).some((earlier) => areEqual(earlier.value, value)),
     );
     fields[name] = distinct[0]?.value;
     if (distinct.length > 1) {
-      conflicts[name] = distinct.map(({ value, edit }) => ({ value, by: identityOf(edit), at: edit.time }));
+      conflicts[name] = distinct.map(({ value, edit }) => ({ value, by: replicaIdOf(edit), at: edit.time }));
     }
-    for (const { edit } of versions) if (edit.time > last.time) last = edit;
+    for (const { edit } of versions) if (edit.time > lastEdit.time) lastEdit = edit;
   }
   for (const [name, sum] of counters) fields[name] = sum;
   const hasConflicts = Object.keys(conflicts).length > 0;
   return {
     ...fields,
     id,
-    updatedAt: last.time,
-    updatedBy: identityOf(last),
+    updatedAt: lastEdit.time,
+    updatedBy: replicaIdOf(lastEdit),
     conflicts: hasConflicts ? conflicts : NO_CONFLICTS,
   } as Row<T>;
 }

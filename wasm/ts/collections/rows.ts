@@ -1,6 +1,6 @@
 /** The rows of a collection, and its live queries. */
 import type { LiveRange } from '../views/live-range.js';
-import { RangeView, type Subscribed, type View } from '../views/view.js';
+import { RangeView, type SubscribedViews, type View } from '../views/view.js';
 import { areEqual, type Row, toRow } from './row.js';
 import { fromStored, merge, type RowState } from './row-state.js';
 
@@ -33,11 +33,11 @@ interface Bucket<T extends object> {
 
 export class Rows<T extends object> {
   readonly range: LiveRange<unknown>;
-  readonly #subscribed: Subscribed;
+  readonly #subscribed: SubscribedViews;
   readonly #complete: (row: Row<T>) => Row<T> | undefined;
   readonly #states = new Map<string, RowState>();
   /** The state that each row object shows. */
-  readonly #shown = new WeakMap<Row<T>, RowState>();
+  readonly #statesByRow = new WeakMap<Row<T>, RowState>();
   readonly #rows = new Map<string, Row<T>>();
   /** The counters of each row, by field. */
   readonly #counters = new Map<string, Map<string, unknown>>();
@@ -45,11 +45,11 @@ export class Rows<T extends object> {
   readonly #views = new Map<string, WeakRef<RowsView<T>>>();
 
   /** @param complete adds defaults to a row. Returns `undefined` if it does not fit the schema */
-  constructor(range: LiveRange<unknown>, subscribed: Subscribed, complete: (row: Row<T>) => Row<T> | undefined) {
+  constructor(range: LiveRange<unknown>, subscribed: SubscribedViews, complete: (row: Row<T>) => Row<T> | undefined) {
     this.range = range;
     this.#subscribed = subscribed;
     this.#complete = complete;
-    this.hear(new Set(range.snapshot.keys()));
+    this.onChange(new Set(range.snapshot.keys()));
   }
 
   get(id: string): Row<T> | undefined {
@@ -63,16 +63,15 @@ export class Rows<T extends object> {
 
   /** Returns the state that a row object shows, which may be an earlier one. */
   stateOf(row: Row<T>): RowState | undefined {
-    return this.#shown.get(row);
+    return this.#statesByRow.get(row);
   }
 
   /** Returns how a row with this state is shown, whether or not it fits the schema. */
-  show(id: string, state: RowState): Row<T> {
+  buildRow(id: string, state: RowState): Row<T> {
     return toRow<T>(id, state, this.#counters.get(id) ?? new Map());
   }
 
-  /** Returns the keys of a row's counters. */
-  counters(id: string): string[] {
+  counterKeys(id: string): string[] {
     return Array.from(this.#counters.get(id)?.keys() ?? [], (field) => `${this.range.prefix}${id}/${field}`);
   }
 
@@ -80,37 +79,37 @@ export class Rows<T extends object> {
   view(query: RowQuery<T>): View<readonly Row<T>[]> {
     const { where = {} as Partial<T>, orderBy, reverse, limit } = query;
     const fields = Object.keys(where).sort();
-    const name = JSON.stringify([fields, valuesOf(where, fields), orderBy, reverse, limit]);
-    const known = this.#views.get(name)?.deref();
-    if (known) return known;
-    const bucket = bucketOf(this.#index(fields), where);
+    const cacheKey = JSON.stringify([fields, valuesOf(where, fields), orderBy, reverse, limit]);
+    const existing = this.#views.get(cacheKey)?.deref();
+    if (existing) return existing;
+    const bucket = bucketOf(this.#indexFor(fields), where);
     const view = new RowsView(this, bucket.rows, query, this.#subscribed);
     bucket.views.add(new WeakRef(view));
-    this.#views.set(name, new WeakRef(view));
+    this.#views.set(cacheKey, new WeakRef(view));
     return view;
   }
 
   /** Handles a change of these keys. */
-  readonly hear = (keys: ReadonlySet<string>): void => {
+  readonly onChange = (keys: ReadonlySet<string>): void => {
     const changed = new Set<string>();
     for (const key of keys) {
       const [id, field] = key.slice(this.range.prefix.length).split('/', 2) as [string, string?];
       changed.add(id);
-      if (field !== undefined) this.#count(id, field, this.range.get(key));
+      if (field !== undefined) this.#setCounter(id, field, this.range.get(key));
     }
-    const told = new Set<RowsView<T>>();
+    const affected = new Set<RowsView<T>>();
     for (const id of changed) {
       const before = this.#rows.get(id);
       const after = this.#read(id, before);
       if (after === before) continue;
       if (after) this.#rows.set(id, after);
       else this.#rows.delete(id);
-      for (const index of this.#indexes.values()) this.#file(index, before, after, told);
+      for (const index of this.#indexes.values()) this.#reindex(index, before, after, affected);
     }
-    for (const view of told) view.hear();
+    for (const view of affected) view.invalidate();
   };
 
-  #count(id: string, field: string, sum: unknown): void {
+  #setCounter(id: string, field: string, sum: unknown): void {
     const counters = this.#counters.get(id) ?? new Map<string, unknown>();
     if (sum === undefined) counters.delete(field);
     else counters.set(field, sum);
@@ -120,7 +119,7 @@ export class Rows<T extends object> {
 
   /** Reads a row. Returns `before` if nothing visible has changed. */
   #read(id: string, before: Row<T> | undefined): Row<T> | undefined {
-    const states = this.range.all(this.range.prefix + id).flatMap((value) => fromStored(value) ?? []);
+    const states = this.range.allValues(this.range.prefix + id).flatMap((value) => fromStored(value) ?? []);
     const [first, ...others] = states;
     if (!first) {
       this.#states.delete(id);
@@ -128,32 +127,32 @@ export class Rows<T extends object> {
     }
     const state = others.reduce(merge, first);
     this.#states.set(id, state);
-    const row = this.#complete(this.show(id, state));
-    const shown = before && row && areEqual(before, row) ? before : row;
-    if (shown) this.#shown.set(shown, state);
-    return shown;
+    const row = this.#complete(this.buildRow(id, state));
+    const result = before && row && areEqual(before, row) ? before : row;
+    if (result) this.#statesByRow.set(result, state);
+    return result;
   }
 
-  /** Moves a changed row to its bucket. Adds the views that show it to `told`. */
-  #file(index: Index<T>, before: Row<T> | undefined, after: Row<T> | undefined, told: Set<RowsView<T>>): void {
+  /** Moves a changed row to its bucket. Adds the views that show it to `affected`. */
+  #reindex(index: Index<T>, before: Row<T> | undefined, after: Row<T> | undefined, affected: Set<RowsView<T>>): void {
     const [from, to] = [before && bucketOf(index, before), after && bucketOf(index, after)];
     if (before && from !== to) from?.rows.delete(before.id);
     if (after) to?.rows.set(after.id, after);
     for (const bucket of new Set([from, to])) {
-      for (const weak of bucket?.views ?? []) {
-        const view = weak.deref();
-        if (view) told.add(view);
-        else bucket?.views.delete(weak);
+      for (const ref of bucket?.views ?? []) {
+        const view = ref.deref();
+        if (view) affected.add(view);
+        else bucket?.views.delete(ref);
       }
     }
   }
 
-  #index(fields: readonly string[]): Index<T> {
-    const name = JSON.stringify(fields);
-    const known = this.#indexes.get(name);
-    if (known) return known;
+  #indexFor(fields: readonly string[]): Index<T> {
+    const cacheKey = JSON.stringify(fields);
+    const existing = this.#indexes.get(cacheKey);
+    if (existing) return existing;
     const index: Index<T> = { fields, buckets: new Map() };
-    this.#indexes.set(name, index);
+    this.#indexes.set(cacheKey, index);
     for (const row of this.#rows.values()) bucketOf(index, row).rows.set(row.id, row);
     return index;
   }
@@ -161,11 +160,11 @@ export class Rows<T extends object> {
 
 /** Returns the bucket for the values of the index's fields, and makes it if there is none. */
 function bucketOf<T extends object>({ fields, buckets }: Index<T>, values: object): Bucket<T> {
-  const name = JSON.stringify(valuesOf(values, fields));
-  const known = buckets.get(name);
-  if (known) return known;
+  const cacheKey = JSON.stringify(valuesOf(values, fields));
+  const existing = buckets.get(cacheKey);
+  if (existing) return existing;
   const bucket: Bucket<T> = { rows: new Map(), views: new Set() };
-  buckets.set(name, bucket);
+  buckets.set(cacheKey, bucket);
   return bucket;
 }
 
@@ -181,7 +180,7 @@ export class RowsView<T extends object> extends RangeView<readonly Row<T>[]> {
   readonly #query: RowQuery<T>;
   #current: readonly Row<T>[] | undefined;
 
-  constructor(rows: Rows<T>, bucket: ReadonlyMap<string, Row<T>>, query: RowQuery<T>, subscribed: Subscribed) {
+  constructor(rows: Rows<T>, bucket: ReadonlyMap<string, Row<T>>, query: RowQuery<T>, subscribed: SubscribedViews) {
     super(rows.range, subscribed);
     this.rows = rows;
     this.#bucket = bucket;
@@ -193,9 +192,9 @@ export class RowsView<T extends object> extends RangeView<readonly Row<T>[]> {
     return this.#current;
   }
 
-  hear(): void {
+  invalidate(): void {
     this.#current = undefined;
-    this.tell();
+    this.notify();
   }
 
   #sorted(): readonly Row<T>[] {

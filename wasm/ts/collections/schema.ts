@@ -9,7 +9,7 @@ export interface StandardSchema<T> {
   readonly '~standard': {
     readonly version: 1;
     readonly vendor: string;
-    readonly validate: (value: unknown) => Validated<T> | Promise<Validated<T>>;
+    readonly validate: (value: unknown) => SchemaResult<T> | Promise<SchemaResult<T>>;
     readonly types?: { readonly input: unknown; readonly output: T } | undefined;
   };
 }
@@ -19,13 +19,13 @@ interface Issue {
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
 }
 
-type Validated<T> = { readonly value: T; readonly issues?: undefined } | { readonly issues: readonly Issue[] };
+type SchemaResult<T> = { readonly value: T; readonly issues?: undefined } | { readonly issues: readonly Issue[] };
 
 /** The result of a validation: the fields with their defaults, or a text that names the faults. */
-export type Checked<T> = { readonly value: T } | { readonly fault: string };
+export type ValidationResult<T> = { readonly value: T } | { readonly problem: string };
 
 /** Validates the fields of a row. */
-export function validate<T>(schema: StandardSchema<T>, fields: unknown): Checked<T> {
+export function validate<T>(schema: StandardSchema<T>, fields: unknown): ValidationResult<T> {
   const result = schema['~standard'].validate(fields);
   if (result instanceof Promise) {
     // Nobody waits for the result.
@@ -33,9 +33,9 @@ export function validate<T>(schema: StandardSchema<T>, fields: unknown): Checked
     throw invalidOptions('collection', 'the schema validates asynchronously; use one that does not');
   }
   if (!result.issues) return { value: result.value };
-  const faults = result.issues.map(({ message, path = [] }) => {
+  const problems = result.issues.map(({ message, path = [] }) => {
     const names = path.map((part) => String(typeof part === 'object' ? part.key : part));
     return names.length > 0 ? `${names.join('.')}: ${message}` : message;
   });
-  return { fault: faults.join('; ') };
+  return { problem: problems.join('; ') };
 }

@@ -3,7 +3,7 @@
  * With them the engine also runs in Node, and lets an idle process end. `keep-alive.ts` keeps a
  * busy process running.
  */
-import { takeEarlySocket } from './preconnect.js';
+import { takePreconnectedSocket } from './preconnect.js';
 import { importOnServer, isServer } from './server.js';
 
 /** As the global function, but the timer does not keep a process running. */
@@ -37,8 +37,8 @@ class MissingSocket {
 /** Loads a class for connections to relays, if this is a server process without one. */
 export async function provideWebSocket(): Promise<void> {
   if (Socket !== undefined || !isServer()) return;
-  const found = importOnServer<{ WebSocket: typeof Socket }>('ws');
-  Socket = await found.then(
+  const imported = importOnServer<{ WebSocket: typeof Socket }>('ws');
+  Socket = await imported.then(
     ({ WebSocket }) => WebSocket,
     () => MissingSocket as unknown as typeof Socket,
   );
@@ -46,7 +46,7 @@ export async function provideWebSocket(): Promise<void> {
 
 /** The bindings call this with `new`, which yields the returned object. */
 function openSocket(url: string): WebSocket {
-  return takeEarlySocket(url) ?? new Socket(url);
+  return takePreconnectedSocket(url) ?? new Socket(url);
 }
 
 export { Channel as MessageChannel, openSocket as WebSocket };

@@ -4,14 +4,14 @@
  * deleted meanwhile, both changes are dropped. So the buffer holds at most the keys in which the
  * store differs from the consumer's state, however slow the consumer is.
  */
-import type { ChangedEvent, Found } from './host.js';
+import type { ChangedEvent, ValueBytes } from './host.js';
 
 /**
  * A coalesced change: the current value of a key, and its value before the first of the changes.
  */
-export interface WaitingChange {
-  readonly value: Found | undefined;
-  readonly previous: Found | undefined;
+export interface BufferedChange {
+  readonly value: ValueBytes | undefined;
+  readonly previous: ValueBytes | undefined;
   readonly origin: 'local' | 'remote';
   /** Who wrote the current value, and when. */
   readonly by: string | undefined;
@@ -19,34 +19,34 @@ export interface WaitingChange {
 }
 
 export class ChangeBuffer {
-  readonly #waiting = new Map<string, WaitingChange>();
+  readonly #changes = new Map<string, BufferedChange>();
 
   get size(): number {
-    return this.#waiting.size;
+    return this.#changes.size;
   }
 
   /** Adds the wanted changes of an event. */
   push({ keys, values, previous, origins, by, at: times }: ChangedEvent, isWanted: (key: string) => boolean): void {
-    for (const [at, key] of keys.entries()) {
+    for (const [i, key] of keys.entries()) {
       if (!isWanted(key)) continue;
-      const earlier = this.#waiting.get(key);
-      const before = earlier ? earlier.previous : previous[at];
-      const value = values[at];
+      const earlier = this.#changes.get(key);
+      const before = earlier ? earlier.previous : previous[i];
+      const value = values[i];
       // Removed first, because setting an existing key of a `Map` would not move it to the end.
-      this.#waiting.delete(key);
+      this.#changes.delete(key);
       if (earlier && before === undefined && value === undefined) continue;
-      this.#waiting.set(key, { value, previous: before, origin: origins[at] ?? 'remote', by: by[at], at: times[at] });
+      this.#changes.set(key, { value, previous: before, origin: origins[i] ?? 'remote', by: by[i], at: times[i] });
     }
   }
 
   /** Removes and returns the oldest change. */
-  take(): readonly [key: string, change: WaitingChange] | undefined {
-    const [first] = this.#waiting;
-    if (first) this.#waiting.delete(first[0]);
+  take(): readonly [key: string, change: BufferedChange] | undefined {
+    const [first] = this.#changes;
+    if (first) this.#changes.delete(first[0]);
     return first;
   }
 
   clear(): void {
-    this.#waiting.clear();
+    this.#changes.clear();
   }
 }

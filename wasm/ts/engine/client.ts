@@ -2,13 +2,13 @@
  * Calls the engine for a store. The engine's failures become errors whose stacks lead to the
  * caller.
  */
-import { asFailure, toError } from './failure.js';
+import { toError, toFailure } from './failure.js';
 import type { Calls, Reply, Request, StoreHost } from './host.js';
 
 export class Client {
   readonly #host: StoreHost;
   /** The last reply to a write, and the promise that the writers of that turn have got for it. */
-  #reply: Promise<number> | undefined;
+  #lastReply: Promise<number> | undefined;
   #written: Promise<void> = Promise.resolve();
 
   constructor(host: StoreHost) {
@@ -16,11 +16,11 @@ export class Client {
   }
 
   /** Returns the reply to a request. */
-  async ask<R extends Request>(request: R): Promise<Reply<R>> {
+  async call<R extends Request>(request: R): Promise<Reply<R>> {
     try {
       return await this.#host.call(request);
     } catch (error) {
-      throw toError(asFailure(error));
+      throw toError(toFailure(error));
     }
   }
 
@@ -31,8 +31,8 @@ export class Client {
    */
   write(request: Calls['transact']['request']): { reply: Promise<number>; written: Promise<void> } {
     const reply = this.#host.call({ call: 'transact', ...request });
-    if (reply !== this.#reply) {
-      this.#reply = reply;
+    if (reply !== this.#lastReply) {
+      this.#lastReply = reply;
       this.#written = reply.then(ignore, rethrow);
     }
     return { reply, written: this.#written };
@@ -42,5 +42,5 @@ export class Client {
 function ignore(): void {}
 
 function rethrow(error: unknown): never {
-  throw toError(asFailure(error));
+  throw toError(toFailure(error));
 }

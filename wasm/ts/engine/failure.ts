@@ -8,7 +8,7 @@ import { reportTrap } from './defects.js';
 import type { Failure } from './host.js';
 
 /** Converts an error that the engine threw to a plain `Failure`. */
-export function asFailure(error: unknown): Failure {
+export function toFailure(error: unknown): Failure {
   const defect = reportTrap(error);
   if (defect) return defect;
   if (isFailure(error)) {

@@ -10,7 +10,7 @@
 import type { PackedValues } from '../codec/packed-values.js';
 import type { ErrorCode } from '../errors.js';
 import type { CacheOptions, CheckedIceServer, StorageOption } from '../options.js';
-import type { Chosen } from '../tabs/settings.js';
+import type { SharedOptions } from '../tabs/settings.js';
 import type { Limits } from './limits.js';
 
 /** Where the data is stored, which members are connected, and why something does not work. */
@@ -166,10 +166,10 @@ export interface MailboxStatus {
 /**
  * The bytes of a value. `null`: neither this device's storage nor any connected member has them.
  */
-export type Found = Uint8Array | null;
+export type ValueBytes = Uint8Array | null;
 
 /** The presence of one tab: its id and the encoded value that it publishes. */
-export type Presented = readonly [id: string, value: Uint8Array];
+export type PresenceEntry = readonly [id: string, value: Uint8Array];
 
 /**
  * The dots of the siblings that a caller has read, as opaque bytes to pass back when writing. It
@@ -193,7 +193,7 @@ export interface Writes {
  * The reads of a transaction, as columns of equal length. The transaction is committed only if none
  * of these keys has changed since.
  */
-export interface Expected {
+export interface ReadSet {
   readonly keys: readonly string[];
   readonly contexts: readonly Context[];
 }
@@ -232,7 +232,7 @@ export interface RequestId {
 export interface Page {
   readonly keys: readonly string[];
   /** The values of these keys. Empty if they were not asked for. */
-  readonly values: readonly Found[];
+  readonly values: readonly ValueBytes[];
   /** Of keys in conflict, the siblings beside the winner. Only in `bulk` pages. */
   readonly siblings: readonly OtherSiblings[];
   /** The key after which the next page begins; `undefined` on the last page. */
@@ -244,11 +244,11 @@ export interface Page {
 }
 
 /** A key in conflict, and the values of its siblings beside the winner. */
-export type OtherSiblings = readonly [key: string, values: readonly Found[]];
+export type OtherSiblings = readonly [key: string, values: readonly ValueBytes[]];
 
 /** A sibling as the engine returns it; see `Sibling` for the fields. */
 export interface EncodedSibling {
-  readonly value: Found;
+  readonly value: ValueBytes;
   readonly by: string;
   readonly at: number;
 }
@@ -293,21 +293,21 @@ export interface Calls {
       limits: Limits;
       status: Status;
       size: number;
-      presences: readonly Presented[];
+      presences: readonly PresenceEntry[];
     };
   };
   /**
    * Changes options that all tabs share. The store is reopened with them, unless it is in memory
    * only.
    */
-  configure: { request: Chosen; reply: undefined };
+  configure: { request: SharedOptions; reply: undefined };
   /**
    * Commits one transaction; the reply comes when it is durable. Later reads see the writes, even
    * before the reply. Fails with `TransactionConflict` and writes nothing if an expected key has
    * changed since it was read.
    */
   transact: {
-    request: Writes & { readonly expected?: Expected; readonly requestId?: RequestId | undefined };
+    request: Writes & { readonly expected?: ReadSet; readonly requestId?: RequestId | undefined };
     /** A revision that includes the writes. See `ChangedEvent`. */
     reply: number;
   };
@@ -315,7 +315,7 @@ export interface Calls {
   clear: { request: { readonly requestId?: RequestId | undefined }; reply: number };
   /** The status after all earlier calls. */
   status: { request: object; reply: Status };
-  get: { request: { keys: readonly string[] }; reply: readonly (Found | undefined)[] };
+  get: { request: { keys: readonly string[] }; reply: readonly (ValueBytes | undefined)[] };
   has: { request: { key: string }; reply: boolean };
   /** All siblings of a key, with the winner first. */
   siblings: { request: { key: string }; reply: { values: readonly EncodedSibling[]; context: Context } };
@@ -370,8 +370,8 @@ export interface ChangedEvent {
   readonly revision: number;
   /** Only keys under a watched prefix. */
   readonly keys: readonly string[];
-  readonly values: readonly (Found | undefined)[];
-  readonly previous: readonly (Found | undefined)[];
+  readonly values: readonly (ValueBytes | undefined)[];
+  readonly previous: readonly (ValueBytes | undefined)[];
   readonly origins: readonly ('local' | 'remote')[];
   /** The writer and the time of each value; `undefined` for deletions. See `Change`. */
   readonly by: readonly (string | undefined)[];
@@ -390,7 +390,7 @@ export interface PresenceEvent {
   /** The id under which the engine announces the tabs that it hosts, if there is an engine. */
   readonly home?: string | undefined;
   readonly present: readonly string[];
-  readonly changed: readonly Presented[];
+  readonly changed: readonly PresenceEntry[];
 }
 
 export type HostEvent =
@@ -407,7 +407,7 @@ export type HostEvent =
 
 export interface StoreHost {
   /** Whether the host was open and has ended: it was closed, or its engine has stopped. */
-  readonly isOver: boolean;
+  readonly hasEnded: boolean;
   /** Requests are executed in the order in which they are made. Rejects with a `Failure`. */
   call<R extends Request>(request: R): Promise<Reply<R>>;
   /**
@@ -418,7 +418,7 @@ export interface StoreHost {
 }
 
 /** An invitation as the engine returns it. `expires` is in seconds since 1970. */
-export interface Invited {
+export interface DecodedInvitation {
   readonly name: string;
   readonly secret: Uint8Array;
   readonly relays: readonly string[];

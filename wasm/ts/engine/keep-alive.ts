@@ -8,22 +8,22 @@ interface Timer {
 }
 
 /** The longest delay of a timer. */
-const FOREVER_MS = 2 ** 31 - 1;
+const TIMER_DELAY_MAX_MS = 2 ** 31 - 1;
 
 let timer: Timer | undefined;
-let reasons = 0;
+let refCount = 0;
 
 /** Keeps the process running until the returned function is called. */
-export function keepRunning(): () => void {
+export function keepAlive(): () => void {
   if (!isServer()) return () => {};
-  timer ??= setInterval(() => {}, FOREVER_MS) as unknown as Timer;
-  if (reasons === 0) timer.ref?.();
-  reasons += 1;
-  let isOver = false;
+  timer ??= setInterval(() => {}, TIMER_DELAY_MAX_MS) as unknown as Timer;
+  if (refCount === 0) timer.ref?.();
+  refCount += 1;
+  let isReleased = false;
   return () => {
-    if (isOver) return;
-    isOver = true;
-    reasons -= 1;
-    if (reasons === 0) timer?.unref?.();
+    if (isReleased) return;
+    isReleased = true;
+    refCount -= 1;
+    if (refCount === 0) timer?.unref?.();
   };
 }

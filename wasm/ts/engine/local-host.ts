@@ -3,17 +3,17 @@
 import type { WasmStore, WasmStoreEvent } from '../gossipstore.js';
 import { openDirectory } from '../storage/directory.js';
 import { onDefect, unlessDefect } from './defects.js';
-import { asFailure, toError } from './failure.js';
-import type { Calls, Failure, Found, HostEvent, Reply, Request, Status, StoreHost } from './host.js';
-import { keepRunning } from './keep-alive.js';
+import { toError, toFailure } from './failure.js';
+import type { Calls, Failure, HostEvent, Reply, Request, Status, StoreHost, ValueBytes } from './host.js';
+import { keepAlive } from './keep-alive.js';
 import { type Bindings, loadWasm } from './load.js';
-import { LastWrites, post } from './mailbox.js';
+import { post, UnloadUploader } from './mailbox.js';
 import { onNetworkChange } from './network-changes.js';
 import { offlineStatus } from './offline-status.js';
-import { dialEarly } from './preconnect.js';
-import { recoveryInvitationOf, saveRecoveryInvitation } from './recovery-invitation.js';
+import { preconnect } from './preconnect.js';
+import { loadRecoveryInvitation, saveRecoveryInvitation } from './recovery-invitation.js';
 import { StorageQuota } from './storage-quota.js';
-import { LastKnown } from './store-state.js';
+import { StoreState } from './store-state.js';
 
 /**
  * The shortest time between two status events, in milliseconds. The first change is reported at
@@ -25,7 +25,7 @@ const STATUS_INTERVAL_MS = 100;
  * The highest number of keys that are read one by one while the store is still loading. For more
  * keys, waiting until everything is loaded is as fast.
  */
-const EARLY_KEYS_MAX = 16;
+const KEYS_WHILE_LOADING_MAX = 16;
 
 export class LocalHost implements StoreHost {
   /** See `EngineHost`. */
@@ -33,33 +33,33 @@ export class LocalHost implements StoreHost {
   readonly #load: () => Promise<Bindings>;
   readonly #listeners = new Set<(event: HostEvent) => void>();
   /** Rejects the pending calls if the engine stops without answering them. */
-  readonly #waiting = new Set<(failure: Failure) => void>();
+  readonly #pendingRejects = new Set<(failure: Failure) => void>();
   #store: WasmStore | undefined;
   /** Calls that wait until the store is loaded, in order; `undefined` when it is loaded. */
-  #queue: (() => void)[] | undefined;
+  #queuedCalls: (() => void)[] | undefined;
   /** Steps that must run after loading and before the queued calls. */
-  readonly #preparations: (() => void)[] = [];
+  readonly #loadHooks: (() => void)[] = [];
   /** The error of calls while no store is open. */
-  #gone: Failure = { code: 'Closed', message: 'the store is not open; open it first' };
-  #isOver = false;
-  #ignoreNetwork: (() => void) | undefined;
-  #forgetDefects: () => void = () => {};
-  /** The reasons for which this store keeps a Node process running. Each function ends one. */
-  readonly #reasons = new Set<() => void>();
+  #failure: Failure = { code: 'Closed', message: 'the store is not open; open it first' };
+  #hasEnded = false;
+  #unsubscribeNetwork: (() => void) | undefined;
+  #unsubscribeDefects: () => void = () => {};
+  /** Each function releases one reference that keeps a Node process running. */
+  readonly #keepAlives = new Set<() => void>();
   /** Aborts an opening that is in progress, because another tab has taken the store over. */
-  readonly #superseding = new AbortController();
+  readonly #openAbort = new AbortController();
   /** `undefined` until the store is open, and after its final status was reported. */
-  #known: LastKnown | undefined;
+  #state: StoreState | undefined;
   #quota: StorageQuota | undefined;
   /** Set while relays keep copies of the store. */
-  #lastWrites: LastWrites | undefined;
+  #unloadUploader: UnloadUploader | undefined;
   /** The number of the engine's last presence change that was reported. */
-  #presenceChanges = 0;
+  #presenceRevision = 0;
   /** Why the store is in memory although that was not asked for. */
-  #problem: string | undefined;
+  #storageProblem: string | undefined;
   /** Set for a short time after a status event; further ones wait for its end. */
-  #statusPause: ReturnType<typeof setTimeout> | undefined;
-  #statusChanged = false;
+  #statusTimer: ReturnType<typeof setTimeout> | undefined;
+  #isStatusDirty = false;
 
   /** @param load loads the engine; tests pass one that fails */
   constructor(load: () => Promise<Bindings> = loadWasm) {
@@ -68,9 +68,9 @@ export class LocalHost implements StoreHost {
 
   call<R extends Request>(request: R): Promise<Reply<R>> {
     const reply =
-      this.#queue && !isEarly(request, this.#queue.length)
-        ? new Promise<unknown>((resolve) => this.#queue?.push(() => resolve(this.#answer(request))))
-        : this.#answer(request);
+      this.#queuedCalls && !canRunWhileLoading(request, this.#queuedCalls.length)
+        ? new Promise<unknown>((resolve) => this.#queuedCalls?.push(() => resolve(this.#call(request))))
+        : this.#call(request);
     return reply as Promise<Reply<R>>;
   }
 
@@ -80,31 +80,31 @@ export class LocalHost implements StoreHost {
   }
 
   /** Executes a request. The reply rejects with a `Failure`, also if the engine stops first. */
-  #answer(request: Request): Promise<unknown> {
+  #call(request: Request): Promise<unknown> {
     let reply: unknown;
     try {
-      reply = this.#carryOut(request);
+      reply = this.#execute(request);
     } catch (error) {
-      return Promise.reject(asFailure(error));
+      return Promise.reject(toFailure(error));
     }
     if (!(reply instanceof Promise)) return Promise.resolve(reply);
     return new Promise((resolve, reject) => {
-      const end = keepRunning();
+      const release = keepAlive();
       const settle = () => {
-        this.#waiting.delete(fail);
-        end();
+        this.#pendingRejects.delete(fail);
+        release();
       };
       const fail = (failure: Failure) => {
         settle();
         reject(failure);
       };
-      this.#waiting.add(fail);
+      this.#pendingRejects.add(fail);
       reply.then(
         (reply) => {
           settle();
           resolve(reply);
         },
-        (error) => fail(asFailure(error)),
+        (error) => fail(toFailure(error)),
       );
     });
   }
@@ -113,26 +113,26 @@ export class LocalHost implements StoreHost {
    * Executes a request. It has reached the engine when this method returns, which keeps requests in
    * order.
    */
-  #carryOut(request: Request): unknown {
+  #execute(request: Request): unknown {
     if (request.call === 'open') return this.#open(request);
     const store = this.#store;
-    if (!store) throw this.#gone;
+    if (!store) throw this.#failure;
     switch (request.call) {
       case 'configure':
         return undefined;
       case 'transact':
-        return this.#write(transact(store, request));
+        return this.#awaitWrite(transact(store, request));
       case 'clear':
-        return this.#write(store.clear(request.requestId?.caller, request.requestId?.n));
+        return this.#awaitWrite(store.clear(request.requestId?.caller, request.requestId?.n));
       case 'status':
         return this.#readStatus(store);
       case 'get': {
-        if (this.#queue) return this.#early(store, request.keys, (values) => values);
+        if (this.#queuedCalls) return this.#getWhileLoading(store, request.keys, (values) => values);
         const [key] = request.keys;
         return request.keys.length === 1 && key !== undefined ? inArray(store.get(key)) : store.getMany(request.keys);
       }
       case 'has':
-        if (this.#queue) return this.#early(store, [request.key], ([value]) => value !== undefined);
+        if (this.#queuedCalls) return this.#getWhileLoading(store, [request.key], ([value]) => value !== undefined);
         return store.has(request.key);
       case 'siblings':
         return store.siblings(request.key);
@@ -141,13 +141,13 @@ export class LocalHost implements StoreHost {
       case 'export':
         return store.exportFile();
       case 'import':
-        return this.#write(store.importFile(request.file));
+        return this.#awaitWrite(store.importFile(request.file));
       case 'watch':
         return store.watch(request.prefixes);
       case 'present':
         store.present(request.id, request.value);
         // Not throttled, because the tab may be closing and this its last message.
-        return this.#tellPresence();
+        return this.#emitPresence();
       case 'invite':
         return store.invite(request.expires);
       case 'eraseMailbox':
@@ -161,83 +161,83 @@ export class LocalHost implements StoreHost {
   }
 
   async #open(request: Calls['open']['request']): Promise<Calls['open']['reply']> {
-    dialEarly(request.relays);
+    preconnect(request.relays);
     const { WasmStore, limits } = await this.#load();
-    const hear = (event: WasmStoreEvent) => this.#hear(event);
-    const isKept = request.storage === 'indexeddb';
+    const onEvent = (event: WasmStoreEvent) => this.#onEvent(event);
+    const usesIndexedDb = request.storage === 'indexeddb';
     // Also if the store should be stored and cannot be: the recovery invitation makes it the same
     // store.
-    const recoveryInvitation = isKept || request.problem !== undefined ? recoveryInvitationOf(request.name) : undefined;
+    const recoveryInvitation =
+      usesIndexedDb || request.problem !== undefined ? loadRecoveryInvitation(request.name) : undefined;
     const options = { ...request, recoveryInvitation };
     const { storage, takesOver = false } = request;
     let store: WasmStore;
-    if (storage === 'memory') store = WasmStore.open(options, hear);
+    if (storage === 'memory') store = WasmStore.open(options, onEvent);
     else if (storage === 'indexeddb') {
-      store = await unlessDefect(WasmStore.openStored(options, takesOver, this.#superseding.signal, hear));
+      store = await unlessDefect(WasmStore.openStored(options, takesOver, this.#openAbort.signal, onEvent));
     } else {
       const records = await openDirectory(storage.directory, request.name);
-      store = await unlessDefect(WasmStore.openRecords(options, records, hear));
+      store = await unlessDefect(WasmStore.openRecords(options, records, onEvent));
     }
-    if (this.#superseding.signal.aborted) {
-      endSuperseded(store);
-      throw superseded;
+    if (this.#openAbort.signal.aborted) {
+      freeSuperseded(store);
+      throw SUPERSEDED;
     }
     this.#store = store;
-    this.#ignoreNetwork = onNetworkChange(() => store.networkChanged());
-    this.#forgetDefects = onDefect((failure) => this.#fail(failure));
-    this.#problem = request.problem;
-    if (isKept) this.#quota = new StorageQuota(() => this.#tellStatus());
+    this.#unsubscribeNetwork = onNetworkChange(() => store.networkChanged());
+    this.#unsubscribeDefects = onDefect((failure) => this.#fail(failure));
+    this.#storageProblem = request.problem;
+    if (usesIndexedDb) this.#quota = new StorageQuota(() => this.#emitStatus());
     const { id, me, size } = store;
     const status = this.#readStatus(store);
-    this.#known = new LastKnown({ store: id, me, limits: limits(), status, size, presences: [] });
-    if (status.relays.length > 0) this.#keepRunning();
+    this.#state = new StoreState({ store: id, me, limits: limits(), status, size, presences: [] });
+    if (status.relays.length > 0) this.#keepAlive();
     if (store.loaded) {
-      this.#queue = [];
-      const loading = this.#keepRunning();
+      this.#queuedCalls = [];
+      const release = this.#keepAlive();
       store.loaded.then(
         () => {
-          loading();
-          this.#carryOutQueued();
+          release();
+          this.#drainQueue();
         },
-        (error) => this.#fail(asFailure(error)),
+        (error) => this.#fail(toFailure(error)),
       );
     }
-    if (isKept) this.#onceLoaded(() => this.#keepMembership(request.name));
-    if (request.mailbox !== false && status.relays.length > 0) this.#onceLoaded(() => this.#keepMailboxes());
+    if (usesIndexedDb) this.#afterLoad(() => this.#saveRecoveryInvitation(request.name));
+    if (request.mailbox !== false && status.relays.length > 0) this.#afterLoad(() => this.#startMailboxSync());
     return this.opened();
   }
 
   /** Reads keys while the store is still loading. */
-  async #early<T>(
+  async #getWhileLoading<T>(
     store: WasmStore,
     keys: readonly string[],
-    read: (values: readonly (Found | undefined)[]) => T,
+    read: (values: readonly (ValueBytes | undefined)[]) => T,
   ): Promise<T> {
     try {
       return read(await Promise.all(keys.map((key) => store.getEarly(key))));
     } catch {
       // The store may have been loaded and written to in the meantime, so read again after loading.
       // If the stored data is damaged, loading fails, and so does this.
-      await this.#loaded();
-      if (!this.#store) throw this.#gone;
+      await this.#whenLoaded();
+      if (!this.#store) throw this.#failure;
       return read(await this.#store.getMany(keys));
     }
   }
 
   /** Runs a function when the store is loaded, before all calls that wait for that. */
-  #onceLoaded(then: () => void): void {
-    if (this.#queue) this.#preparations.push(then);
-    else then();
+  #afterLoad(hook: () => void): void {
+    if (this.#queuedCalls) this.#loadHooks.push(hook);
+    else hook();
   }
 
-  #keepMailboxes(): void {
+  #startMailboxSync(): void {
     if (!this.#store) return;
     this.#store.keepMailboxes(post);
-    this.#lastWrites = new LastWrites(this.#store);
+    this.#unloadUploader = new UnloadUploader(this.#store);
   }
 
-  /** Saves the recovery invitation. */
-  #keepMembership(name: string): void {
+  #saveRecoveryInvitation(name: string): void {
     try {
       const invitation = this.#store?.invite(undefined);
       if (invitation !== undefined) saveRecoveryInvitation(name, invitation);
@@ -247,69 +247,69 @@ export class LocalHost implements StoreHost {
   }
 
   /** Resolves when the store is loaded or loading has failed. */
-  #loaded(): Promise<void> {
+  #whenLoaded(): Promise<void> {
     return new Promise((resolve) => {
-      if (this.#queue) this.#queue.push(resolve);
+      if (this.#queuedCalls) this.#queuedCalls.push(resolve);
       else resolve();
     });
   }
 
   /** Executes the waiting calls, because the store is loaded or loading has failed. */
-  #carryOutQueued(): void {
-    const queue = this.#queue;
-    this.#queue = undefined;
-    for (const prepare of this.#preparations.splice(0)) prepare();
-    for (const carryOut of queue ?? []) carryOut();
+  #drainQueue(): void {
+    const queue = this.#queuedCalls;
+    this.#queuedCalls = undefined;
+    for (const hook of this.#loadHooks.splice(0)) hook();
+    for (const execute of queue ?? []) execute();
   }
 
-  get isOver(): boolean {
-    return this.#isOver;
+  get hasEnded(): boolean {
+    return this.#hasEnded;
   }
 
   /** Returns the reply to `open`, with the current size, status and presences. */
   opened(): Calls['open']['reply'] {
-    if (!this.#store || !this.#known) throw this.#gone;
-    this.#known.status = this.#readStatus(this.#store);
-    return this.#known.opened;
+    if (!this.#store || !this.#state) throw this.#failure;
+    this.#state.status = this.#readStatus(this.#store);
+    return this.#state.opened;
   }
 
   /**
    * Restores the presences that the previous leader has reported, so that they stay visible until
    * each is renewed or expires.
    */
-  recall({ presences, home }: LastKnown): void {
+  restorePresences({ presences, presenceHost }: StoreState): void {
     const ids = [...presences.keys()];
     const values = [...presences.values()];
-    this.#known?.presences.update(ids, [...presences]);
-    this.#onceLoaded(() => this.#store?.recall(ids, values, home));
+    this.#state?.presences.update(ids, [...presences]);
+    this.#afterLoad(() => this.#store?.recall(ids, values, presenceHost));
   }
 
   /**
    * Links this store with another one of this page, for tests. They keep a process running until
-   * the returned function separates them, or both are closed.
+   * the returned function disconnects them, or both are closed.
    */
   async connect(other: LocalHost): Promise<() => void> {
-    await this.#loaded();
-    await other.#loaded();
-    if (!this.#store || !other.#store) throw toError((this.#store ? other : this).#gone);
-    const separate = this.#store.connect(other.#store);
-    const ends = [this.#keepRunning(), other.#keepRunning()];
-    let isOver = false;
+    await this.#whenLoaded();
+    await other.#whenLoaded();
+    if (!this.#store || !other.#store) throw toError((this.#store ? other : this).#failure);
+    const disconnect = this.#store.connect(other.#store);
+    const releases = [this.#keepAlive(), other.#keepAlive()];
+    let isDisconnected = false;
     return () => {
-      if (isOver) return;
-      isOver = true;
-      separate();
-      for (const end of ends) end();
+      if (isDisconnected) return;
+      isDisconnected = true;
+      disconnect();
+      for (const release of releases) release();
     };
   }
 
-  /** Keeps a process running until the returned function is called or this host is left. */
-  #keepRunning(): () => void {
-    const end = keepRunning();
-    this.#reasons.add(end);
+  /** Keeps a process running until the returned function is called or this host has ended. */
+  #keepAlive(): () => void {
+    const release = keepAlive();
+    this.#keepAlives.add(release);
     return () => {
-      this.#reasons.delete(end);
-      end();
+      this.#keepAlives.delete(release);
+      release();
     };
   }
 
@@ -318,125 +318,125 @@ export class LocalHost implements StoreHost {
    * that, and pending calls fail with `Superseded`.
    */
   supersede(): void {
-    this.#superseding.abort();
+    this.#openAbort.abort();
     const store = this.#store;
     if (!store) return;
-    this.#leave(superseded);
-    this.#forgetDefects();
-    endSuperseded(store);
+    this.#detach(SUPERSEDED);
+    this.#unsubscribeDefects();
+    freeSuperseded(store);
   }
 
   /**
    * Waits until a write is durable. Its `changed` event may arrive later than its reply, so this
    * reports the new size first: a caller can rely on `size` after awaiting a write.
    */
-  #write(done: Promise<undefined> | undefined): number | Promise<number> {
-    this.#quota?.written();
-    this.#lastWrites?.written();
-    return done ? done.then(() => this.#written()) : this.#written();
+  #awaitWrite(done: Promise<undefined> | undefined): number | Promise<number> {
+    this.#quota?.onWrite();
+    this.#unloadUploader?.onWrite();
+    return done ? done.then(() => this.#finishWrite()) : this.#finishWrite();
   }
 
-  #written(): number {
+  #finishWrite(): number {
     const size = this.#store?.size;
-    if (size !== undefined && size !== this.#known?.size) this.#emit({ event: 'size', size });
+    if (size !== undefined && size !== this.#state?.size) this.#emit({ event: 'size', size });
     return this.#store?.revision ?? 0;
   }
 
   async #close(store: WasmStore): Promise<string | undefined> {
-    const lastWrites = this.#lastWrites;
-    this.#leave({ code: 'Closed', message: 'the store is closed; open it again' });
-    await (lastWrites ? lastWrites.closeStore() : store.close());
-    this.#tellLeft('the store is closed');
-    this.#forgetDefects();
-    const last = store.lastEvent();
+    const uploader = this.#unloadUploader;
+    this.#detach({ code: 'Closed', message: 'the store is closed; open it again' });
+    await (uploader ? uploader.closeStore() : store.close());
+    this.#emitFinalStatus('the store is closed');
+    this.#unsubscribeDefects();
+    const lastEvent = store.lastEvent();
     store.free();
-    return last;
+    return lastEvent;
   }
 
-  #hear(event: WasmStoreEvent): void {
+  #onEvent(event: WasmStoreEvent): void {
     if (event.event === 'statusChanged') {
-      this.#tellStatus();
+      this.#emitStatus();
       return;
     }
     if (event.event === 'presenceChanged') {
-      this.#tellPresence();
+      this.#emitPresence();
       return;
     }
     this.#emit(event);
     // The size of the stored data is part of the status.
-    if (event.event === 'changed') this.#tellStatus();
+    if (event.event === 'changed') this.#emitStatus();
   }
 
-  #tellStatus(): void {
+  #emitStatus(): void {
     // Throttled: if a status was reported a short time ago, the timer below reports the next one.
-    this.#statusChanged = true;
-    if (this.#statusPause !== undefined || !this.#store) return;
-    this.#statusChanged = false;
+    this.#isStatusDirty = true;
+    if (this.#statusTimer !== undefined || !this.#store) return;
+    this.#isStatusDirty = false;
     this.#emit({ event: 'status', status: this.#readStatus(this.#store) });
-    this.#statusPause = setTimeout(() => {
-      this.#statusPause = undefined;
-      if (this.#statusChanged) this.#tellStatus();
+    this.#statusTimer = setTimeout(() => {
+      this.#statusTimer = undefined;
+      if (this.#isStatusDirty) this.#emitStatus();
     }, STATUS_INTERVAL_MS);
   }
 
-  #tellPresence(): void {
+  #emitPresence(): void {
     if (!this.#store) return;
-    const { home, changes, present, changed } = this.#store.presences(this.#presenceChanges);
-    if (changes === this.#presenceChanges) return;
-    this.#presenceChanges = changes;
+    const { home, changes, present, changed } = this.#store.presences(this.#presenceRevision);
+    if (changes === this.#presenceRevision) return;
+    this.#presenceRevision = changes;
     this.#emit({ event: 'presence', home, present, changed });
   }
 
   #readStatus(store: WasmStore): Status {
     const status = store.status();
-    const problem = status.storage.problem ?? this.#problem;
-    const said = { ...(problem && { problem }), ...(store.lost && { lost: store.lost }) };
-    return { ...status, storage: { ...status.storage, ...this.#quota?.status(), ...said } };
+    const problem = status.storage.problem ?? this.#storageProblem;
+    const problems = { ...(problem && { problem }), ...(store.lost && { lost: store.lost }) };
+    return { ...status, storage: { ...status.storage, ...this.#quota?.status(), ...problems } };
   }
 
-  /** Detaches the engine. Later calls, and those that wait for loading, fail with `gone`. */
-  #leave(gone: Failure): void {
-    this.#ignoreNetwork?.();
-    this.#gone = gone;
-    this.#isOver = true;
+  /** Detaches the engine. Later calls, and those that wait for loading, fail with `failure`. */
+  #detach(failure: Failure): void {
+    this.#unsubscribeNetwork?.();
+    this.#failure = failure;
+    this.#hasEnded = true;
     this.#store = undefined;
-    this.#lastWrites?.stop();
-    this.#lastWrites = undefined;
-    clearTimeout(this.#statusPause);
-    for (const end of this.#reasons) end();
-    this.#reasons.clear();
-    this.#carryOutQueued();
+    this.#unloadUploader?.stop();
+    this.#unloadUploader = undefined;
+    clearTimeout(this.#statusTimer);
+    for (const release of this.#keepAlives) release();
+    this.#keepAlives.clear();
+    this.#drainQueue();
   }
 
   /**
    * Reports the final status once. It is derived from the last one, because the engine can no
    * longer be asked.
    */
-  #tellLeft(why: string): void {
-    const last = this.#known?.status;
-    this.#known = undefined;
-    if (last) this.#emit({ event: 'status', status: offlineStatus(last, why) });
+  #emitFinalStatus(reason: string): void {
+    const last = this.#state?.status;
+    this.#state = undefined;
+    if (last) this.#emit({ event: 'status', status: offlineStatus(last, reason) });
   }
 
   #emit(event: HostEvent): void {
-    this.#known?.note(event);
+    this.#state?.apply(event);
     for (const listener of this.#listeners) listener(event);
   }
 
   #fail(failure: Failure): void {
-    this.#leave(failure);
-    for (const reject of this.#waiting) reject(failure);
-    this.#waiting.clear();
+    this.#detach(failure);
+    for (const reject of this.#pendingRejects) reject(failure);
+    this.#pendingRejects.clear();
     const isDefect = failure.code === 'Internal';
-    this.#tellLeft(isDefect ? 'the engine stopped because of a defect; reload the page' : failure.message);
+    this.#emitFinalStatus(isDefect ? 'the engine stopped because of a defect; reload the page' : failure.message);
     this.#emit({ event: 'presence', present: [], changed: [] });
     this.#emit({ event: 'error', failure });
   }
 }
 
-const superseded: Failure = { code: 'Superseded', message: 'another tab has taken the store over' };
+const SUPERSEDED: Failure = { code: 'Superseded', message: 'another tab has taken the store over' };
 
-function endSuperseded(store: WasmStore): void {
+function freeSuperseded(store: WasmStore): void {
   store.supersede();
   store.free();
 }
@@ -447,9 +447,9 @@ function transact(
 ): Promise<undefined> | undefined {
   const { caller, n } = requestId ?? {};
   if ('bytes' in values) {
-    const units = new Uint32Array(keys.length);
-    for (let at = 0; at < keys.length; at += 1) units[at] = (keys[at] as string).length;
-    return store.transactPacked(keys.join(''), units, values.bytes, values.lengths, caller, n);
+    const keyLengths = new Uint32Array(keys.length);
+    for (let i = 0; i < keys.length; i += 1) keyLengths[i] = (keys[i] as string).length;
+    return store.transactPacked(keys.join(''), keyLengths, values.bytes, values.lengths, caller, n);
   }
   if (expected) {
     const columns = [expected.keys, expected.contexts] as const;
@@ -466,17 +466,17 @@ function inArray<T>(value: T | Promise<T>): T[] | Promise<T[]> {
 }
 
 /**
- * Returns whether a request can be executed while the store is still loading and `waiting` other
+ * Returns whether a request can be executed while the store is still loading and `queued` other
  * calls are queued for that. Reads must not overtake queued writes.
  */
-function isEarly(request: Request, waiting: number): boolean {
+function canRunWhileLoading(request: Request, queued: number): boolean {
   switch (request.call) {
     case 'watch':
       return true;
     case 'has':
-      return waiting === 0;
+      return queued === 0;
     case 'get':
-      return waiting === 0 && request.keys.length <= EARLY_KEYS_MAX;
+      return queued === 0 && request.keys.length <= KEYS_WHILE_LOADING_MAX;
     default:
       return false;
   }

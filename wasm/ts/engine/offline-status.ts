@@ -1,15 +1,15 @@
 import type { Status } from './host.js';
 
 /**
- * Returns the final status of a store that is closed or has failed: offline and without data. `why`
- * becomes the error of each relay.
+ * Returns the final status of a store that is closed or has failed: offline and without data.
+ * `reason` becomes the error of each relay.
  */
-export function offlineStatus(last: Status, why: string): Status {
+export function offlineStatus(last: Status, reason: string): Status {
   return {
     ...last,
     network: 'offline',
     peers: [],
-    relays: last.relays.map(({ address }) => ({ address, state: 'waiting', error: why })),
+    relays: last.relays.map(({ address }) => ({ address, state: 'waiting', error: reason })),
     storage: { ...last.storage, usedBytes: 0 },
     mailboxes: [],
     pending: 0,

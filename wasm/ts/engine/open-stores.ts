@@ -11,19 +11,19 @@ import { loadWasm } from './load.js';
 import { LocalHost } from './local-host.js';
 import { offlineStatus } from './offline-status.js';
 import { type EngineHost, openStores } from './registry.js';
-import { LastKnown } from './store-state.js';
+import { StoreState } from './store-state.js';
 import { WriteBuffer } from './write-buffer.js';
 
-type Opened = Calls['open']['reply'];
+type OpenReply = Calls['open']['reply'];
 type OpenRequest = Extract<Request, { call: 'open' }>;
 
 const CLOSED: Failure = { code: 'Closed', message: 'the store is closed; open it again' };
 
 /** One opening of a store. */
-export interface Holding {
+export interface AcquiredStore {
   /** A host for this opening alone. It can be closed while other openings continue. */
   readonly host: StoreHost;
-  readonly opened: Opened;
+  readonly opened: OpenReply;
   /** One object for all openings, because a page is present once. */
   readonly presence: Presence<unknown>;
 }
@@ -32,7 +32,7 @@ export interface Holding {
  * Opens a store, or shares the one that this page has open. If the store is being closed, it waits
  * for that first.
  */
-export async function hold(options: CheckedOptions): Promise<Holding> {
+export async function acquire(options: CheckedOptions): Promise<AcquiredStore> {
   const { name, secret, storage } = options;
   const id = secret && (await loadWasm()).storeOf(secret);
   const request: OpenRequest = { call: 'open', ...options, store: id };
@@ -40,21 +40,21 @@ export async function hold(options: CheckedOptions): Promise<Holding> {
   const key = keyOf(storage, name);
   let store = stores.get(key);
   for (; store?.closing; store = stores.get(key)) await store.closing;
-  if (!store || store.host.isOver) {
-    const opened = new OpenStore(request, () => {
-      if (stores.get(key) === opened) stores.delete(key);
+  if (!store || store.host.hasEnded) {
+    const created = new OpenStore(request, () => {
+      if (stores.get(key) === created) stores.delete(key);
     });
-    stores.set(key, opened);
-    store = opened;
+    stores.set(key, created);
+    store = created;
   }
-  return store.hold(request);
+  return store.acquire(request);
 }
 
 /**
  * Removes a store from the list because it is being deleted from this device. A later `open`
  * creates a new one. Returns the store's host, if the store is open.
  */
-export function drop(name: string, storage: StorageOption = 'indexeddb'): StoreHost | undefined {
+export function unregister(name: string, storage: StorageOption = 'indexeddb'): StoreHost | undefined {
   const key = keyOf(storage, name);
   const host = openStores().get(key)?.host;
   openStores().delete(key);
@@ -73,73 +73,73 @@ class OpenStore {
    * opening.
    */
   closing: Promise<unknown> | undefined;
-  readonly #opening: Promise<{ known: LastKnown; presence: Presence<unknown> }>;
+  readonly #opening: Promise<{ state: StoreState; presence: Presence<unknown> }>;
   /** The request with which the store was opened. */
   readonly #request: OpenRequest;
-  readonly #forget: () => void;
-  readonly #holders = new Set<Holder>();
+  readonly #unregister: () => void;
+  readonly #handles = new Set<StoreHandle>();
   /** `undefined` until the store is open. */
-  known: LastKnown | undefined;
+  state: StoreState | undefined;
 
-  /** @param forget removes the store from the list */
-  constructor(request: OpenRequest, forget: () => void) {
+  /** @param onClosed removes the store from the list */
+  constructor(request: OpenRequest, onClosed: () => void) {
     this.host = new WriteBuffer(request.storage === 'indexeddb' ? new SharedHost() : new LocalHost());
     this.#request = request;
-    this.#forget = forget;
+    this.#unregister = onClosed;
     this.#opening = this.#open(request);
-    this.#opening.catch(forget);
+    this.#opening.catch(onClosed);
   }
 
-  async hold(request: OpenRequest): Promise<Holding> {
-    const holder = new Holder(this);
+  async acquire(request: OpenRequest): Promise<AcquiredStore> {
+    const handle = new StoreHandle(this);
     // Added before the first `await`. Otherwise another opening could close the store before this
     // one has it.
-    this.#holders.add(holder);
-    const { known, presence } = await this.#opening;
-    if (request.store !== undefined && request.store !== known.opened.store) {
-      await this.leave(holder);
+    this.#handles.add(handle);
+    const { state, presence } = await this.#opening;
+    if (request.store !== undefined && request.store !== state.opened.store) {
+      await this.release(handle);
       const remedy = 'give this one another name';
       const message = `a store named \`${request.name}\` is open in this page, and it is not the store of the invitation or secret; ${remedy}`;
       throw { code: 'NameTaken', message } satisfies Failure;
     }
     const { relays, ice, cache, mailbox } = request;
     if (request !== this.#request) await this.host.call({ call: 'configure', relays, ice, cache, mailbox });
-    return { host: holder, opened: known.opened, presence };
+    return { host: handle, opened: state.opened, presence };
   }
 
   /** Asks the host for the values of changes under the prefixes of all openings. */
   watch(): Promise<undefined> {
-    const all = new Set([...this.#holders].flatMap(({ watched }) => watched));
-    return this.host.call({ call: 'watch', prefixes: all.has('') ? [''] : [...all].sort() });
+    const prefixes = new Set([...this.#handles].flatMap(({ watched }) => watched));
+    return this.host.call({ call: 'watch', prefixes: prefixes.has('') ? [''] : [...prefixes].sort() });
   }
 
   /**
    * Ends an opening. If it was the last, closes the store and resolves when that is done; otherwise
    * returns `undefined`.
    */
-  leave(holder: Holder): Promise<string | undefined> | undefined {
-    this.#holders.delete(holder);
-    if (this.#holders.size > 0) {
+  release(handle: StoreHandle): Promise<string | undefined> | undefined {
+    this.#handles.delete(handle);
+    if (this.#handles.size > 0) {
       // Fails only if the engine has stopped, which the `error` event reports.
       this.watch().catch(() => {});
       return undefined;
     }
     const closed = this.#close();
-    this.closing = closed.catch(() => {}).finally(this.#forget);
+    this.closing = closed.catch(() => {}).finally(this.#unregister);
     return closed;
   }
 
-  async #open(request: OpenRequest): Promise<{ known: LastKnown; presence: Presence<unknown> }> {
+  async #open(request: OpenRequest): Promise<{ state: StoreState; presence: Presence<unknown> }> {
     const opened = await this.host.call(request).catch((failure: Failure) => {
       if (failure.code !== 'StorageRefused') throw failure;
       // The browser stores nothing for this page. The store works in memory and says why.
       this.host = new WriteBuffer(new LocalHost());
       return this.host.call({ ...request, storage: 'memory', problem: failure.message });
     });
-    const known = new LastKnown(opened);
-    this.known = known;
-    this.host.subscribe((event) => known.note(event));
-    return { known, presence: new Presence(this.host, opened) };
+    const state = new StoreState(opened);
+    this.state = state;
+    this.host.subscribe((event) => state.apply(event));
+    return { state, presence: new Presence(this.host, opened) };
   }
 
   async #close(): Promise<string | undefined> {
@@ -152,11 +152,11 @@ class OpenStore {
 }
 
 /** The host of one opening. It forwards calls to the shared host until it is closed. */
-class Holder implements StoreHost {
+class StoreHandle implements StoreHost {
   readonly #store: OpenStore;
   readonly #listeners = new Map<(event: HostEvent) => void, () => void>();
   /** Calls that are not answered yet. */
-  readonly #waiting = new Set<Promise<unknown>>();
+  readonly #pendingCalls = new Set<Promise<unknown>>();
   #isClosed = false;
   watched: readonly string[] = [];
 
@@ -164,13 +164,13 @@ class Holder implements StoreHost {
     this.#store = store;
   }
 
-  get isOver(): boolean {
-    return this.#isClosed || this.#store.host.isOver;
+  get hasEnded(): boolean {
+    return this.#isClosed || this.#store.host.hasEnded;
   }
 
   call<R extends Request>(request: R): Promise<Reply<R>> {
     if (this.#isClosed) return Promise.reject(CLOSED);
-    return this.#carryOut(request) as Promise<Reply<R>>;
+    return this.#execute(request) as Promise<Reply<R>>;
   }
 
   subscribe(listener: (event: HostEvent) => void): () => void {
@@ -182,7 +182,7 @@ class Holder implements StoreHost {
     };
   }
 
-  #carryOut(request: Request): Promise<unknown> {
+  #execute(request: Request): Promise<unknown> {
     if (request.call === 'close') return this.#close();
     if (request.call === 'watch') {
       this.watched = request.prefixes;
@@ -190,19 +190,19 @@ class Holder implements StoreHost {
     }
     const reply = this.#store.host.call(request);
     // Writes of one turn share their reply.
-    if (this.#waiting.has(reply)) return reply;
-    this.#waiting.add(reply);
-    const answered = () => this.#waiting.delete(reply);
-    reply.then(answered, answered);
+    if (this.#pendingCalls.has(reply)) return reply;
+    this.#pendingCalls.add(reply);
+    const onSettled = () => this.#pendingCalls.delete(reply);
+    reply.then(onSettled, onSettled);
     return reply;
   }
 
   async #close(): Promise<string | undefined> {
     this.#isClosed = true;
-    const closed = this.#store.leave(this);
+    const closed = this.#store.release(this);
     if (closed) return closed;
-    await Promise.allSettled(this.#waiting);
-    const status = this.#store.known?.status;
+    await Promise.allSettled(this.#pendingCalls);
+    const status = this.#store.state?.status;
     for (const [listener, unsubscribe] of this.#listeners) {
       unsubscribe();
       if (status) listener({ event: 'status', status: offlineStatus(status, 'the store is closed') });

@@ -5,17 +5,17 @@
 import { isServer } from './server.js';
 
 /** How long a socket waits for the engine, in milliseconds. A relay waits 12 s for a handshake. */
-const KEPT_MS = 8_000;
+const IDLE_TIMEOUT_MS = 8_000;
 
-const waiting = new Set<WebSocket>();
+const sockets = new Set<WebSocket>();
 
 /** Opens a socket to each relay that is given as a URL. */
-export function dialEarly(relays: readonly string[] = []): void {
+export function preconnect(relays: readonly string[] = []): void {
   // An unused socket would keep a process running.
   if (isServer()) return;
   for (const url of relays.filter((relay) => /^wss?:\/\//.test(relay))) {
     try {
-      keep(new WebSocket(url));
+      addSocket(new WebSocket(url));
     } catch {
       // The engine dials again and reports the reason.
     }
@@ -23,17 +23,17 @@ export function dialEarly(relays: readonly string[] = []): void {
 }
 
 /** Hands over a usable socket for this URL, if there is one. The caller replaces its handlers. */
-export function takeEarlySocket(url: string): WebSocket | undefined {
-  const socket = [...waiting].find((socket) => socket.readyState <= socket.OPEN && socket.url === new URL(url).href);
-  if (socket) waiting.delete(socket);
+export function takePreconnectedSocket(url: string): WebSocket | undefined {
+  const socket = [...sockets].find((socket) => socket.readyState <= socket.OPEN && socket.url === new URL(url).href);
+  if (socket) sockets.delete(socket);
   return socket;
 }
 
-function keep(socket: WebSocket): void {
-  const discard = () => waiting.delete(socket) && socket.close();
-  waiting.add(socket);
+function addSocket(socket: WebSocket): void {
+  const discard = () => sockets.delete(socket) && socket.close();
+  sockets.add(socket);
   // The engine would miss these events. Relays of other vendors may send first.
   socket.onmessage = discard;
   socket.onerror = discard;
-  setTimeout(discard, KEPT_MS);
+  setTimeout(discard, IDLE_TIMEOUT_MS);
 }

@@ -5,10 +5,10 @@ export class PresenceTable<T = Uint8Array> extends Map<string, T> {
    * changed.
    */
   update(present: readonly string[], changed: readonly (readonly [id: string, value: T])[]): boolean {
-    let isNews = changed.length > 0;
+    let hasChanged = changed.length > 0;
     for (const [id, value] of changed) this.set(id, value);
     const ids = new Set(present);
-    for (const id of this.keys()) if (!ids.has(id)) isNews = this.delete(id);
-    return isNews;
+    for (const id of this.keys()) if (!ids.has(id)) hasChanged = this.delete(id);
+    return hasChanged;
   }
 }

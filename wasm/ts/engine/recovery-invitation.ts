@@ -12,7 +12,7 @@ const PREFIX = 'gossipstore/';
  * Returns the recovery invitation of the store of this name, as it was when the store was last
  * open.
  */
-export function recoveryInvitationOf(name: string): string | undefined {
+export function loadRecoveryInvitation(name: string): string | undefined {
   try {
     return globalThis.localStorage?.getItem(PREFIX + name) ?? undefined;
   } catch {
@@ -24,7 +24,7 @@ export function recoveryInvitationOf(name: string): string | undefined {
 
 /** Saves the recovery invitation of a store. */
 export function saveRecoveryInvitation(name: string, invitation: string): void {
-  if (recoveryInvitationOf(name) === invitation) return;
+  if (loadRecoveryInvitation(name) === invitation) return;
   try {
     globalThis.localStorage?.setItem(PREFIX + name, invitation);
   } catch {
@@ -38,6 +38,6 @@ export function deleteRecoveryInvitation(name: string): void {
   try {
     globalThis.localStorage?.removeItem(PREFIX + name);
   } catch {
-    // If `localStorage` cannot be accessed, `recoveryInvitationOf` finds nothing there either.
+    // If `localStorage` cannot be accessed, `loadRecoveryInvitation` finds nothing there either.
   }
 }

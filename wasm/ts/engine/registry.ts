@@ -5,7 +5,7 @@
 import { TABS_VERSION } from '../tabs/messages.js';
 import type { StoreHost } from './host.js';
 import type { LocalHost } from './local-host.js';
-import type { LastKnown } from './store-state.js';
+import type { StoreState } from './store-state.js';
 
 const OPEN_STORES = Symbol.for(`@gossipstore/core open stores ${TABS_VERSION}`);
 
@@ -15,13 +15,13 @@ export interface EngineHost extends StoreHost {
 }
 
 /** What every copy of the package can rely on. */
-export interface Registered {
+export interface RegisteredStore {
   readonly host: EngineHost;
   /** `undefined` until the store is open. */
-  readonly known: LastKnown | undefined;
+  readonly state: StoreState | undefined;
 }
 
-export function openStores<T extends Registered>(): Map<string, T> {
+export function openStores<T extends RegisteredStore>(): Map<string, T> {
   const page = globalThis as { [OPEN_STORES]?: Map<string, T> };
   page[OPEN_STORES] ??= new Map();
   return page[OPEN_STORES];

@@ -5,19 +5,19 @@ import type { StorageStatus } from './host.js';
  * The shortest time between two queries while there are writes, in milliseconds. For each answer
  * the browser goes through everything that is stored.
  */
-const ASK_INTERVAL_MS = 10_000;
+const REFRESH_INTERVAL_MS = 10_000;
 
 export class StorageQuota {
-  readonly #changed: () => void;
+  readonly #onChange: () => void;
   #persisted = false;
   #quotaBytes: number | undefined;
-  #askedAt = Number.NEGATIVE_INFINITY;
+  #refreshedAt = Number.NEGATIVE_INFINITY;
   #hasWritten = false;
 
-  /** @param changed called when one of the answers has changed */
-  constructor(changed: () => void) {
-    this.#changed = changed;
-    this.#ask();
+  /** @param onChange called when one of the answers has changed */
+  constructor(onChange: () => void) {
+    this.#onChange = onChange;
+    this.#refresh();
   }
 
   status(): Pick<StorageStatus, 'persisted' | 'quotaBytes'> {
@@ -29,21 +29,21 @@ export class StorageQuota {
    * the data when the disk is full. Not earlier, because some browsers ask the user, who should
    * have used the store by then.
    */
-  written(): void {
+  onWrite(): void {
     if (!this.#hasWritten) {
       this.#hasWritten = true;
-      ask((storage) => storage.persist?.()).then((persisted) => this.#learn({ persisted }), nothing);
+      query((storage) => storage.persist?.()).then((persisted) => this.#update({ persisted }), ignore);
     }
-    if (performance.now() - this.#askedAt >= ASK_INTERVAL_MS) this.#ask();
+    if (performance.now() - this.#refreshedAt >= REFRESH_INTERVAL_MS) this.#refresh();
   }
 
-  #ask(): void {
-    this.#askedAt = performance.now();
-    ask((storage) => storage.persisted?.()).then((persisted) => this.#learn({ persisted }), nothing);
-    ask((storage) => storage.estimate?.()).then((estimate) => this.#learn({ quotaBytes: estimate?.quota }), nothing);
+  #refresh(): void {
+    this.#refreshedAt = performance.now();
+    query((storage) => storage.persisted?.()).then((persisted) => this.#update({ persisted }), ignore);
+    query((storage) => storage.estimate?.()).then((estimate) => this.#update({ quotaBytes: estimate?.quota }), ignore);
   }
 
-  #learn({
+  #update({
     persisted = this.#persisted,
     quotaBytes = this.#quotaBytes,
   }: {
@@ -53,7 +53,7 @@ export class StorageQuota {
     if (persisted === this.#persisted && quotaBytes === this.#quotaBytes) return;
     this.#persisted = persisted;
     this.#quotaBytes = quotaBytes;
-    this.#changed();
+    this.#onChange();
   }
 }
 
@@ -61,10 +61,10 @@ export class StorageQuota {
  * Queries the browser. Insecure pages have no `navigator.storage`, older browsers lack some of its
  * methods, and some methods throw.
  */
-async function ask<T>(question: (storage: Partial<StorageManager>) => Promise<T> | undefined): Promise<T | undefined> {
+async function query<T>(read: (storage: Partial<StorageManager>) => Promise<T> | undefined): Promise<T | undefined> {
   const storage = globalThis.navigator?.storage;
-  return storage && question(storage);
+  return storage && read(storage);
 }
 
-/** Ignores a failed query: the previous answer stays. */
-function nothing(): void {}
+/** After a failed query, the previous result stays. */
+function ignore(): void {}

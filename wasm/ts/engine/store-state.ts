@@ -1,35 +1,35 @@
 import type { Calls, HostEvent, Status } from './host.js';
 import { PresenceTable } from './presence-table.js';
 
-type Opened = Calls['open']['reply'];
+type OpenReply = Calls['open']['reply'];
 
 /** The state of an open store, as a host has last reported it. */
-export class LastKnown {
-  readonly #opened: Opened;
+export class StoreState {
+  readonly #opened: OpenReply;
   readonly presences = new PresenceTable();
   status: Status;
   size: number;
   /** The presence host id of the leader. */
-  home: string | undefined;
+  presenceHost: string | undefined;
 
-  constructor(opened: Opened, home?: string) {
+  constructor(opened: OpenReply, presenceHost?: string) {
     this.#opened = opened;
     for (const [id, value] of opened.presences) this.presences.set(id, value);
     this.status = opened.status;
     this.size = opened.size;
-    this.home = home;
+    this.presenceHost = presenceHost;
   }
 
   /** The reply to `open`, with the current state. */
-  get opened(): Opened {
+  get opened(): OpenReply {
     return { ...this.#opened, status: this.status, size: this.size, presences: [...this.presences] };
   }
 
-  note(event: HostEvent): void {
+  apply(event: HostEvent): void {
     if (event.event === 'changed' || event.event === 'size') this.size = event.size;
     else if (event.event === 'status') this.status = event.status;
     else if (event.event === 'presence') {
-      this.home = event.home ?? this.home;
+      this.presenceHost = event.home ?? this.presenceHost;
       this.presences.update(event.present, event.changed);
     }
   }

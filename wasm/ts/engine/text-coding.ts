@@ -3,19 +3,19 @@
  * bundle takes these instead of the global classes. Jest's simulated page has none, although Node
  * around it does.
  */
-interface Coding {
+interface TextCodecs {
   TextDecoder: typeof TextDecoder;
   TextEncoder: typeof TextEncoder;
 }
 
-interface Surroundings extends Partial<Coding> {
-  process?: { getBuiltinModule?(id: 'node:util'): Coding };
+interface GlobalScope extends Partial<TextCodecs> {
+  process?: { getBuiltinModule?(id: 'node:util'): TextCodecs };
 }
 
-const here = globalThis as Surroundings;
-const coding = here.TextDecoder ? here : here.process?.getBuiltinModule?.('node:util');
+const scope = globalThis as GlobalScope;
+const codecs = scope.TextDecoder ? scope : scope.process?.getBuiltinModule?.('node:util');
 
-const Decoder = coding?.TextDecoder as typeof TextDecoder;
-const Encoder = coding?.TextEncoder as typeof TextEncoder;
+const Decoder = codecs?.TextDecoder as typeof TextDecoder;
+const Encoder = codecs?.TextEncoder as typeof TextEncoder;
 
 export { Decoder as TextDecoder, Encoder as TextEncoder };

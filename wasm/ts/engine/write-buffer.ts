@@ -11,14 +11,14 @@ import type { EngineHost } from './registry.js';
  * The highest size of a transaction of collected writes: keys in characters and values in bytes.
  * Gossip carries it whole, with room for its header. A longer value gets a transaction of its own.
  */
-const TRANSACTION_BYTES = 32 * 1024;
+const TRANSACTION_BYTES_MAX = 32 * 1024;
 
 /** The highest number of writes in such a transaction; each has a header, too. */
 const WRITES_MAX = 256;
 
 const RESOLVED = Promise.resolve();
 
-type Transact = Extract<Request, { call: 'transact' }>;
+type TransactRequest = Extract<Request, { call: 'transact' }>;
 
 export class WriteBuffer implements EngineHost {
   readonly #host: EngineHost;
@@ -29,19 +29,19 @@ export class WriteBuffer implements EngineHost {
    * Whether the collected writes are deletions. They are kept apart, because a storage that is full
    * still accepts transactions that only delete.
    */
-  #deletes = false;
+  #hasDeletes = false;
   /** The reply to the collected writes. */
   #reply: Promise<number> | undefined;
   #resolve: (revision: number) => void = () => {};
   #reject: (failure: unknown) => void = () => {};
-  readonly #flushed = () => this.#flush();
+  readonly #boundFlush = () => this.#flush();
 
   constructor(host: EngineHost) {
     this.#host = host;
   }
 
-  get isOver(): boolean {
-    return this.#host.isOver;
+  get hasEnded(): boolean {
+    return this.#host.hasEnded;
   }
 
   get local(): LocalHost | undefined {
@@ -53,8 +53,8 @@ export class WriteBuffer implements EngineHost {
   }
 
   call<R extends Request>(request: R): Promise<Reply<R>> {
-    const isCollected = request.call === 'transact' && this.#collect(request);
-    if (isCollected) return this.#reply as Promise<Reply<R>>;
+    const isBuffered = request.call === 'transact' && this.#tryBuffer(request);
+    if (isBuffered) return this.#reply as Promise<Reply<R>>;
     // Calls take effect in the order in which they are made.
     this.#flush();
     return this.#host.call(request);
@@ -64,24 +64,24 @@ export class WriteBuffer implements EngineHost {
    * Adds writes to the collected ones. Returns false for those that may fail alone, or that must be
    * one transaction.
    */
-  #collect({ keys, values, contexts, expected }: Transact): boolean {
+  #tryBuffer({ keys, values, contexts, expected }: TransactRequest): boolean {
     const [key] = keys;
     if (key === undefined || keys.length > 1 || contexts || expected || 'bytes' in values) return false;
     const [value] = values;
     if (typeof value === 'number' || value === undefined) return false;
     const size = key.length + (value?.length ?? 0);
-    if (size > TRANSACTION_BYTES) return false;
-    const isFull = this.#bytes + size > TRANSACTION_BYTES || this.#keys.length === WRITES_MAX;
-    if (isFull || this.#deletes !== (value === null)) this.#flush();
+    if (size > TRANSACTION_BYTES_MAX) return false;
+    const isFull = this.#bytes + size > TRANSACTION_BYTES_MAX || this.#keys.length === WRITES_MAX;
+    if (isFull || this.#hasDeletes !== (value === null)) this.#flush();
     if (!this.#reply) {
       this.#reply = new Promise((resolve, reject) => {
         this.#resolve = resolve;
         this.#reject = reject;
       });
       // In a browser `queueMicrotask` takes as long as a write.
-      RESOLVED.then(this.#flushed);
+      RESOLVED.then(this.#boundFlush);
     }
-    this.#deletes = value === null;
+    this.#hasDeletes = value === null;
     this.#keys.push(key);
     this.#bytes += size;
     this.#values.push(value);

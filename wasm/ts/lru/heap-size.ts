@@ -30,14 +30,14 @@ import { classOf } from '../built-in.js';
 import { errorContent, isNode, isPlain, nativeBytes } from './native-size.js';
 
 const WORD = 8;
-const STRING_HEAD = 16;
+const STRING_HEADER = 16;
 const UTF16_UNIT = 2;
-const BIGINT_HEAD = 16;
-const OBJECT_HEAD = 16;
-const COLLECTION_HEAD = 32;
+const BIGINT_HEADER = 16;
+const OBJECT_HEADER = 16;
+const COLLECTION_HEADER = 32;
 const MAP_ENTRY = 32;
 const SET_ENTRY = 24;
-const BUFFER_HEAD = 64;
+const BUFFER_HEADER = 64;
 const DATE = 32;
 const FUNCTION = 64;
 
@@ -49,13 +49,13 @@ const FUNCTION = 64;
  */
 export function heapSize(value: unknown): number {
   if (typeof value !== 'object' || value === null) return primitiveSize(value);
-  const walk = new Walk();
-  walk.refer(value);
-  return walk.measure();
+  const walker = new HeapWalker();
+  walker.visit(value);
+  return walker.measure();
 }
 
 /** Returns the size of a primitive in addition to the 8 bytes of the reference to it. */
-function referredSize(value: unknown): number {
+function referencedSize(value: unknown): number {
   return typeof value === 'string' || typeof value === 'bigint' || typeof value === 'function'
     ? primitiveSize(value)
     : 0;
@@ -64,9 +64,9 @@ function referredSize(value: unknown): number {
 function primitiveSize(value: unknown): number {
   switch (typeof value) {
     case 'string':
-      return STRING_HEAD + UTF16_UNIT * value.length;
+      return STRING_HEADER + UTF16_UNIT * value.length;
     case 'bigint':
-      return BIGINT_HEAD + bigintSize(value);
+      return BIGINT_HEADER + bigintSize(value);
     case 'function':
       return FUNCTION;
     default:
@@ -84,13 +84,13 @@ function bigintSize(value: bigint): number {
  * Traverses a value with its own stack instead of recursion, because values may be nested deeper
  * than the call stack allows.
  */
-class Walk {
+class HeapWalker {
   #bytes = 0;
   readonly #pending: object[] = [];
   readonly #seen = new Set<object>();
 
   /**
-   * Returns the size of everything that was passed to `refer`, and everything that it references.
+   * Returns the size of everything that was passed to `visit`, and everything that it references.
    */
   measure(): number {
     for (let next = this.#pending.pop(); next !== undefined; next = this.#pending.pop()) {
@@ -104,74 +104,74 @@ class Walk {
   }
 
   /** Counts a referenced value. The reference itself was counted with the object that holds it. */
-  refer(value: unknown): void {
-    if (typeof value !== 'object' || value === null) this.#bytes += referredSize(value);
-    else if (this.#isNew(value)) this.#pending.push(value);
+  visit(value: unknown): void {
+    if (typeof value !== 'object' || value === null) this.#bytes += referencedSize(value);
+    else if (this.#markSeen(value)) this.#pending.push(value);
   }
 
-  #isNew(value: object): boolean {
+  #markSeen(value: object): boolean {
     if (this.#seen.has(value)) return false;
     this.#seen.add(value);
     return true;
   }
 
   #count(value: object): void {
-    if (isPlain(value)) this.#properties(value);
-    else if (Array.isArray(value)) this.#items(value);
-    else if (ArrayBuffer.isView(value)) this.#view(value);
-    else this.#instance(value);
+    if (isPlain(value)) this.#countProperties(value);
+    else if (Array.isArray(value)) this.#countItems(value);
+    else if (ArrayBuffer.isView(value)) this.#countView(value);
+    else this.#countInstance(value);
   }
 
-  #items(items: readonly unknown[]): void {
-    this.#bytes += OBJECT_HEAD + WORD * items.length;
-    for (let i = 0; i < items.length; i++) this.refer(items[i]);
+  #countItems(items: readonly unknown[]): void {
+    this.#bytes += OBJECT_HEADER + WORD * items.length;
+    for (let i = 0; i < items.length; i++) this.visit(items[i]);
   }
 
-  #properties(value: object): void {
-    this.#bytes += OBJECT_HEAD;
+  #countProperties(value: object): void {
+    this.#bytes += OBJECT_HEADER;
     for (const name of Object.keys(value)) {
       this.#bytes += WORD + UTF16_UNIT * name.length;
-      this.refer((value as Record<string, unknown>)[name]);
+      this.visit((value as Record<string, unknown>)[name]);
     }
   }
 
-  #view({ buffer }: ArrayBufferView): void {
-    this.#bytes += BUFFER_HEAD;
-    if (this.#isNew(buffer)) this.#bytes += buffer.byteLength;
+  #countView({ buffer }: ArrayBufferView): void {
+    this.#bytes += BUFFER_HEADER;
+    if (this.#markSeen(buffer)) this.#bytes += buffer.byteLength;
   }
 
-  #instance(value: object): void {
+  #countInstance(value: object): void {
     const native = nativeBytes(value);
     if (native !== undefined) {
-      this.#bytes += BUFFER_HEAD + native;
+      this.#bytes += BUFFER_HEADER + native;
       return;
     }
     switch (classOf(value)) {
       case 'Map':
-        this.#bytes += COLLECTION_HEAD;
+        this.#bytes += COLLECTION_HEADER;
         for (const [key, item] of value as Map<unknown, unknown>) {
           this.#bytes += MAP_ENTRY;
-          this.refer(key);
-          this.refer(item);
+          this.visit(key);
+          this.visit(item);
         }
         break;
       case 'Set':
-        this.#bytes += COLLECTION_HEAD;
+        this.#bytes += COLLECTION_HEADER;
         for (const item of value as Set<unknown>) {
           this.#bytes += SET_ENTRY;
-          this.refer(item);
+          this.visit(item);
         }
         break;
       case 'Date':
         this.#bytes += DATE;
         break;
       case 'Error':
-        for (const part of Object.values(errorContent(value as Error))) this.refer(part);
-        this.#properties(value);
+        for (const part of Object.values(errorContent(value as Error))) this.visit(part);
+        this.#countProperties(value);
         break;
       default:
-        if (isNode(value)) this.#bytes += BUFFER_HEAD;
-        else this.#properties(value);
+        if (isNode(value)) this.#bytes += BUFFER_HEADER;
+        else this.#countProperties(value);
     }
   }
 }

@@ -2,10 +2,10 @@
  * Checks the options of caches. `LRUCache` and the cache of a store have the same rules for limits.
  */
 
-const NO_EXPIRY = 'entries do not expire: keep the time with the value, and delete what is too old';
+const NO_EXPIRY = 'entries do not expire: keep the time with the value, and delete old entries';
 
 /** Options of other cache libraries, and their equivalents here. */
-const ELSEWHERE: ReadonlyMap<string, string> = new Map([
+const HINTS: ReadonlyMap<string, string> = new Map([
   ['max', 'use maxItems'],
   ['limit', 'use maxItems'],
   ['capacity', 'use maxItems'],
@@ -27,13 +27,13 @@ const ELSEWHERE: ReadonlyMap<string, string> = new Map([
  * @throws RangeError for an unknown option. Ignoring it could leave the cache without the intended
  * limit.
  */
-export function checkOptionNames(options: unknown, known: readonly string[]): void {
+export function checkOptionNames(options: unknown, allowed: readonly string[]): void {
   if (typeof options !== 'object' || options === null) {
-    throw new RangeError(`The options of a cache are an object such as { maxItems: 100 }, not ${show(options)}.`);
+    throw new RangeError(`The options of a cache are an object such as { maxItems: 100 }, not ${quote(options)}.`);
   }
   for (const name of Object.keys(options)) {
-    if (known.includes(name)) continue;
-    throw new RangeError(`A cache has no option ${name}; ${ELSEWHERE.get(name) ?? `there are ${known.join(', ')}`}.`);
+    if (allowed.includes(name)) continue;
+    throw new RangeError(`A cache has no option ${name}; ${HINTS.get(name) ?? `there are ${allowed.join(', ')}`}.`);
   }
 }
 
@@ -50,21 +50,21 @@ export function checkLimits(maxItems: unknown, maxMemoryBytes: unknown): void {
   // without limits.
   if (limits.length > 0 && limits.every((limit) => limit === Number.POSITIVE_INFINITY)) {
     throw new RangeError(
-      'A cache without any limit never forgets: give maxItems or maxMemoryBytes a finite value, or use a Map.',
+      'A cache without any limit grows without bound: give maxItems or maxMemoryBytes a finite value, or use a Map.',
     );
   }
 }
 
-function checkLimit(name: string, limit: unknown, whole: boolean): void {
+function checkLimit(name: string, limit: unknown, mustBeInteger: boolean): void {
   if (typeof limit !== 'number' || !(limit >= 1)) {
-    throw new RangeError(`${name} must be a number from 1 up, not ${show(limit)}. Leave it out for no such limit.`);
+    throw new RangeError(`${name} must be a number from 1 up, not ${quote(limit)}. Leave it out for no such limit.`);
   }
-  if (whole && limit !== Number.POSITIVE_INFINITY && !Number.isInteger(limit)) {
-    throw new RangeError(`${name} counts entries and must be a whole number, not ${show(limit)}.`);
+  if (mustBeInteger && limit !== Number.POSITIVE_INFINITY && !Number.isInteger(limit)) {
+    throw new RangeError(`${name} counts entries and must be a whole number, not ${quote(limit)}.`);
   }
 }
 
 /** Formats a value for an error message. */
-export function show(value: unknown): string {
+export function quote(value: unknown): string {
   return typeof value === 'string' ? JSON.stringify(value) : String(value);
 }

@@ -9,7 +9,7 @@ const RGBA_BYTES = 4;
 const SAMPLE_BYTES = 4;
 
 /** The properties from which the sizes of these objects follow. */
-interface Native {
+interface NativeObject {
   byteLength: number;
   size: number;
   width: number;
@@ -24,11 +24,11 @@ interface Native {
   buffer: ArrayBufferLike;
 }
 
-const byteLength = (value: Native) => value.byteLength;
-const size = (value: Native) => value.size;
-const pixels = (value: Native) => value.width * value.height * RGBA_BYTES;
+const byteLength = (value: NativeObject) => value.byteLength;
+const size = (value: NativeObject) => value.size;
+const pixels = (value: NativeObject) => value.width * value.height * RGBA_BYTES;
 
-const BYTES: ReadonlyMap<string, (value: Native) => number> = new Map([
+const SIZE_BY_CLASS: ReadonlyMap<string, (value: NativeObject) => number> = new Map([
   ['ArrayBuffer', byteLength],
   ['SharedArrayBuffer', byteLength],
   ['WebAssembly.Memory', (value) => value.buffer.byteLength],
@@ -52,7 +52,7 @@ const BYTES: ReadonlyMap<string, (value: Native) => number> = new Map([
  */
 export function nativeBytes(value: object): number | undefined {
   if (ArrayBuffer.isView(value)) return value.byteLength;
-  const bytes = BYTES.get(classOf(value))?.(value as Native);
+  const bytes = SIZE_BY_CLASS.get(classOf(value))?.(value as NativeObject);
   // An object can fake its class name. Then the size is usually not an integer.
   return Number.isSafeInteger(bytes) ? bytes : undefined;
 }

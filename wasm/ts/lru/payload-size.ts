@@ -39,15 +39,15 @@ const ESCAPED = 5;
  * Most have none, and the search is twice as fast as counting.
  */
 const SHORT_TEXT_UNITS = 16;
-const LENGTHENED = /[^ !#-[\]-~]/;
+const ESCAPED_OR_NON_ASCII = /[^ !#-[\]-~]/;
 
 const hasOwn = Object.prototype.hasOwnProperty;
 
 /**
- * Returns the payload size of `value` in bytes. Stops counting beyond `enough`: the result is then
- * higher than `enough`, but lower than the real size. Never throws.
+ * Returns the payload size of `value` in bytes. Stops counting beyond `limit`: the result is then
+ * higher than `limit`, but lower than the real size. Never throws.
  */
-export function payloadSize(value: unknown, enough = Number.MAX_SAFE_INTEGER): number {
+export function payloadSize(value: unknown, limit = Number.MAX_SAFE_INTEGER): number {
   switch (typeof value) {
     case 'string':
       return UTF16_UNIT * value.length;
@@ -60,7 +60,7 @@ export function payloadSize(value: unknown, enough = Number.MAX_SAFE_INTEGER): n
     case 'undefined':
       return 0;
     case 'object':
-      return value === null ? 0 : objectSize(value, Math.min(enough, Number.MAX_SAFE_INTEGER));
+      return value === null ? 0 : objectSize(value, Math.min(limit, Number.MAX_SAFE_INTEGER));
     default:
       return OPAQUE;
   }
@@ -72,16 +72,16 @@ function bigintSize(value: bigint): number {
   return BIGINT_WORD * Math.ceil(digits / 16);
 }
 
-function objectSize(value: object, enough: number): number {
+function objectSize(value: object, limit: number): number {
   try {
     const nested: object[] = [];
     if (isPlain(value) && typeof value.toJSON !== 'function') {
       const bytes = propertiesSize(value, nested);
-      return nested.length === 0 ? bytes : new Walk(enough).measure(value, bytes, nested);
+      return nested.length === 0 ? bytes : new PayloadWalker(limit).measure(value, bytes, nested);
     }
     if (classOf(value) === 'Date') return NUMBER;
     const bytes = instanceSize(value, nested) ?? 0;
-    return nested.length === 0 ? bytes : new Walk(enough).measure(nested, bytes, nested);
+    return nested.length === 0 ? bytes : new PayloadWalker(limit).measure(nested, bytes, nested);
   } catch {
     return UNREADABLE;
   }
@@ -91,19 +91,19 @@ function objectSize(value: object, enough: number): number {
  * Adds up nested objects with its own stack instead of recursion, because values may be nested
  * deeper than the call stack allows.
  */
-class Walk {
+class PayloadWalker {
   #bytes = 0;
-  readonly #enough: number;
+  readonly #limit: number;
   /**
    * The size of each object, because JSON repeats an object wherever it is referenced. 0 until it
    * is measured, so that cycles end.
    */
   readonly #sizes = new Map<object, number>();
   /** The objects that are being measured, from the outermost. */
-  readonly #open: { value: object; before: number; nested: object[] }[] = [];
+  readonly #stack: { value: object; before: number; nested: object[] }[] = [];
 
-  constructor(enough: number) {
-    this.#enough = enough;
+  constructor(limit: number) {
+    this.#limit = limit;
   }
 
   /**
@@ -112,15 +112,15 @@ class Walk {
    */
   measure(value: object, bytes: number, nested: object[]): number {
     this.#enter(value, bytes, nested);
-    for (let last = this.#open.at(-1); last !== undefined && this.#bytes <= this.#enough; last = this.#open.at(-1)) {
-      const next = last.nested.pop();
+    for (let top = this.#stack.at(-1); top !== undefined && this.#bytes <= this.#limit; top = this.#stack.at(-1)) {
+      const next = top.nested.pop();
       if (next === undefined) {
-        this.#sizes.set(last.value, this.#bytes - last.before);
-        this.#open.pop();
+        this.#sizes.set(top.value, this.#bytes - top.before);
+        this.#stack.pop();
       } else {
-        const known = this.#sizes.get(next);
-        if (known === undefined) this.#count(next);
-        else this.#bytes += known;
+        const cached = this.#sizes.get(next);
+        if (cached === undefined) this.#count(next);
+        else this.#bytes += cached;
       }
     }
     return Math.min(this.#bytes, Number.MAX_SAFE_INTEGER);
@@ -132,13 +132,13 @@ class Walk {
     if (!Array.isArray(content)) this.#enter(value, propertiesSize(content, nested), nested);
     // An array may consist of a billion holes. If its length alone exceeds the limit, the items are
     // not visited.
-    else if (content.length > this.#enough) this.#bytes += content.length;
+    else if (content.length > this.#limit) this.#bytes += content.length;
     else this.#enter(value, itemsSize(content, nested), nested);
   }
 
   #enter(value: object, bytes: number, nested: object[]): void {
     this.#sizes.set(value, 0);
-    this.#open.push({ value, before: this.#bytes, nested });
+    this.#stack.push({ value, before: this.#bytes, nested });
     this.#bytes += bytes;
   }
 }
@@ -208,9 +208,9 @@ function instanceSize(value: object, nested: object[]): number | undefined {
   if (native !== undefined) return native;
   if (isNode(value)) return OPAQUE;
   const { toJSON } = value as { toJSON?: unknown };
-  const written: unknown = typeof toJSON === 'function' ? toJSON.call(value, '') : unboxed(value);
-  if (typeof written !== 'object' || written === null) return partSize(written, nested);
-  nested.push(written);
+  const json: unknown = typeof toJSON === 'function' ? toJSON.call(value, '') : unboxed(value);
+  if (typeof json !== 'object' || json === null) return partSize(json, nested);
+  nested.push(json);
   return 0;
 }
 
@@ -225,7 +225,7 @@ function unboxed(value: object): unknown {
 function textSize(text: string): number {
   const units = text.length;
   let bytes = units + QUOTES;
-  if (units > SHORT_TEXT_UNITS && !LENGTHENED.test(text)) return bytes;
+  if (units > SHORT_TEXT_UNITS && !ESCAPED_OR_NON_ASCII.test(text)) return bytes;
   for (let i = 0; i < units; i++) {
     const unit = text.charCodeAt(i);
     if (unit < 0x80) {

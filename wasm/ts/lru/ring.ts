@@ -15,7 +15,7 @@ export class Ring {
   /** The older neighbour of each slot at `2 * slot`, followed by its newer neighbour. */
   #links: Int32Array;
   /** The number of slots that were ever in use. */
-  #count = 0;
+  #allocated = 0;
   /** The slot that was removed last. Its first link leads to the next free one. */
   #free = NONE;
 
@@ -25,15 +25,15 @@ export class Ring {
   }
 
   /** The slot that {@link add} takes next. */
-  get vacant(): number {
-    return this.#free === NONE ? this.#count : this.#free;
+  get nextFree(): number {
+    return this.#free === NONE ? this.#allocated : this.#free;
   }
 
-  /** Adds {@link vacant} as the newest slot. */
+  /** Adds {@link nextFree} as the newest slot. */
   add(): void {
-    const slot = this.vacant;
+    const slot = this.nextFree;
     if (slot === this.#free) this.#free = this.#links[2 * slot] as number;
-    else if (2 * this.#count++ === this.#links.length) this.#grow();
+    else if (2 * this.#allocated++ === this.#links.length) this.#grow();
     if (this.size++ === 0) {
       this.oldest = slot;
       this.#links[2 * slot] = slot;

@@ -1,10 +1,10 @@
 /** Making and reading invitations. */
 import { classOf } from '../built-in.js';
 import { checkOptions, checkText, invalidOptions } from '../check.js';
-import { asFailure, toError } from '../engine/failure.js';
-import type { Invited } from '../engine/host.js';
+import { toError, toFailure } from '../engine/failure.js';
+import type { DecodedInvitation } from '../engine/host.js';
 import { loadWasm } from '../engine/load.js';
-import { recoveryInvitationOf } from '../engine/recovery-invitation.js';
+import { loadRecoveryInvitation } from '../engine/recovery-invitation.js';
 import { locateWasm } from '../engine/wasm-source.js';
 import { GossipStoreError } from '../errors.js';
 import { type CheckedOptions, checkOpen, type EngineOptions, type OpenOptions } from '../options.js';
@@ -47,11 +47,11 @@ export interface Invitation {
  * Checks the options of `invite` for a store with this number of relays. Returns when the
  * invitation expires, in seconds since 1970, rounded up.
  */
-export function checkInvite(options: InviteOptions | undefined, relays: number): number | undefined {
+export function checkInvite(options: InviteOptions | undefined, relayCount: number): number | undefined {
   const { expires, withoutRelays = false } = checkOptions('invite', options, ['expires', 'withoutRelays']);
   if (typeof withoutRelays !== 'boolean') throw invalidOptions('invite', '`withoutRelays` must be true or false');
   const checked = checkExpiry(expires);
-  if (withoutRelays || relays > 0) return checked;
+  if (withoutRelays || relayCount > 0) return checked;
   const remedy = 'open it with `relays`, or pass `withoutRelays: true` if `join` is given them';
   throw new GossipStoreError('NoRelay', `the store has no relay, so its members could not find each other; ${remedy}`);
 }
@@ -64,9 +64,10 @@ function checkExpiry(expires: Date | undefined): number | undefined {
   return Math.ceil(time / 1_000);
 }
 
-function checkInvitation(of: string, invitation: unknown): string {
-  const text = checkText(of, 'invitation', invitation);
-  if (text === undefined) throw invalidOptions(of, 'the invitation is missing; pass the text that `invite` returned');
+function checkInvitation(method: string, invitation: unknown): string {
+  const text = checkText(method, 'invitation', invitation);
+  if (text === undefined)
+    throw invalidOptions(method, 'the invitation is missing; pass the text that `invite` returned');
   return text;
 }
 
@@ -93,36 +94,36 @@ export async function readInvitation(invitation: string, options: EngineOptions 
 }
 
 /** Parses an invitation. Rejects if it is malformed or has expired. */
-async function decode(text: string): Promise<Invited> {
+async function decode(text: string): Promise<DecodedInvitation> {
   try {
     const engine = await loadWasm();
     return engine.readInvitation(text, Date.now() / 1_000);
   } catch (error) {
-    throw toError(asFailure(error));
+    throw toError(toFailure(error));
   }
 }
 
 /**
  * Opens the store of an invitation under the name of the options, or else under the store's own. If
- * another store has that name, a number is added to it, unless the name of the options is `exact`.
+ * another store has that name, a number is added, except to a requested name if `isNameExact`.
  */
 export async function join<S>(
   invitation: string,
   options: JoinOptions | undefined,
-  exact: boolean,
+  isNameExact: boolean,
   open: (options: CheckedOptions) => Promise<S>,
 ): Promise<S> {
-  const { name: given, ...others } = checkJoin(options);
-  const invited = await decode(checkInvitation('join', invitation));
-  const name = given ?? invited.name;
+  const { name: requestedName, ...rest } = checkJoin(options);
+  const decoded = await decode(checkInvitation('join', invitation));
+  const name = requestedName ?? decoded.name;
   for (let nth = 1; ; nth += 1) {
-    const local = nth === 1 ? name : `${name} (${nth})`;
-    const relays = others.relays ?? (await relaysToJoin(local, invited));
+    const localName = nth === 1 ? name : `${name} (${nth})`;
+    const relays = rest.relays ?? (await relaysToJoin(localName, decoded));
     try {
-      return await open(checkOpen(local, { ...others, relays, secret: invited.secret }));
+      return await open(checkOpen(localName, { ...rest, relays, secret: decoded.secret }));
     } catch (error) {
       const isTaken = error instanceof GossipStoreError && error.code === 'NameTaken';
-      if (!isTaken || (exact && given !== undefined) || nth === SAME_NAME_MAX) throw error;
+      if (!isTaken || (isNameExact && requestedName !== undefined) || nth === SAME_NAME_MAX) throw error;
     }
   }
 }
@@ -131,9 +132,9 @@ export async function join<S>(
  * Returns the relays to join with: those that the store has in this browser, then those of the
  * invitation. An old invitation must not replace relays that were chosen later.
  */
-async function relaysToJoin(name: string, invited: Invited): Promise<readonly string[]> {
-  const kept = recoveryInvitationOf(name);
-  const known = kept === undefined ? undefined : await decode(kept).catch(() => undefined);
-  if (String(known?.secret) !== String(invited.secret)) return invited.relays;
-  return [...new Set([...(known?.relays ?? []), ...invited.relays])].slice(0, RELAYS_MAX);
+async function relaysToJoin(name: string, decoded: DecodedInvitation): Promise<readonly string[]> {
+  const recovery = loadRecoveryInvitation(name);
+  const existing = recovery === undefined ? undefined : await decode(recovery).catch(() => undefined);
+  if (String(existing?.secret) !== String(decoded.secret)) return decoded.relays;
+  return [...new Set([...(existing?.relays ?? []), ...decoded.relays])].slice(0, RELAYS_MAX);
 }

@@ -14,8 +14,8 @@ export interface OpenLinkOptions extends JoinOptions {
 }
 
 /** The fields of the fragment. Browsers do not send the fragment to the server. */
-const INVITATION = 'join';
-const NAME = 'store';
+const INVITATION_FIELD = 'join';
+const NAME_FIELD = 'store';
 
 /** Returns the options of `link` for `invite`, and the address of the page. */
 export function checkLink(options: LinkOptions | undefined): { page: URL; invite: InviteOptions } {
@@ -26,7 +26,7 @@ export function checkLink(options: LinkOptions | undefined): { page: URL; invite
 /** Returns the address that opens the store of an invitation. */
 export function toLink(page: URL, invitation: string): string {
   const link = new URL(page);
-  link.hash = `${INVITATION}=${invitation}`;
+  link.hash = `${INVITATION_FIELD}=${invitation}`;
   return link.href;
 }
 
@@ -36,36 +36,36 @@ export async function openLink<S extends { readonly name: string }>(
   options: OpenLinkOptions,
   open: (checked: CheckedOptions) => Promise<S>,
 ): Promise<S> {
-  const { name, ...others } = options;
+  const { name, ...rest } = options;
   const address = typeof link === 'string' ? link : link.href;
-  const { invitation, name: kept = name } = readLink(address);
-  if (invitation === undefined) return open(checkOpen(kept, others));
+  const { invitation, name: localName = name } = readLink(address);
+  if (invitation === undefined) return open(checkOpen(localName, rest));
   const store = await join(invitation, options, false, open);
-  settleAddress(address, store.name, name);
+  removeInvitationFromUrl(address, store.name, name);
   return store;
 }
 
 /** Returns the invitation in a link, or the name of a store in this browser. */
 function readLink(link: string): { invitation: string | undefined; name: string | undefined } {
   const fields = new URLSearchParams(toUrl('openLink', link).hash.slice(1));
-  return { invitation: fields.get(INVITATION) ?? undefined, name: fields.get(NAME) ?? undefined };
+  return { invitation: fields.get(INVITATION_FIELD) ?? undefined, name: fields.get(NAME_FIELD) ?? undefined };
 }
 
 /**
  * Removes the invitation from the page's address, where others could read it. If the store has
  * another name than the page expects, the address keeps the name for a reload.
  */
-function settleAddress(link: string, name: string, expected: string): void {
+function removeInvitationFromUrl(link: string, name: string, expected: string): void {
   const { location, history } = globalThis;
   if (!history || link !== location?.href) return;
   const page = new URL(location.href);
-  page.hash = name === expected ? '' : `${NAME}=${encodeURIComponent(name)}`;
+  page.hash = name === expected ? '' : `${NAME_FIELD}=${encodeURIComponent(name)}`;
   history.replaceState(history.state, '', page);
 }
 
-function toUrl(of: string, address: string | URL | undefined): URL {
-  const text = address === undefined ? undefined : checkText(of, 'link', String(address));
+function toUrl(method: string, address: string | URL | undefined): URL {
+  const text = address === undefined ? undefined : checkText(method, 'link', String(address));
   const base = globalThis.location?.href;
   if (text !== undefined && URL.canParse(text, base)) return new URL(text, base);
-  throw invalidOptions(of, `\`${text}\` is no address; pass that of the page, such as \`location\``);
+  throw invalidOptions(method, `\`${text}\` is not a URL; pass that of the page, such as \`location\``);
 }

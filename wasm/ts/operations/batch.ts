@@ -13,7 +13,7 @@ import type { Limits } from '../engine/limits.js';
  * peer at once; a longer one is only announced, and each peer fetches it in a session. The
  * difference leaves room for the transaction's own header.
  */
-const TRANSACTION_BYTES = 40 * 1024;
+const TRANSACTION_BYTES_MAX = 40 * 1024;
 
 /**
  * The estimated size of a write beside its key and value: its dot, its time and the dots that it
@@ -32,13 +32,13 @@ const TRANSACTIONS_IN_FLIGHT_MAX = 8;
  * How many items are encoded between two readings of the clock, because reading it takes as long as
  * encoding an item.
  */
-const ITEMS_PER_LOOK = 16;
+const ITEMS_PER_CLOCK_CHECK = 16;
 
 /**
  * How long a batch may block the thread, in milliseconds, before it yields to input and rendering:
  * half a frame at 60 Hz.
  */
-const TURN_MS = 8;
+const TIME_SLICE_MS = 8;
 
 export interface BatchOptions {
   /**
@@ -52,17 +52,17 @@ export interface BatchOptions {
   onProgress?: ((done: number, total: number) => void) | undefined;
 }
 
-export function checkBatch(of: string, options: BatchOptions | undefined): BatchOptions {
-  const { signal, onProgress } = checkOptions(of, options, ['signal', 'onProgress']);
-  if (onProgress !== undefined) checkFunction(of, 'onProgress', onProgress);
-  return { signal: checkSignal(of, signal), onProgress };
+export function checkBatch(method: string, options: BatchOptions | undefined): BatchOptions {
+  const { signal, onProgress } = checkOptions(method, options, ['signal', 'onProgress']);
+  if (onProgress !== undefined) checkFunction(method, 'onProgress', onProgress);
+  return { signal: checkSignal(method, signal), onProgress };
 }
 
 /**
- * Checks the item at index `at`, appends its encoded value (or a deletion) to `values`, and returns
+ * Checks the item at `index`, appends its encoded value (or a deletion) to `values`, and returns
  * its key.
  */
-export type ToWrite<T> = (item: T, at: number, values: Packer) => string;
+export type EncodeItem<T> = (item: T, index: number, values: Packer) => string;
 
 /**
  * Writes all items, in order. Resolves when all are durable. If an item is invalid, its error is
@@ -71,18 +71,18 @@ export type ToWrite<T> = (item: T, at: number, values: Packer) => string;
  */
 export async function writeBatch<T>(
   items: Iterable<T>,
-  toWrite: ToWrite<T>,
+  encodeItem: EncodeItem<T>,
   limits: Limits,
   transact: (writes: Writes) => Promise<unknown>,
   { signal, onProgress }: BatchOptions,
 ): Promise<void> {
-  const turn = new Turn();
+  const slice = new TimeSlice();
   signal?.throwIfAborted();
-  const cutter = new Cutter(limits);
+  const splitter = new BatchSplitter(limits);
   for (const item of items) {
-    cutter.add(item, toWrite);
-    if (cutter.count % ITEMS_PER_LOOK === 0 && turn.isOver()) {
-      await turn.next();
+    splitter.add(item, encodeItem);
+    if (splitter.count % ITEMS_PER_CLOCK_CHECK === 0 && slice.isExpired()) {
+      await slice.yield();
       signal?.throwIfAborted();
     }
   }
@@ -95,12 +95,12 @@ export async function writeBatch<T>(
     if (!oldest) return;
     await oldest.durable;
     done += oldest.count;
-    onProgress?.(done, cutter.count);
+    onProgress?.(done, splitter.count);
   };
   try {
-    for (const transaction of cutter.finish()) {
+    for (const transaction of splitter.finish()) {
       if (inFlight.length === TRANSACTIONS_IN_FLIGHT_MAX) await awaitOldest();
-      if (turn.isOver()) await turn.next();
+      if (slice.isExpired()) await slice.yield();
       signal?.throwIfAborted();
       const durable = transact(transaction);
       // The promise is awaited later, by `awaitOldest`. Without this handler an earlier rejection
@@ -118,12 +118,12 @@ export async function writeBatch<T>(
  * Splits writes, in order, into as few transactions as possible that fit into gossip. A write that
  * is too long for that gets a transaction of its own.
  */
-export class Cutter {
+export class BatchSplitter {
   readonly #limits: Limits;
-  readonly #values = new Packer(TRANSACTION_BYTES);
+  readonly #values = new Packer(TRANSACTION_BYTES_MAX);
   #keys: string[] = [];
   #bytes = 0;
-  #cut: Writes[] = [];
+  #transactions: Writes[] = [];
   /** The number of writes so far. */
   count = 0;
 
@@ -131,29 +131,29 @@ export class Cutter {
     this.#limits = limits;
   }
 
-  add<T>(item: T, toWrite: ToWrite<T>): void {
-    const key = toWrite(item, this.count, this.#values);
+  add<T>(item: T, encodeItem: EncodeItem<T>): void {
+    const key = encodeItem(item, this.count, this.#values);
     this.count += 1;
     // Estimates the key's bytes of UTF-8 by its UTF-16 length. That is exact for ASCII, and the
-    // reserve of `TRANSACTION_BYTES` covers most other keys.
-    const size = key.length + this.#values.last + WRITE_OVERHEAD_BYTES;
-    const isFull = this.#bytes + size > TRANSACTION_BYTES || this.#keys.length === this.#limits.transactionWrites;
-    if (this.#keys.length > 0 && isFull) this.#end(1);
+    // reserve of `TRANSACTION_BYTES_MAX` covers most other keys.
+    const size = key.length + this.#values.lastLength + WRITE_OVERHEAD_BYTES;
+    const isFull = this.#bytes + size > TRANSACTION_BYTES_MAX || this.#keys.length === this.#limits.transactionWrites;
+    if (this.#keys.length > 0 && isFull) this.#endTransaction(1);
     this.#keys.push(key);
     this.#bytes += size;
   }
 
   /** Returns the transactions. */
   finish(): Writes[] {
-    if (this.#keys.length > 0) this.#end(0);
-    const cut = this.#cut;
-    this.#cut = [];
-    return cut;
+    if (this.#keys.length > 0) this.#endTransaction(0);
+    const transactions = this.#transactions;
+    this.#transactions = [];
+    return transactions;
   }
 
-  /** Ends a transaction. The last `stay` values belong to the next one. */
-  #end(stay: number): void {
-    this.#cut.push({ keys: this.#keys, values: this.#values.take(stay) });
+  /** Ends a transaction. The last `keepCount` values belong to the next one. */
+  #endTransaction(keepCount: number): void {
+    this.#transactions.push({ keys: this.#keys, values: this.#values.take(keepCount) });
     this.#keys = [];
     this.#bytes = 0;
   }
@@ -163,17 +163,17 @@ export class Cutter {
  * Measures how long a batch has blocked the thread. A small batch never yields, so its writes are
  * sent before the call returns.
  */
-class Turn {
-  #began = performance.now();
+class TimeSlice {
+  #startedAt = performance.now();
 
-  isOver(): boolean {
-    return performance.now() - this.#began > TURN_MS;
+  isExpired(): boolean {
+    return performance.now() - this.#startedAt > TIME_SLICE_MS;
   }
 
   /** Yields to the page's other tasks. */
-  async next(): Promise<void> {
+  async yield(): Promise<void> {
     const { scheduler } = globalThis as { scheduler?: { yield?: () => Promise<void> } };
     await (scheduler?.yield?.() ?? new Promise((resolve) => setTimeout(resolve, 0)));
-    this.#began = performance.now();
+    this.#startedAt = performance.now();
   }
 }

@@ -44,7 +44,7 @@ export function checkChanges(options: ChangesOptions | undefined): {
 interface LiveStream {
   readonly prefix: string;
   /** Whether the stream takes no more changes. */
-  readonly ended: boolean;
+  readonly hasEnded: boolean;
   /** Adds the changes of an event that are under the prefix. */
   push(event: ChangedEvent): void;
   /** Ends the stream after the consumer has taken the waiting changes. */
@@ -53,10 +53,10 @@ interface LiveStream {
   fail(reason: unknown): void;
 }
 
-type Step<V> = IteratorResult<Change<V>, undefined>;
+type NextResult<V> = IteratorResult<Change<V>, undefined>;
 
-interface Asking<V> {
-  readonly resolve: (step: Step<V>) => void;
+interface PendingRead<V> {
+  readonly resolve: (result: NextResult<V>) => void;
   readonly reject: (error: unknown) => void;
 }
 
@@ -66,61 +66,61 @@ interface Asking<V> {
  */
 export class ChangeStream<V> implements LiveStream, AsyncIterableIterator<Change<V>, undefined, undefined> {
   readonly prefix: string;
-  readonly #leave: (stream: LiveStream) => void;
-  readonly #waiting = new ChangeBuffer();
+  readonly #onEnd: (stream: LiveStream) => void;
+  readonly #buffer = new ChangeBuffer();
   /** Calls of `next` that wait for a change. */
-  readonly #asking: Asking<V>[] = [];
+  readonly #pendingReads: PendingRead<V>[] = [];
   readonly #signal: AbortSignal | undefined;
-  #ended = false;
+  #hasEnded = false;
   /** Rejects the first call of `next` after the end. Later ones return `done`. */
   #error: { readonly reason: unknown } | undefined;
 
-  constructor(prefix: string, signal: AbortSignal | undefined, leave: (stream: LiveStream) => void) {
+  constructor(prefix: string, signal: AbortSignal | undefined, onEnd: (stream: LiveStream) => void) {
     this.prefix = prefix;
-    this.#leave = leave;
+    this.#onEnd = onEnd;
     this.#signal = signal;
-    if (signal?.aborted) this.#abort();
-    else signal?.addEventListener('abort', this.#abort, { once: true });
+    if (signal?.aborted) this.#onAbort();
+    else signal?.addEventListener('abort', this.#onAbort, { once: true });
   }
 
-  get ended(): boolean {
-    return this.#ended;
+  get hasEnded(): boolean {
+    return this.#hasEnded;
   }
 
   push(event: ChangedEvent): void {
-    if (this.#ended) return;
-    this.#waiting.push(event, (key) => key.startsWith(this.prefix));
-    while (this.#waiting.size > 0) {
-      const asking = this.#asking.shift();
-      if (!asking) break;
-      asking.resolve(this.#take());
+    if (this.#hasEnded) return;
+    this.#buffer.push(event, (key) => key.startsWith(this.prefix));
+    while (this.#buffer.size > 0) {
+      const read = this.#pendingReads.shift();
+      if (!read) break;
+      read.resolve(this.#take());
     }
   }
 
   end(): void {
-    if (this.#ended) return;
-    this.#ended = true;
-    this.#signal?.removeEventListener('abort', this.#abort);
-    this.#leave(this);
-    for (const asking of this.#asking.splice(0)) this.#answer(asking);
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
+    this.#signal?.removeEventListener('abort', this.#onAbort);
+    this.#onEnd(this);
+    for (const read of this.#pendingReads.splice(0)) this.#settle(read);
   }
 
   fail(reason: unknown): void {
-    if (this.#ended) return;
-    this.#waiting.clear();
+    if (this.#hasEnded) return;
+    this.#buffer.clear();
     this.#error = { reason };
     this.end();
   }
 
-  next(): Promise<Step<V>> {
+  next(): Promise<NextResult<V>> {
     return new Promise((resolve, reject) => {
-      if (this.#waiting.size > 0 || this.#ended) this.#answer({ resolve, reject });
-      else this.#asking.push({ resolve, reject });
+      if (this.#buffer.size > 0 || this.#hasEnded) this.#settle({ resolve, reject });
+      else this.#pendingReads.push({ resolve, reject });
     });
   }
 
-  return(): Promise<Step<V>> {
-    this.#waiting.clear();
+  return(): Promise<NextResult<V>> {
+    this.#buffer.clear();
     this.end();
     return Promise.resolve({ done: true, value: undefined });
   }
@@ -134,12 +134,12 @@ export class ChangeStream<V> implements LiveStream, AsyncIterableIterator<Change
     return 'ChangeStream';
   }
 
-  readonly #abort = (): void => this.fail(this.#signal?.reason);
+  readonly #onAbort = (): void => this.fail(this.#signal?.reason);
 
-  #answer({ resolve, reject }: Asking<V>): void {
+  #settle({ resolve, reject }: PendingRead<V>): void {
     const error = this.#error;
     this.#error = undefined;
-    if (this.#waiting.size > 0) resolve(this.#take());
+    if (this.#buffer.size > 0) resolve(this.#take());
     else if (error) reject(error.reason);
     else resolve({ done: true, value: undefined });
   }
@@ -149,10 +149,10 @@ export class ChangeStream<V> implements LiveStream, AsyncIterableIterator<Change
    * cost no decoding.
    */
   #take(): IteratorYieldResult<Change<V>> {
-    const first = this.#waiting.take();
+    const first = this.#buffer.take();
     if (!first) throw new Error('no change is waiting');
-    const [key, { value, previous, ...others }] = first;
-    return { done: false, value: { key, value: fromBytes<V>(value), previous: fromBytes<V>(previous), ...others } };
+    const [key, { value, previous, ...rest }] = first;
+    return { done: false, value: { key, value: fromBytes<V>(value), previous: fromBytes<V>(previous), ...rest } };
   }
 }
 
@@ -167,11 +167,11 @@ export class ChangeStreams {
 
   open<V>(prefix: string, signal: AbortSignal | undefined): ChangeStream<V> {
     let unwatch = () => {};
-    const stream = new ChangeStream<V>(prefix, signal, (left) => {
-      this.#streams.delete(left);
+    const stream = new ChangeStream<V>(prefix, signal, (endedStream) => {
+      this.#streams.delete(endedStream);
       unwatch();
     });
-    if (!stream.ended) {
+    if (!stream.hasEnded) {
       this.#streams.add(stream);
       unwatch = this.#watched.add(prefix);
     }

@@ -1,15 +1,15 @@
 /** A counter that several replicas can increment at the same time. */
 import { invalidOptions } from '../check.js';
 import { fromBytes, UnreadableValue } from '../codec/payload.js';
-import type { Found } from '../engine/host.js';
+import type { ValueBytes } from '../engine/host.js';
 import { GossipStoreError } from '../errors.js';
 
 /** The operations that a counter needs from its store. */
-interface Access {
+interface CounterAccess {
   /** Resolves when the addition is durable. */
   add(amount: number): Promise<unknown>;
   /** Reads the key's encoded value. */
-  read(): Promise<Found | undefined>;
+  read(): Promise<ValueBytes | undefined>;
 }
 
 /**
@@ -21,12 +21,12 @@ interface Access {
  * everything that it has added since it opened the store remains.
  */
 export class Counter {
-  readonly #access: Access;
+  readonly #access: CounterAccess;
   /** The key under which the counter is stored. */
   readonly key: string;
 
   /** @internal */
-  constructor(key: string, access: Access) {
+  constructor(key: string, access: CounterAccess) {
     this.key = key;
     this.#access = access;
   }
@@ -55,7 +55,7 @@ export class Counter {
     if (value === undefined) return 0;
     if (Number.isSafeInteger(value)) return value as number;
     if (value instanceof UnreadableValue && value.bytes && isInteger(value.bytes)) {
-      const message = `the counter '${this.key}' is beyond 2^53, where JavaScript cannot tell integers apart; count back, or delete the key`;
+      const message = `the counter '${this.key}' is beyond 2^53, where JavaScript cannot tell integers apart; decrement it, or delete the key`;
       throw new GossipStoreError('CounterOverflow', message);
     }
     const message = `the key '${this.key}' holds a value that is not a counter; delete it first, or count under another key`;
@@ -68,10 +68,10 @@ export class Counter {
   }
 }
 
-function checkAmount(of: string, by: number): number {
+function checkAmount(method: string, by: number): number {
   if (Number.isSafeInteger(by)) return by;
-  const what = typeof by === 'number' ? String(by) : `of type ${typeof by}`;
-  throw invalidOptions(of, `\`by\` is ${what}; pass an integer between -(2^53 - 1) and 2^53 - 1`);
+  const actual = typeof by === 'number' ? String(by) : `of type ${typeof by}`;
+  throw invalidOptions(method, `\`by\` is ${actual}; pass an integer between -(2^53 - 1) and 2^53 - 1`);
 }
 
 /** Returns whether the first byte of a CBOR encoding is that of an integer: major type 0 or 1. */

@@ -1,5 +1,5 @@
 /** Operations that continue after their call has returned, because they read before they write. */
-export class Pending {
+export class PendingOperations {
   readonly #operations = new Set<Promise<unknown>>();
 
   /** Lets `settled` wait for an operation. Returns its result. */

@@ -15,7 +15,7 @@ export interface Present<P = unknown> {
 }
 
 /** What a tab publishes in one channel. */
-export interface Published {
+export interface EncodedPresence {
   readonly id: string;
   readonly by: string;
   readonly bytes: Uint8Array;
@@ -24,7 +24,7 @@ export interface Published {
 export class PresenceChannel<P = unknown> {
   readonly #publish: (bytes: Uint8Array | undefined) => void;
   readonly #listeners = new Listeners();
-  #known: ReadonlyMap<string, Published & { present: Present<P> }> = new Map();
+  #byId: ReadonlyMap<string, EncodedPresence & { present: Present<P> }> = new Map();
   #others: readonly Present<P>[] = [];
   #value: P | undefined;
 
@@ -69,17 +69,17 @@ export class PresenceChannel<P = unknown> {
   }
 
   /** @internal Takes the values that the other tabs publish now. */
-  update(published: readonly Published[]): void {
-    const known = published.map((one) => {
-      const before = this.#known.get(one.id);
-      if (before && areEqualBytes(before.bytes, one.bytes)) return before;
-      const { id, by, bytes } = one;
-      return { ...one, present: { id, by, value: fromBytes<P>(bytes) } };
+  update(published: readonly EncodedPresence[]): void {
+    const entries = published.map((entry) => {
+      const before = this.#byId.get(entry.id);
+      if (before && areEqualBytes(before.bytes, entry.bytes)) return before;
+      const { id, by, bytes } = entry;
+      return { ...entry, present: { id, by, value: fromBytes<P>(bytes) } };
     });
-    this.#known = new Map(known.map((one) => [one.id, one]));
-    const others = known.map(({ present }) => present);
-    if (others.length === this.#others.length && others.every((one, at) => one === this.#others[at])) return;
+    this.#byId = new Map(entries.map((entry) => [entry.id, entry]));
+    const others = entries.map(({ present }) => present);
+    if (others.length === this.#others.length && others.every((other, i) => other === this.#others[i])) return;
     this.#others = others;
-    this.#listeners.tell();
+    this.#listeners.notify();
   }
 }

@@ -3,15 +3,15 @@
  */
 
 import { fromBytes, toBytes } from '../codec/payload.js';
-import type { Calls, Found, StoreHost } from '../engine/host.js';
+import type { Calls, StoreHost, ValueBytes } from '../engine/host.js';
 import type { Limits } from '../engine/limits.js';
 import { PresenceTable } from '../engine/presence-table.js';
 import { GossipStoreError } from '../errors.js';
-import { tabId } from '../tabs/presence-id.js';
-import { PresenceChannel, type Published } from './presence-channel.js';
+import { presenceId } from '../tabs/presence-id.js';
+import { type EncodedPresence, PresenceChannel } from './presence-channel.js';
 
 /** The name of the channel that `Presence` itself is. */
-const MAIN = '';
+const MAIN_CHANNEL = '';
 
 /** The encoded values of a tab by the names of their channels, and the identity of its author. */
 type Message = [by: string, values: Record<string, Uint8Array>];
@@ -35,18 +35,18 @@ export class Presence<P = unknown> extends PresenceChannel<P> {
 
   /** @param host an opened host, with its reply to `open` */
   constructor(host: StoreHost, { limits, presences, store, me }: Calls['open']['reply']) {
-    super((bytes) => this.#publish(MAIN, bytes));
-    this.id = tabId(store);
+    super((bytes) => this.#publish(MAIN_CHANNEL, bytes));
+    this.id = presenceId(store);
     this.#me = me;
     this.#host = host;
     this.#limits = limits;
-    this.#channels.set(MAIN, this);
-    this.#note(
+    this.#channels.set(MAIN_CHANNEL, this);
+    this.#applyChanges(
       presences.map(([id]) => id),
       presences,
     );
     host.subscribe((event) => {
-      if (event.event === 'presence') this.#note(event.present, event.changed);
+      if (event.event === 'presence') this.#applyChanges(event.present, event.changed);
     });
   }
 
@@ -79,17 +79,17 @@ export class Presence<P = unknown> extends PresenceChannel<P> {
     this.#host.call({ call: 'present', id: this.id, value: message }).catch(() => {});
   }
 
-  #note(present: readonly string[], changed: readonly (readonly [id: string, bytes: Found])[]): void {
+  #applyChanges(present: readonly string[], changed: readonly (readonly [id: string, bytes: ValueBytes])[]): void {
     const others = changed.filter(([id]) => id !== this.id);
-    const isNews = this.#table.update(
+    const hasChanged = this.#table.update(
       present,
       others.map(([id, bytes]) => [id, readMessage(bytes)]),
     );
-    if (!isNews) return;
+    if (!hasChanged) return;
     for (const [name, channel] of this.#channels) channel.update(this.#publishedIn(name));
   }
 
-  #publishedIn(name: string): Published[] {
+  #publishedIn(name: string): EncodedPresence[] {
     return [...this.#table].flatMap(([id, [by, values]]) => {
       const bytes = Object.hasOwn(values, name) ? values[name] : undefined;
       return bytes ? [{ id, by, bytes }] : [];
@@ -98,10 +98,10 @@ export class Presence<P = unknown> extends PresenceChannel<P> {
 }
 
 /** Reads what a tab publishes. Other members may send anything. */
-function readMessage(bytes: Found): Message {
-  const read = fromBytes<unknown>(bytes);
-  const [by, values] = Array.isArray(read) ? read : [];
-  const all = Object.entries(typeof values === 'object' && values !== null ? values : {});
-  const valid = all.filter((entry): entry is [string, Uint8Array] => entry[1] instanceof Uint8Array);
+function readMessage(bytes: ValueBytes): Message {
+  const decoded = fromBytes<unknown>(bytes);
+  const [by, values] = Array.isArray(decoded) ? decoded : [];
+  const entries = Object.entries(typeof values === 'object' && values !== null ? values : {});
+  const valid = entries.filter((entry): entry is [string, Uint8Array] => entry[1] instanceof Uint8Array);
   return [typeof by === 'string' ? by : '', Object.fromEntries(valid)];
 }

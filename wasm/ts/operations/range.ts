@@ -1,6 +1,6 @@
 /** Reads a range of keys, page by page. */
 import { checkOptions, checkSignal, checkText, invalidOptions } from '../check.js';
-import type { Found, Page, ScanRequest } from '../engine/host.js';
+import type { Page, ScanRequest, ValueBytes } from '../engine/host.js';
 
 /** A range of keys and its order. Keys are ordered by their Unicode code points. */
 export interface Range {
@@ -35,32 +35,32 @@ const BOUNDS = ['prefix', 'gte', 'gt', 'lte', 'lt'] as const;
  */
 const LIMIT_MAX = 2 ** 32 - 1;
 
-export function checkRange(of: string, options: Range | undefined): CheckedRange {
-  const range = checkOptions(of, options, OPTIONS);
+export function checkRange(method: string, options: Range | undefined): CheckedRange {
+  const range = checkOptions(method, options, OPTIONS);
   const scan: { -readonly [K in keyof CheckedRange['scan']]: CheckedRange['scan'][K] } = {};
   for (const bound of BOUNDS) {
-    const text = checkText(of, bound, range[bound]);
+    const text = checkText(method, bound, range[bound]);
     if (text !== undefined) scan[bound] = text;
   }
   const { limit } = range;
   if (range.reverse) scan.reverse = true;
   if (limit !== undefined) {
-    const whole = Number.isInteger(limit) || limit === Number.POSITIVE_INFINITY;
-    if (!whole || limit < 0) throw invalidOptions(of, '`limit` must be a whole number of keys');
+    const isInteger = Number.isInteger(limit) || limit === Number.POSITIVE_INFINITY;
+    if (!isInteger || limit < 0) throw invalidOptions(method, '`limit` must be a whole number of keys');
     if (limit <= LIMIT_MAX) scan.limit = limit;
   }
-  return { scan, signal: checkSignal(of, range.signal) };
+  return { scan, signal: checkSignal(method, range.signal) };
 }
 
 /** Reads ranges page by page, for all loops of a store. */
 export class RangeReader {
-  readonly #ask: (request: { call: 'scan' } & ScanRequest) => Promise<Page>;
+  readonly #fetchPage: (request: { call: 'scan' } & ScanRequest) => Promise<Page>;
   /** For each loop, the keys that it has fetched but not returned yet. */
-  readonly #ahead = new Set<Set<string>>();
+  readonly #prefetched = new Set<Set<string>>();
 
-  /** @param ask fetches one page */
-  constructor(ask: (request: { call: 'scan' } & ScanRequest) => Promise<Page>) {
-    this.#ask = ask;
+  /** @param fetchPage fetches one page */
+  constructor(fetchPage: (request: { call: 'scan' } & ScanRequest) => Promise<Page>) {
+    this.#fetchPage = fetchPage;
   }
 
   /**
@@ -68,31 +68,31 @@ export class RangeReader {
    * pages. Still, no key is returned twice, because the next page begins after the last key of the
    * previous one. Keys that were added since the first page are left out, so a loop that adds keys
    * ends.
-   * @param item makes the result from a key and, if wanted, its value
+   * @param toItem makes the result from a key and, if wanted, its value
    */
   async *read<T>(
     { scan, signal }: CheckedRange,
-    wanted: Pick<ScanRequest, 'values' | 'conflicts' | 'bulk'>,
-    item: (key: string, value: Found | undefined) => T,
+    options: Pick<ScanRequest, 'values' | 'conflicts' | 'bulk'>,
+    toItem: (key: string, value: ValueBytes | undefined) => T,
   ): AsyncGenerator<T, undefined, undefined> {
-    const onwards = scan.reverse ? 'lt' : 'gt';
+    const cursorBound = scan.reverse ? 'lt' : 'gt';
     let rest = scan;
     while (rest.limit !== 0) {
       signal?.throwIfAborted();
-      const page = await this.#ask({ call: 'scan', ...rest, ...wanted });
-      const left = new Set(page.keys);
-      this.#ahead.add(left);
+      const page = await this.#fetchPage({ call: 'scan', ...rest, ...options });
+      const remaining = new Set(page.keys);
+      this.#prefetched.add(remaining);
       try {
-        for (const [at, key] of page.keys.entries()) {
+        for (const [i, key] of page.keys.entries()) {
           signal?.throwIfAborted();
-          if (left.has(key)) yield item(key, page.values[at]);
+          if (remaining.has(key)) yield toItem(key, page.values[i]);
         }
       } finally {
-        this.#ahead.delete(left);
+        this.#prefetched.delete(remaining);
       }
       if (page.next === undefined) return;
       const limit = rest.limit === undefined ? {} : { limit: rest.limit - page.keys.length };
-      rest = { ...rest, [onwards]: page.next, ...limit, ...(page.began && { began: page.began }) };
+      rest = { ...rest, [cursorBound]: page.next, ...limit, ...(page.began && { began: page.began }) };
     }
   }
 
@@ -101,11 +101,11 @@ export class RangeReader {
    * @param keys the deleted keys; `undefined`: all
    */
   skip(keys: Iterable<string> | undefined): void {
-    if (this.#ahead.size === 0) return;
-    const all = keys && [...keys];
-    for (const left of this.#ahead) {
-      if (all) for (const key of all) left.delete(key);
-      else left.clear();
+    if (this.#prefetched.size === 0) return;
+    const deleted = keys && [...keys];
+    for (const remaining of this.#prefetched) {
+      if (deleted) for (const key of deleted) remaining.delete(key);
+      else remaining.clear();
     }
   }
 }

@@ -1,7 +1,7 @@
 /** Puts back the values of plain keys and counters, for undo and redo. */
 import { areEqualBytes } from '../codec/equal.js';
 import { fromBytes, toBytes } from '../codec/payload.js';
-import type { Found } from '../engine/host.js';
+import type { ValueBytes } from '../engine/host.js';
 import type { Restorer, Reversal } from './history.js';
 import type { Transactions } from './transaction.js';
 
@@ -19,9 +19,10 @@ export class KeyRestorer implements Restorer {
       for (const { target, from, to } of reversals) {
         const key = target as string;
         const current = await tx.get(key);
-        if (!areEqualBytes(current === undefined ? undefined : toBytes(current), from as Found | undefined)) continue;
+        if (!areEqualBytes(current === undefined ? undefined : toBytes(current), from as ValueBytes | undefined))
+          continue;
         if (to === undefined) tx.delete(key);
-        else tx.set(key, fromBytes(to as Found));
+        else tx.set(key, fromBytes(to as ValueBytes));
       }
     });
   }

@@ -36,18 +36,18 @@ export interface WriteOptions {
 }
 
 /** Returns the context of a write. Throws if `getSiblings` cannot have returned it. */
-export function checkContext(of: string, options: WriteOptions | undefined): Context | undefined {
-  const { context } = checkOptions(of, options, ['context']);
+export function checkContext(method: string, options: WriteOptions | undefined): Context | undefined {
+  const { context } = checkOptions(method, options, ['context']);
   const bytes = bytesOf(context);
   if (context === undefined || bytes) return bytes;
   throw new GossipStoreError(
     'InvalidContext',
-    `${of}: the context was not returned by getSiblings; pass it on unchanged`,
+    `${method}: the context was not returned by getSiblings; pass it on unchanged`,
   );
 }
 
 /** Decodes the siblings that the engine returns. */
-export function fromEncoded<V>(encoded: { values: readonly EncodedSibling[]; context: Context }): Siblings<V> {
+export function decodeSiblings<V>(encoded: { values: readonly EncodedSibling[]; context: Context }): Siblings<V> {
   const values = encoded.values.map((sibling) => ({ ...sibling, value: fromBytes<V>(sibling.value) }));
   return { values, context: encoded.context };
 }

@@ -16,7 +16,7 @@ export function checkSynced(options: SyncedOptions | undefined): SyncedOptions {
   return { peers, signal: checkSignal('synced', signal) };
 }
 
-interface Source {
+interface StatusSource {
   /** Reads the status as it is after all earlier calls. */
   read(): Promise<Status>;
   /** Calls `listener` when the status may have changed. */
@@ -24,7 +24,7 @@ interface Source {
 }
 
 /** Resolves when others hold the same data. Rejects if the store is closed or the signal aborts. */
-export async function untilSynced({ peers, signal }: SyncedOptions, source: Source): Promise<void> {
+export async function untilSynced({ peers, signal }: SyncedOptions, source: StatusSource): Promise<void> {
   for (;;) {
     signal?.throwIfAborted();
     // Subscribed before reading, so that no change is missed in between.
@@ -44,10 +44,10 @@ export async function untilSynced({ peers, signal }: SyncedOptions, source: Sour
   }
 }
 
-function isSynced({ peers, mailboxes }: Status, wanted: number | undefined): boolean {
-  if (peers.filter(({ inSync }) => inSync).length >= (wanted ?? 1)) return true;
+function isSynced({ peers, mailboxes }: Status, minPeers: number | undefined): boolean {
+  if (peers.filter(({ inSync }) => inSync).length >= (minPeers ?? 1)) return true;
   // A linked member may have newer data than a mailbox, and so may a mailbox that is not read yet.
-  if (wanted !== undefined || peers.length > 0) return false;
+  if (minPeers !== undefined || peers.length > 0) return false;
   const states = mailboxes.map(({ state }) => state);
   return states.includes('saved') && !states.includes('reading');
 }

@@ -1,10 +1,10 @@
 /** Transactions with optimistic concurrency control. */
 import { checkKey } from '../check.js';
 import { fromBytes, toBytes } from '../codec/payload.js';
-import type { Context, Expected, Reply } from '../engine/host.js';
+import type { Context, ReadSet, Reply } from '../engine/host.js';
 import type { Limits } from '../engine/limits.js';
 import { GossipStoreError } from '../errors.js';
-import { checkContext, fromEncoded, type Siblings, type WriteOptions } from './siblings.js';
+import { checkContext, decodeSiblings, type Siblings, type WriteOptions } from './siblings.js';
 
 type EncodedSiblings = Reply<{ call: 'siblings'; key: string }>;
 type Read = (key: string) => Promise<EncodedSiblings>;
@@ -15,34 +15,34 @@ interface Write {
 }
 
 /** The result of a callback: the writes to commit, and the reads on which they depend. */
-export interface Outcome {
+export interface CommitRequest {
   readonly keys: readonly string[];
   readonly values: readonly (Uint8Array | null)[];
   readonly contexts?: readonly (Context | undefined)[];
-  readonly expected?: Expected;
+  readonly expected?: ReadSet;
 }
 
-type Commit = (outcome: Outcome) => Promise<void>;
+type Commit = (request: CommitRequest) => Promise<void>;
 
 /**
  * How often a callback is run before its transaction fails. Tabs that all increment a number under
  * one key need a few runs each.
  */
-const RUNS_MAX = 100;
+const ATTEMPTS_MAX = 100;
 
 /**
  * From this run on a callback waits before it is run again, for a random time of up to 1, 2, 4 … 64
  * ms: retry with exponential backoff. Without it, a callback that is slower than those of other
  * tabs might never succeed.
  */
-const BACKOFF_FROM = 4;
+const ATTEMPTS_BEFORE_BACKOFF = 4;
 const BACKOFF_MAX_MS = 64;
 
 /**
  * How long a repeated callback may delay the next repeated one, in milliseconds. The limit prevents
  * a deadlock if one of them waits for the other.
  */
-const TURN_MS = 100;
+const TURN_TIMEOUT_MS = 100;
 
 /**
  * The argument of a `transaction` callback. Its reads see its own earlier writes. Other readers see
@@ -52,9 +52,9 @@ export class Transaction<V = unknown> {
   readonly #limits: Limits;
   readonly #read: Read;
   readonly #writes = new Map<string, Write>();
-  readonly #seen = new Map<string, Context>();
-  #reads = 0;
-  #ended = false;
+  readonly #readSet = new Map<string, Context>();
+  #readCount = 0;
+  #hasEnded = false;
 
   /** @internal */
   constructor(limits: Limits, read: Read) {
@@ -80,14 +80,14 @@ export class Transaction<V = unknown> {
    * is run again.
    */
   async get<T = V>(key: string): Promise<T | undefined> {
-    const written = this.#written(key);
+    const written = this.#bufferedWrite(key);
     return written ? fromBytes<T>(written.value ?? undefined) : (await this.getSiblings<T>(key)).values[0]?.value;
   }
 
   /** Returns whether the key has a value. Counts as a read, as `get` does. */
   async has(key: string): Promise<boolean> {
-    const written = this.#written(key);
-    return written ? written.value !== null : (await this.#siblings(key)).values.length > 0;
+    const written = this.#bufferedWrite(key);
+    return written ? written.value !== null : (await this.#readSiblings(key)).values.length > 0;
   }
 
   /**
@@ -96,27 +96,26 @@ export class Transaction<V = unknown> {
    */
   async getSiblings<T = V>(key: string): Promise<Siblings<T>> {
     this.#check(key);
-    return fromEncoded(await this.#siblings(key));
+    return decodeSiblings(await this.#readSiblings(key));
   }
 
   /**
    * Ends the transaction. @internal
-   * @param isDone whether to commit the writes
    * @returns the writes and the reads to check, or `undefined` if neither is needed: a transaction
    * without writes and with at most one read is always consistent
    */
-  end(isDone: boolean): Outcome | undefined {
-    this.#ended = true;
-    if (!isDone) this.#writes.clear();
-    if (this.#writes.size === 0 && this.#reads < 2) return undefined;
+  end(shouldCommit: boolean): CommitRequest | undefined {
+    this.#hasEnded = true;
+    if (!shouldCommit) this.#writes.clear();
+    if (this.#writes.size === 0 && this.#readCount < 2) return undefined;
     const written = [...this.#writes.values()];
     const writes = {
       keys: [...this.#writes.keys()],
       values: written.map(({ value }) => value),
       ...(written.some(({ context }) => context) && { contexts: written.map(({ context }) => context) }),
     };
-    if (this.#seen.size === 0) return writes;
-    return { ...writes, expected: { keys: [...this.#seen.keys()], contexts: [...this.#seen.values()] } };
+    if (this.#readSet.size === 0) return writes;
+    return { ...writes, expected: { keys: [...this.#readSet.keys()], contexts: [...this.#readSet.values()] } };
   }
 
   /** Keeps Vue from wrapping this in a proxy, which could not reach private fields. */
@@ -129,22 +128,22 @@ export class Transaction<V = unknown> {
     this.#writes.set(key, { value, context });
   }
 
-  #written(key: string): Write | undefined {
+  #bufferedWrite(key: string): Write | undefined {
     this.#check(key);
     return this.#writes.get(key);
   }
 
-  async #siblings(key: string): Promise<EncodedSiblings> {
+  async #readSiblings(key: string): Promise<EncodedSiblings> {
     const siblings = await this.#read(key);
-    this.#reads += 1;
+    this.#readCount += 1;
     // Keep the context of the first read. If a second read returns another one, the key has changed
     // and the commit must fail.
-    if (!this.#seen.has(key)) this.#seen.set(key, siblings.context);
+    if (!this.#readSet.has(key)) this.#readSet.set(key, siblings.context);
     return siblings;
   }
 
   #check(key: string): void {
-    if (this.#ended) {
+    if (this.#hasEnded) {
       const remedy = 'await everything that belongs to it inside the callback';
       throw new GossipStoreError('TransactionEnded', `this transaction has ended; ${remedy}`);
     }
@@ -174,13 +173,13 @@ export class Transactions<V> {
    * Runs a callback until its transaction is committed. A callback that returns synchronously is
    * committed before this method returns to its caller, so a later read sees its writes.
    */
-  async run<T>(work: (tx: Transaction<V>) => T | PromiseLike<T>): Promise<T> {
-    for (let run = 1; run <= RUNS_MAX; run++) {
-      const endTurn = run === 1 ? undefined : await this.#turn(run);
+  async run<T>(callback: (tx: Transaction<V>) => T | PromiseLike<T>): Promise<T> {
+    for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
+      const endTurn = attempt === 1 ? undefined : await this.#waitForTurn(attempt);
       const tx = new Transaction<V>(this.#limits, this.#read);
       let outcome: { result: T } | { error: unknown };
       try {
-        const pending = work(tx);
+        const pending = callback(tx);
         outcome = { result: isPromiseLike(pending) ? await pending : pending };
       } catch (error) {
         outcome = { error };
@@ -202,20 +201,20 @@ export class Transactions<V> {
       if ('result' in outcome) return outcome.result;
       throw outcome.error;
     }
-    const reason = `the callback was run ${RUNS_MAX} times, and each time a key that it had read was changed before it ended`;
+    const reason = `the callback was run ${ATTEMPTS_MAX} times, and each time a key that it had read was changed before it ended`;
     const remedy =
-      'use `counter` for counting, do slow work before the transaction, and inside the callback write by `tx` and not by the store';
+      'use `counter` for counting, do slow work before the transaction, and inside the callback write through `tx` and not through the store';
     throw new GossipStoreError('TransactionConflict', `the transaction wrote nothing: ${reason}; ${remedy}`);
   }
 
   /**
-   * Waits for the repeated callbacks that were queued earlier, for at most `TURN_MS` each. Returns
-   * a function that ends this turn.
+   * Waits for the repeated callbacks that were queued earlier, for at most `TURN_TIMEOUT_MS` each.
+   * Returns a function that ends this turn.
    */
-  async #turn(run: number): Promise<() => void> {
-    if (run > BACKOFF_FROM) {
-      const most = Math.min(2 ** (run - BACKOFF_FROM - 1), BACKOFF_MAX_MS);
-      await new Promise((resolve) => setTimeout(resolve, Math.random() * most));
+  async #waitForTurn(attempt: number): Promise<() => void> {
+    if (attempt > ATTEMPTS_BEFORE_BACKOFF) {
+      const delayMax = Math.min(2 ** (attempt - ATTEMPTS_BEFORE_BACKOFF - 1), BACKOFF_MAX_MS);
+      await new Promise((resolve) => setTimeout(resolve, Math.random() * delayMax));
     }
     const before = this.#lastTurn;
     let end = () => {};
@@ -223,7 +222,7 @@ export class Transactions<V> {
       end = resolve;
     });
     await before;
-    const timer = setTimeout(end, TURN_MS);
+    const timer = setTimeout(end, TURN_TIMEOUT_MS);
     return () => {
       clearTimeout(timer);
       end();

@@ -5,39 +5,39 @@ import { History, type OwnChange } from './history.js';
 import { CounterRestorer, KeyRestorer } from './restorers.js';
 import type { Transactions } from './transaction.js';
 
-export class Undo {
+export class UndoRecorder {
   /** Collections record their rows here. */
   readonly history = new History();
   /** Takes additions to counters back. */
-  readonly counters: CounterRestorer;
-  readonly #keys: KeyRestorer;
-  readonly #live: LiveRanges;
+  readonly counterRestorer: CounterRestorer;
+  readonly #keyRestorer: KeyRestorer;
+  readonly #liveRanges: LiveRanges;
 
   /**
-   * @param live has the values before a write
+   * @param liveRanges has the values before a write
    * @param transactions commits without recording
    * @param add adds to a counter without recording
    */
   constructor(
-    live: LiveRanges,
+    liveRanges: LiveRanges,
     transactions: Transactions<unknown>,
     add: (key: string, amount: number) => Promise<unknown>,
   ) {
-    this.#live = live;
-    this.#keys = new KeyRestorer(transactions);
-    this.counters = new CounterRestorer(add);
+    this.#liveRanges = liveRanges;
+    this.#keyRestorer = new KeyRestorer(transactions);
+    this.counterRestorer = new CounterRestorer(add);
   }
 
   /** Makes writes, and records those to keys that a view covers. */
   record({ keys, values }: Writes, write: () => Promise<void>): Promise<void> {
-    if (this.#live.isEmpty) return write();
-    const changes = keys.flatMap<OwnChange>((key, at) => {
-      const range = this.#live.covering(key);
+    if (this.#liveRanges.isEmpty) return write();
+    const changes = keys.flatMap<OwnChange>((key, i) => {
+      const range = this.#liveRanges.covering(key);
       if (!range || 'bytes' in values) return [];
-      const value = values[at] ?? undefined;
+      const value = values[i] ?? undefined;
       return typeof value === 'number'
-        ? [{ by: this.counters, target: { key }, before: 0, after: value }]
-        : [{ by: this.#keys, target: key, before: range.bytes(key), after: value }];
+        ? [{ restorer: this.counterRestorer, target: { key }, before: 0, after: value }]
+        : [{ restorer: this.#keyRestorer, target: key, before: range.bytes(key), after: value }];
     });
     const done = write();
     for (const change of changes) this.history.record(change, done);

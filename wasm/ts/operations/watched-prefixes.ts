@@ -16,22 +16,22 @@ export class WatchedPrefixes {
 
   /** Adds a prefix, until the returned function is called. */
   add(prefix: string): () => void {
-    this.#count(prefix, 1);
-    let isOver = false;
+    this.#addCount(prefix, 1);
+    let isRemoved = false;
     return () => {
-      if (isOver) return;
-      isOver = true;
-      this.#count(prefix, -1);
+      if (isRemoved) return;
+      isRemoved = true;
+      this.#addCount(prefix, -1);
     };
   }
 
-  #count(prefix: string, more: 1 | -1): void {
-    const count = (this.#counts.get(prefix) ?? 0) + more;
+  #addCount(prefix: string, delta: 1 | -1): void {
+    const count = (this.#counts.get(prefix) ?? 0) + delta;
     if (count === 0) this.#counts.delete(prefix);
     else this.#counts.set(prefix, count);
-    const wanted = this.#counts.has('') ? [''] : [...this.#counts.keys()].sort();
-    if (wanted.length === this.#watched.length && wanted.every((prefix, at) => prefix === this.#watched[at])) return;
-    this.#watched = wanted;
-    this.#watch(wanted);
+    const prefixes = this.#counts.has('') ? [''] : [...this.#counts.keys()].sort();
+    if (prefixes.length === this.#watched.length && prefixes.every((prefix, i) => prefix === this.#watched[i])) return;
+    this.#watched = prefixes;
+    this.#watch(prefixes);
   }
 }

@@ -20,33 +20,33 @@ interface Level {
 }
 
 /** Databases that are open or being closed. Each promise resolves when its database is closed. */
-const open = new Map<string, Promise<unknown>>();
+const openDatabases = new Map<string, Promise<unknown>>();
 
 /** Opens the records of a store, or creates them. */
 export async function openDirectory(directory: string, store: string): Promise<RecordStore> {
-  const found = importOnServer<{ ClassicLevel: new (path: string, options: object) => Level }>('classic-level');
-  const { ClassicLevel } = await found.catch((cause) => {
+  const imported = importOnServer<{ ClassicLevel: new (path: string, options: object) => Level }>('classic-level');
+  const { ClassicLevel } = await imported.catch((cause) => {
     throw invalidOptions('open', '`storage: { directory }` needs a package: npm install classic-level', { cause });
   });
   const path = pathOf(directory, store);
   // The same store may be closing in this process.
-  await open.get(path);
+  await openDatabases.get(path);
   const level = new ClassicLevel(path, { keyEncoding: 'view', valueEncoding: 'view' });
   try {
     await level.open();
   } catch (error) {
     const { cause = error } = error as { cause?: unknown };
     const { code, message } = cause as { code?: string; message: string };
-    const why = code === 'LEVEL_LOCKED' ? 'another process has the store open; end that first' : message;
-    throw { code: 'StorageUnreadable', message: `${path} cannot be opened: ${why}` } satisfies Failure;
+    const reason = code === 'LEVEL_LOCKED' ? 'another process has the store open; end that first' : message;
+    throw { code: 'StorageUnreadable', message: `${path} cannot be opened: ${reason}` } satisfies Failure;
   }
-  return records(path, level);
+  return toRecordStore(path, level);
 }
 
 /** Deletes the records of a closed store. */
 export async function removeDirectory(directory: string, store: string): Promise<void> {
   const path = pathOf(directory, store);
-  await open.get(path);
+  await openDatabases.get(path);
   const { rm } = await importOnServer<{ rm(path: string, options: object): Promise<void> }>('node:fs/promises');
   await rm(path, { recursive: true, force: true });
 }
@@ -55,41 +55,41 @@ function pathOf(directory: string, store: string): string {
   return `${directory}/${encodeURIComponent(store)}`;
 }
 
-function records(path: string, level: Level): RecordStore {
-  let closed = () => {};
-  open.set(path, new Promise<void>((resolve) => (closed = resolve)));
+function toRecordStore(path: string, level: Level): RecordStore {
+  let resolveClosed = () => {};
+  openDatabases.set(path, new Promise<void>((resolve) => (resolveClosed = resolve)));
   return {
     async read(after, bytes) {
-      const found: [Uint8Array, Uint8Array][] = [];
-      const all = level.iterator(after ? { gt: after } : {});
+      const records: [Uint8Array, Uint8Array][] = [];
+      const iterator = level.iterator(after ? { gt: after } : {});
       for (let length = 0; length < bytes; ) {
-        const record = await all.next();
+        const record = await iterator.next();
         if (!record) break;
-        found.push(record);
+        records.push(record);
         length += record[0].length + record[1].length;
       }
-      await all.close();
-      return found;
+      await iterator.close();
+      return records;
     },
     async last(upto) {
-      const before = level.iterator({ lte: upto, reverse: true });
-      const record = await before.next();
-      await before.close();
+      const iterator = level.iterator({ lte: upto, reverse: true });
+      const record = await iterator.next();
+      await iterator.close();
       return record;
     },
     async write(guard, keys, values) {
       if (guard && (await level.get(guard)) !== undefined) return false;
-      const change = (key: Uint8Array, at: number) =>
-        values[at] ? { type: 'put', key, value: values[at] } : { type: 'del', key };
-      await level.batch(keys.map(change), { sync: true });
+      const toOperation = (key: Uint8Array, i: number) =>
+        values[i] ? { type: 'put', key, value: values[i] } : { type: 'del', key };
+      await level.batch(keys.map(toOperation), { sync: true });
       return true;
     },
     close() {
-      const end = () => {
-        open.delete(path);
-        closed();
+      const onClosed = () => {
+        openDatabases.delete(path);
+        resolveClosed();
       };
-      level.close().then(end, end);
+      level.close().then(onClosed, onClosed);
     },
   };
 }

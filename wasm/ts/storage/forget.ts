@@ -1,6 +1,6 @@
 /** Deletes a store from this device, and from no other. */
 
-import { drop } from '../engine/open-stores.js';
+import { unregister } from '../engine/open-stores.js';
 import { deleteRecoveryInvitation } from '../engine/recovery-invitation.js';
 import { GossipStoreError } from '../errors.js';
 import type { StorageOption } from '../options.js';
@@ -18,11 +18,11 @@ const BLOCKED_TIMEOUT_MS = 5_000;
  */
 export async function forget(store: string, storage: StorageOption): Promise<void> {
   if (storage !== 'indexeddb') {
-    await drop(store, storage)?.call({ call: 'close' });
+    await unregister(store, storage)?.call({ call: 'close' });
     if (typeof storage === 'object') await removeDirectory(storage.directory, store);
     return;
   }
-  drop(store);
+  unregister(store);
   const name = storeName(store);
   notifyTabs(name);
   const remove = () => {
@@ -42,7 +42,7 @@ export async function forget(store: string, storage: StorageOption): Promise<voi
 function notifyTabs(name: string): void {
   try {
     const tabs = new BroadcastChannel(name);
-    tabs.postMessage({ say: 'forgotten' } satisfies Announcement);
+    tabs.postMessage({ type: 'forgotten' } satisfies Announcement);
     tabs.close();
   } catch {
     // If the browser does not allow channels, tabs share no storage, and none has to be notified.

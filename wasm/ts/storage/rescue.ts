@@ -1,7 +1,7 @@
 /** Saves the readable part of a store that does not open. */
 import { checkOptions, checkText, invalidOptions } from '../check.js';
 import { unlessDefect } from '../engine/defects.js';
-import { asFailure, toError } from '../engine/failure.js';
+import { toError, toFailure } from '../engine/failure.js';
 import { loadWasm } from '../engine/load.js';
 import { locateWasm } from '../engine/wasm-source.js';
 import type { EngineOptions } from '../options.js';
@@ -25,6 +25,6 @@ export async function rescue(name: string, options: EngineOptions | undefined): 
     const rescued = await unlessDefect(engine.rescue(checked));
     return rescued && { ...rescued, file: new Blob([rescued.file], { type: 'application/octet-stream' }) };
   } catch (error) {
-    throw toError(asFailure(error));
+    throw toError(toFailure(error));
   }
 }

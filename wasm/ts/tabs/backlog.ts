@@ -1,29 +1,29 @@
-import { ChangeBuffer, type WaitingChange } from '../engine/change-buffer.js';
-import type { Found, HostEvent, PresenceEvent, Status } from '../engine/host.js';
+import { type BufferedChange, ChangeBuffer } from '../engine/change-buffer.js';
+import type { HostEvent, PresenceEvent, Status, ValueBytes } from '../engine/host.js';
 import { PresenceTable } from '../engine/presence-table.js';
-import { isUnder } from './prefix-filter.js';
+import { prefixMatcher } from './prefix-filter.js';
 
 /** A backlog of coalesced events for a follower that receives nothing at present. */
 export class Backlog {
   readonly #changes = new ChangeBuffer();
   readonly #conflicts = new Set<string>();
-  readonly #siblings = new Map<string, readonly Found[]>();
+  readonly #siblings = new Map<string, readonly ValueBytes[]>();
   #size: number | undefined;
   #revision = 0;
   #status: Status | undefined;
-  #present: Pick<PresenceEvent, 'home' | 'present'> | undefined;
+  #lastPresence: Pick<PresenceEvent, 'home' | 'present'> | undefined;
   readonly #presences = new PresenceTable();
 
   push(event: HostEvent, watched: readonly string[]): void {
     if (event.event === 'status') this.#status = event.status;
     else if (event.event === 'size') this.#size = event.size;
     else if (event.event === 'presence') {
-      this.#present = event;
+      this.#lastPresence = event;
       this.#presences.update(event.present, event.changed);
     } else if (event.event === 'changed') {
       this.#size = event.size;
       this.#revision = event.revision;
-      const isWanted = isUnder(watched);
+      const isWanted = prefixMatcher(watched);
       this.#changes.push(event, isWanted);
       for (const key of event.conflicts) this.#conflicts.add(key);
       for (const key of event.keys) this.#siblings.delete(key);
@@ -35,25 +35,25 @@ export class Backlog {
   *events(): Generator<HostEvent> {
     const size = this.#size;
     if (size !== undefined) {
-      const waiting: (readonly [key: string, change: WaitingChange])[] = [];
-      for (let next = this.#changes.take(); next; next = this.#changes.take()) waiting.push(next);
+      const changes: (readonly [key: string, change: BufferedChange])[] = [];
+      for (let next = this.#changes.take(); next; next = this.#changes.take()) changes.push(next);
       yield {
         event: 'changed',
         revision: this.#revision,
-        keys: waiting.map(([key]) => key),
-        values: waiting.map(([, { value }]) => value),
-        previous: waiting.map(([, { previous }]) => previous),
-        origins: waiting.map(([, { origin }]) => origin),
-        by: waiting.map(([, { by }]) => by),
-        at: waiting.map(([, { at }]) => at),
+        keys: changes.map(([key]) => key),
+        values: changes.map(([, { value }]) => value),
+        previous: changes.map(([, { previous }]) => previous),
+        origins: changes.map(([, { origin }]) => origin),
+        by: changes.map(([, { by }]) => by),
+        at: changes.map(([, { at }]) => at),
         conflicts: [...this.#conflicts],
         siblings: [...this.#siblings],
         size,
       };
     }
     if (this.#status) yield { event: 'status', status: this.#status };
-    if (!this.#present) return;
-    const { home, present } = this.#present;
+    if (!this.#lastPresence) return;
+    const { home, present } = this.#lastPresence;
     yield { event: 'presence', home, present, changed: [...this.#presences] };
   }
 }

@@ -1,36 +1,36 @@
 import type { Calls, Failure } from '../engine/host.js';
 import { loadWasm } from '../engine/load.js';
-import { type Announcement, type FollowerSays, TABS_VERSION, type ToFollower, type ToLeader } from './messages.js';
+import { type Announcement, type FollowerMessage, TABS_VERSION, type ToFollower, type ToLeader } from './messages.js';
 import type { TabId } from './names.js';
 import { ReliableChannel } from './reliable-channel.js';
-import { newest } from './settings.js';
+import { mergeSettings } from './settings.js';
 import { isVisible, randomNumber, type Tab } from './tab.js';
 
 /** How often a follower pings the leader, and how often a tab without a leader looks for one. */
 export const PING_INTERVAL_MS = 200;
 
 /** A follower acknowledges the leader's messages at least after this many. */
-const ACKNOWLEDGE_EVERY = 64;
+const MESSAGES_PER_ACK = 64;
 
 /**
  * A leader counts as unresponsive if it has not answered for this time and this many pings. Pings
  * are counted as well, because a follower that was itself suspended has not received anything
  * either.
  */
-export const SILENCE_MS = 1_000;
-const SILENT_PINGS = 4;
+export const LEADER_TIMEOUT_MS = 1_000;
+const MISSED_PINGS_MAX = 4;
 
 /**
  * How long a leader may take to open the store. After that it counts as unresponsive, even if it
  * still announces itself.
  */
-const OPENING_PATIENCE_MS = 15_000;
+const OPEN_TIMEOUT_MS = 15_000;
 
 /**
  * When a follower loads the engine, so that it can take over quickly: late enough not to delay the
  * page's own loading.
  */
-const PREPARE_AFTER_MS = 1_000;
+const PRELOAD_DELAY_MS = 1_000;
 
 interface FollowedLeader {
   readonly id: TabId;
@@ -38,9 +38,9 @@ interface FollowedLeader {
   /** The number of this attempt to join: the tab may join several times within one term. */
   readonly joinId: number;
   /** When this tab began to follow it, by `performance.now()`. */
-  readonly since: number;
+  readonly followedAt: number;
   /** `undefined` until the leader has answered `join`. */
-  channel?: ReliableChannel<FollowerSays>;
+  channel?: ReliableChannel<FollowerMessage>;
 }
 
 /**
@@ -51,12 +51,12 @@ export class Follower {
   readonly #tab: Tab;
   /** `undefined` until a leader has announced itself. */
   #leader: FollowedLeader | undefined;
-  /** When a leader was last heard from, and how many pings were sent since. */
-  #heardAt = performance.now();
-  #pings = 0;
+  /** When the last message of a leader arrived, and how many pings were sent since. */
+  #lastSeenAt = performance.now();
+  #missedPings = 0;
   #isStealing = false;
-  #isOver = false;
-  #preparing: ReturnType<typeof setTimeout> | undefined;
+  #hasEnded = false;
+  #preloadTimer: ReturnType<typeof setTimeout> | undefined;
 
   constructor(tab: Tab) {
     this.#tab = tab;
@@ -68,47 +68,47 @@ export class Follower {
   }
 
   /** Whether the leader answers calls. */
-  get isServed(): boolean {
+  get isReady(): boolean {
     return this.#leader?.channel !== undefined;
   }
 
   /** Asks for the leader, and queues for the lead. */
-  seek(): void {
-    const { leadership, mailbox } = this.#tab;
+  findLeader(): void {
+    const { leadership, tabChannel } = this.#tab;
     leadership.requestLock();
-    leadership.noteHolder();
-    mailbox.announce({ say: 'seeking' });
+    leadership.recordHolder();
+    tabChannel.announce({ type: 'seeking' });
   }
 
   /** Pings the leader, or asks for one. Takes the lead if there was no answer for a while. */
   ping(): void {
-    const { leadership, mailbox } = this.#tab;
-    if (!leadership.isKnown) return;
+    const { leadership, tabChannel } = this.#tab;
+    if (!leadership.isRegistered) return;
     const leader = this.#leader;
-    if (!leader) mailbox.announce({ say: 'seeking' });
-    else if (leader.channel) this.#acknowledge(leader, leader.channel);
+    if (!leader) tabChannel.announce({ type: 'seeking' });
+    else if (leader.channel) this.#sendPing(leader, leader.channel);
     else this.#join(leader);
-    this.#pings += 1;
-    if (this.#isSilent() && !this.#isStealing) void this.#stealLock(leader);
+    this.#missedPings += 1;
+    if (this.#isUnresponsive() && !this.#isStealing) void this.#stealLock(leader);
   }
 
   /** Handles a message to all tabs: follows the leader that announces itself. */
-  hear(message: Announcement): void {
-    if (message.say !== 'leading') return;
+  onAnnouncement(message: Announcement): void {
+    if (message.type !== 'leading') return;
     const { leader: id, term, version, ready, settings } = message;
     const tab = this.#tab;
     if (version !== TABS_VERSION) {
-      tab.events.failed(versionMismatch(version));
+      tab.events.onFailed(versionMismatch(version));
       return;
     }
-    tab.settings = newest(tab.settings, settings);
+    tab.settings = mergeSettings(tab.settings, settings);
     let leader = this.#leader;
     if (leader?.term !== term) {
       leader = this.#follow(id, term);
-      this.#heard();
+      this.#markLeaderSeen();
       tab.leadership.requestLock();
-    } else if (ready || performance.now() - leader.since < OPENING_PATIENCE_MS) {
-      this.#heard();
+    } else if (ready || performance.now() - leader.followedAt < OPEN_TIMEOUT_MS) {
+      this.#markLeaderSeen();
     }
     if (ready && !leader.channel) this.#join(leader);
   }
@@ -118,23 +118,23 @@ export class Follower {
     const tab = this.#tab;
     const leader = this.#leader;
     if ('tab' in message || message.term !== leader?.term) return;
-    this.#heard();
+    this.#markLeaderSeen();
     if ('number' in message) {
       if (!leader.channel?.receive(message)) return;
-      if (message.number % ACKNOWLEDGE_EVERY === 0) this.#acknowledge(leader, leader.channel);
+      if (message.number % MESSAGES_PER_ACK === 0) this.#sendPing(leader, leader.channel);
     }
-    switch (message.say) {
+    switch (message.type) {
       case 'joined':
-        if (!leader.channel && message.joinId === leader.joinId) this.#joined(leader, message.opened);
+        if (!leader.channel && message.joinId === leader.joinId) this.#onJoined(leader, message.opened);
         break;
       case 'reply':
-        tab.outbox.replied(message.id, message.reply);
+        tab.outbox.resolve(message.id, message.reply);
         break;
       case 'failure':
-        tab.outbox.failed(message.id, message.failure);
+        tab.outbox.reject(message.id, message.failure);
         break;
       case 'event':
-        tab.events.reported(message.event);
+        tab.events.onEvent(message.event);
         break;
       case 'pong':
         leader.channel?.acknowledge(message);
@@ -145,7 +145,7 @@ export class Follower {
         break;
       case 'handover':
         this.#leader = undefined;
-        tab.outbox.sendAgain();
+        tab.outbox.requeue();
         tab.resumeFrom = message.resumeFrom;
         // Fails if the lock cannot be taken, for example because another tab has the store by then.
         tab.leadership.takeOverFrom(leader.id).catch(() => {});
@@ -154,14 +154,14 @@ export class Follower {
   }
 
   /** Tells the leader which prefixes this tab watches. */
-  watch(): void {
-    this.#leader?.channel?.send({ say: 'watch', prefixes: this.#tab.watched });
+  syncWatched(): void {
+    this.#leader?.channel?.send({ type: 'watch', prefixes: this.#tab.watched });
   }
 
   /** Publishes the tab's presence through the leader. */
-  present(): void {
+  publishPresence(): void {
     const { presence } = this.#tab;
-    if (presence) this.#leader?.channel?.send({ say: 'present', id: presence.id, value: presence.value });
+    if (presence) this.#leader?.channel?.send({ type: 'present', id: presence.id, value: presence.value });
   }
 
   /** Joins the leader again with the tab's new options. */
@@ -172,13 +172,13 @@ export class Follower {
   /** Tells the leader that this tab closes the store. */
   leave(): void {
     const leader = this.#leader;
-    if (leader) this.#tab.mailbox.send(leader.id, { say: 'leave', tab: this.#tab.id, term: leader.term });
+    if (leader) this.#tab.tabChannel.send(leader.id, { type: 'leave', tab: this.#tab.id, term: leader.term });
   }
 
   /** Stops following, because the tab leads or closes the store. */
   end(): void {
-    this.#isOver = true;
-    clearTimeout(this.#preparing);
+    this.#hasEnded = true;
+    clearTimeout(this.#preloadTimer);
   }
 
   #rejoin({ id, term }: FollowedLeader): void {
@@ -186,70 +186,70 @@ export class Follower {
   }
 
   #follow(id: TabId, term: number): FollowedLeader {
-    this.#tab.outbox.sendAgain();
-    this.#leader = { id, term, joinId: randomNumber(), since: performance.now() };
+    this.#tab.outbox.requeue();
+    this.#leader = { id, term, joinId: randomNumber(), followedAt: performance.now() };
     return this.#leader;
   }
 
   #join({ id, term, joinId }: FollowedLeader): void {
-    const { id: tab, leadership, mailbox, settings, watched } = this.#tab;
+    const { id: tab, leadership, tabChannel, settings, watched } = this.#tab;
     // The next ping tries again when it is known.
-    if (!leadership.isKnown) return;
-    mailbox.send(id, { say: 'join', tab, term, joinId, watched, visible: isVisible(), settings });
+    if (!leadership.isRegistered) return;
+    tabChannel.send(id, { type: 'join', tab, term, joinId, watched, visible: isVisible(), settings });
   }
 
-  #joined(leader: FollowedLeader, opened: Calls['open']['reply']): void {
-    const { id: tab, mailbox, outbox, request } = this.#tab;
+  #onJoined(leader: FollowedLeader, opened: Calls['open']['reply']): void {
+    const { id: tab, tabChannel, outbox, request } = this.#tab;
     if (request.store !== undefined && request.store !== opened.store) {
       const remedy = 'give this one another name';
       const message = `a store named \`${request.name}\` is open in another tab, and it is not the store of the invitation or secret; ${remedy}`;
-      this.#tab.events.failed({ code: 'NameTaken', message });
+      this.#tab.events.onFailed({ code: 'NameTaken', message });
       return;
     }
     const { id, term } = leader;
-    const channel = new ReliableChannel<FollowerSays>((message) => mailbox.send(id, { ...message, tab, term }));
+    const channel = new ReliableChannel<FollowerMessage>((message) => tabChannel.send(id, { ...message, tab, term }));
     leader.channel = channel;
     // A later takeover may have to work offline. Errors are ignored here: a new leader loads the
     // engine again and reports them.
-    this.#preparing ??= setTimeout(() => loadWasm().catch(() => {}), PREPARE_AFTER_MS);
-    this.#tab.events.opened(opened);
+    this.#preloadTimer ??= setTimeout(() => loadWasm().catch(() => {}), PRELOAD_DELAY_MS);
+    this.#tab.events.onOpened(opened);
     // The prefixes may have changed since this tab sent `join`.
-    this.watch();
-    this.present();
-    outbox.route((call) => channel.send({ say: 'ask', ...call }));
+    this.syncWatched();
+    this.publishPresence();
+    outbox.route((call) => channel.send({ type: 'call', ...call }));
   }
 
-  #acknowledge({ id, term }: FollowedLeader, channel: ReliableChannel<FollowerSays>): void {
-    const { id: tab, mailbox } = this.#tab;
-    mailbox.send(id, { say: 'ping', tab, term, visible: isVisible(), ...channel.ackState() });
+  #sendPing({ id, term }: FollowedLeader, channel: ReliableChannel<FollowerMessage>): void {
+    const { id: tab, tabChannel } = this.#tab;
+    tabChannel.send(id, { type: 'ping', tab, term, visible: isVisible(), ...channel.ackState() });
   }
 
-  #heard(): void {
-    this.#heardAt = performance.now();
-    this.#pings = 0;
+  #markLeaderSeen(): void {
+    this.#lastSeenAt = performance.now();
+    this.#missedPings = 0;
   }
 
-  #isSilent(): boolean {
-    return this.#pings >= SILENT_PINGS && performance.now() - this.#heardAt >= SILENCE_MS;
+  #isUnresponsive(): boolean {
+    return this.#missedPings >= MISSED_PINGS_MAX && performance.now() - this.#lastSeenAt >= LEADER_TIMEOUT_MS;
   }
 
   async #stealLock(leader: FollowedLeader | undefined): Promise<void> {
-    const isCurrent = () => !this.#isOver && this.#leader === leader;
+    const isCurrent = () => !this.#hasEnded && this.#leader === leader;
     this.#isStealing = true;
-    await this.#tab.leadership.stealLock(leader?.id, () => isCurrent() && this.#isSilent()).catch(() => {});
+    await this.#tab.leadership.stealLock(leader?.id, () => isCurrent() && this.#isUnresponsive()).catch(() => {});
     this.#isStealing = false;
     if (!isCurrent()) return;
     // Another tab was faster. Give it time to announce itself. Its announcement may have been lost,
     // so ask again.
-    this.#heard();
-    this.#tab.mailbox.announce({ say: 'seeking' });
+    this.#markLeaderSeen();
+    this.#tab.tabChannel.announce({ type: 'seeking' });
   }
 }
 
 /** Makes the failure for a tab whose package differs from that of the leader. */
-function versionMismatch(ofLeader: number): Failure {
-  const whose = ofLeader > TABS_VERSION ? 'this one' : 'that one';
-  const remedy = `reload ${whose}, so that all use the newer`;
+function versionMismatch(leaderVersion: number): Failure {
+  const outdated = leaderVersion > TABS_VERSION ? 'this one' : 'that one';
+  const remedy = `reload ${outdated}, so that all use the newer`;
   const message = `another tab has the store open with another version of the package; ${remedy}`;
   return { code: 'VersionMismatch', message };
 }

@@ -1,18 +1,18 @@
 import type { Failure } from '../engine/host.js';
 import { LocalHost } from '../engine/local-host.js';
-import { PING_INTERVAL_MS, SILENCE_MS } from './follower.js';
+import { LEADER_TIMEOUT_MS, PING_INTERVAL_MS } from './follower.js';
 import { type Announcement, TABS_VERSION, type ToFollower, type ToLeader } from './messages.js';
 import type { TabId } from './names.js';
-import type { Outgoing } from './outbox.js';
-import { areSame, newest, type Settings } from './settings.js';
+import type { OutgoingCall } from './outbox.js';
+import { areEqual, mergeSettings, type Settings } from './settings.js';
 import { isVisible, randomNumber, type Tab } from './tab.js';
 import { TabServer } from './tab-server.js';
 
 /** How long a hidden leader keeps the store while another tab is visible. */
-const HIDDEN_PATIENCE_MS = 10_000;
+const HANDOVER_DELAY_MS = 10_000;
 
 /** How long a new leader waits for followers before it assumes that it is the only tab. */
-const COMPANY_PATIENCE_MS = 3_000;
+const FOLLOWER_JOIN_TIMEOUT_MS = 3_000;
 
 /**
  * A tab that leads, for one opening of the store: it runs the replica, executes the tab's own calls
@@ -26,18 +26,18 @@ export class Leader {
   readonly #settings: Settings;
   /** `undefined` until the store is open. */
   #server: TabServer | undefined;
-  #isOver = false;
-  #hiddenTimer: ReturnType<typeof setTimeout> | undefined;
+  #hasEnded = false;
+  #handoverTimer: ReturnType<typeof setTimeout> | undefined;
 
   constructor(tab: Tab) {
     this.#tab = tab;
     this.#settings = tab.settings;
     globalThis.document?.addEventListener('visibilitychange', this.#scheduleHandover);
-    globalThis.document?.addEventListener('freeze', this.#freezing);
+    globalThis.document?.addEventListener('freeze', this.#onFreeze);
   }
 
   /** Whether the store is open. */
-  get isServed(): boolean {
+  get isReady(): boolean {
     return this.#server !== undefined;
   }
 
@@ -57,40 +57,40 @@ export class Leader {
       await this.#fail(error as Failure);
       return;
     }
-    if (this.#isOver) return;
-    if (tab.known) this.#host.recall(tab.known);
+    if (this.#hasEnded) return;
+    if (tab.state) this.#host.restorePresences(tab.state);
     this.#host.subscribe((event) => {
-      if (event.event === 'error' && isFinal(event.failure)) void this.#fail(event.failure);
-      else if (!this.#isOver) tab.events.reported(event);
+      if (event.event === 'error' && isFatal(event.failure)) void this.#fail(event.failure);
+      else if (!this.#hasEnded) tab.events.onEvent(event);
     });
-    const { leadership, mailbox, watched } = tab;
-    const server = new TabServer(this.#host, mailbox, leadership, this.#term, watched, (followers) => {
-      tab.outbox.hasOthers = followers > 0;
+    const { leadership, tabChannel, watched } = tab;
+    const server = new TabServer(this.#host, tabChannel, leadership, this.#term, watched, (followers) => {
+      tab.outbox.hasOtherTabs = followers > 0;
       this.#scheduleHandover();
     });
     this.#server = server;
-    this.present();
-    tab.events.opened(this.#host.opened());
+    this.publishPresence();
+    tab.events.onOpened(this.#host.opened());
     this.#announce();
     this.#scheduleHandover();
-    tab.outbox.route((call) => this.#carryOut(call));
+    tab.outbox.route((call) => this.#execute(call));
     setTimeout(() => {
-      if (!this.#isOver) tab.outbox.hasOthers = server.size > 0;
-    }, COMPANY_PATIENCE_MS);
+      if (!this.#hasEnded) tab.outbox.hasOtherTabs = server.followerCount > 0;
+    }, FOLLOWER_JOIN_TIMEOUT_MS);
     // Followers may have sent newer options while the store was being opened.
     this.applySettings();
   }
 
   /** Handles a message to all tabs. */
-  hear({ say }: Announcement): void {
-    if (say === 'seeking') this.#announce();
+  onAnnouncement({ type }: Announcement): void {
+    if (type === 'seeking') this.#announce();
   }
 
   /** Handles a message of a follower. */
   receive(message: ToLeader | ToFollower): void {
     if (!('tab' in message)) return;
-    if (message.say === 'join') {
-      this.#tab.settings = newest(this.#tab.settings, message.settings);
+    if (message.type === 'join') {
+      this.#tab.settings = mergeSettings(this.#tab.settings, message.settings);
       this.applySettings();
     }
     // While the store is being opened, an announcement shows the followers that this leader is
@@ -101,14 +101,14 @@ export class Leader {
 
   /** Reopens the store if the tab has newer options than those with which it is open. */
   applySettings(): void {
-    if (this.#server && !areSame(this.#settings, this.#tab.settings)) void this.#reopen(this.#server);
+    if (this.#server && !areEqual(this.#settings, this.#tab.settings)) void this.#reopen(this.#server);
   }
 
-  watch(): void {
+  syncWatched(): void {
     this.#server?.watch(this.#tab.watched);
   }
 
-  present(): void {
+  publishPresence(): void {
     const { presence } = this.#tab;
     // Fails only if the engine has stopped, which its `error` event reports.
     if (presence) this.#host.call(presence).catch(() => {});
@@ -126,10 +126,10 @@ export class Leader {
 
   /** Stops leading. If the store is still open, this tab writes nothing more. */
   end(): void {
-    this.#isOver = true;
-    clearTimeout(this.#hiddenTimer);
+    this.#hasEnded = true;
+    clearTimeout(this.#handoverTimer);
     globalThis.document?.removeEventListener('visibilitychange', this.#scheduleHandover);
-    globalThis.document?.removeEventListener('freeze', this.#freezing);
+    globalThis.document?.removeEventListener('freeze', this.#onFreeze);
     this.#server?.end();
     this.#host.supersede();
   }
@@ -137,64 +137,64 @@ export class Leader {
   /** Announces this tab to all others. */
   #announce(): void {
     if (this.#server?.isClosing) return;
-    const { id: leader, mailbox, settings } = this.#tab;
+    const { id: leader, tabChannel, settings } = this.#tab;
     const ready = this.#server !== undefined;
-    mailbox.announce({ say: 'leading', version: TABS_VERSION, leader, term: this.#term, ready, settings });
+    tabChannel.announce({ type: 'leading', version: TABS_VERSION, leader, term: this.#term, ready, settings });
   }
 
   /** Executes a call of this tab. */
-  #carryOut({ id, request }: Outgoing): void {
+  #execute({ id, request }: OutgoingCall): void {
     const { outbox } = this.#tab;
     this.#host.call(request).then(
-      (reply) => outbox.replied(id, reply),
+      (reply) => outbox.resolve(id, reply),
       (failure: Failure) => {
-        if (failure.code === 'Superseded') this.#superseded();
+        if (failure.code === 'Superseded') this.#onSuperseded();
         // `Closed`: the store was closed for a handover or to be reopened. The call stays in the
         // outbox for the next leader.
-        else if (failure.code !== 'Closed') outbox.failed(id, failure);
+        else if (failure.code !== 'Closed') outbox.reject(id, failure);
       },
     );
   }
 
-  #superseded(): void {
-    if (!this.#isOver) this.#tab.events.superseded();
+  #onSuperseded(): void {
+    if (!this.#hasEnded) this.#tab.events.onSuperseded();
   }
 
   /** Handles a failure with which the engine has stopped, or has not opened the store. */
   async #fail(failure: Failure): Promise<void> {
     const tab = this.#tab;
-    if (this.#isOver) return;
+    if (this.#hasEnded) return;
     if (failure.code === 'StorageUnreadable') {
       // The data may only seem damaged, because another tab took the store over and wrote while
       // this one was reading. Pending calls then continue there.
       this.#server?.end();
-      tab.outbox.sendAgain(failure);
-      if (await tab.leadership.isTaken()) {
-        this.#superseded();
+      tab.outbox.requeue(failure);
+      if (await tab.leadership.isStolen()) {
+        this.#onSuperseded();
         return;
       }
-      if (this.#isOver) return;
+      if (this.#hasEnded) return;
     }
     // Once the store was open here, there is stored data. A store in memory would hide it and lose
     // new writes with this tab.
-    tab.events.failed(failure.code === 'StorageRefused' && tab.known ? unopened(failure) : failure);
+    tab.events.onFailed(failure.code === 'StorageRefused' && tab.state ? reopenFailure(failure) : failure);
   }
 
   async #reopen(server: TabServer): Promise<void> {
     if (server.isClosing) return;
     const resumeFrom = await this.close();
-    if (this.#isOver) return;
+    if (this.#hasEnded) return;
     this.#tab.resumeFrom = resumeFrom;
-    this.#tab.events.closed();
+    this.#tab.events.onClosed();
   }
 
   /** Closes the store and hands it over to another tab. */
   async #handOver(server: TabServer, to: TabId): Promise<void> {
     if (server.isClosing) return;
     const resumeFrom = await this.close();
-    if (this.#isOver) return;
+    if (this.#hasEnded) return;
     server.handOver(to, resumeFrom);
-    this.#tab.events.handedOver();
+    this.#tab.events.onHandedOver();
   }
 
   /**
@@ -202,22 +202,22 @@ export class Leader {
    * follower.
    */
   readonly #scheduleHandover = (): void => {
-    clearTimeout(this.#hiddenTimer);
+    clearTimeout(this.#handoverTimer);
     if (isVisible()) return;
-    this.#hiddenTimer = setTimeout(() => {
+    this.#handoverTimer = setTimeout(() => {
       const server = this.#server;
-      const to = server?.visibleFollower(performance.now() - 2 * PING_INTERVAL_MS - SILENCE_MS);
+      const to = server?.visibleFollower(performance.now() - 2 * PING_INTERVAL_MS - LEADER_TIMEOUT_MS);
       if (server && to !== undefined) void this.#handOver(server, to);
       else this.#scheduleHandover();
-    }, HIDDEN_PATIENCE_MS);
+    }, HANDOVER_DELAY_MS);
   };
 
   /**
    * Releases the store, because the browser is about to freeze this tab. So the followers need not
    * wait for a timeout.
    */
-  readonly #freezing = (): void => {
-    if (this.#server && this.#server.size > 0) this.#superseded();
+  readonly #onFreeze = (): void => {
+    if (this.#server && this.#server.followerCount > 0) this.#onSuperseded();
   };
 }
 
@@ -225,12 +225,12 @@ export class Leader {
  * Returns whether the engine has stopped with this failure: because of a defect, or because the
  * stored data is damaged.
  */
-function isFinal({ code }: Failure): boolean {
+function isFatal({ code }: Failure): boolean {
   return code === 'Internal' || code === 'StorageUnreadable';
 }
 
 /** Makes the failure for a tab that cannot open the database although another tab had it open. */
-function unopened({ message }: Failure): Failure {
+function reopenFailure({ message }: Failure): Failure {
   const remedy = 'reload the page: all stored data is still there';
   return { code: 'NotDurable', message: `the browser cannot open the database (${message}); ${remedy}` };
 }

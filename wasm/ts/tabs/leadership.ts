@@ -4,52 +4,51 @@
  * browser has frozen keeps its lock without responding, so another tab steals the lock.
  */
 import type { TabId } from './names.js';
-import { storeName, successionName, tabName } from './names.js';
+import { failoverLockName, storeName, tabName } from './names.js';
 
 /**
  * The pause before a lock that the browser has taken away is requested again, in milliseconds. A
  * page in the back/forward cache does not run, so for it the pause begins when it returns.
  */
-const AGAIN_MS = 100;
+const RETRY_DELAY_MS = 100;
 
 export interface LeadershipEvents {
   /**
    * This tab holds its own lock, so others can see that it is open. Before that, a tab that watches
    * this lock would believe that this tab is gone.
    */
-  known(): void;
+  onRegistered(): void;
   /** The browser does not allow this tab to use locks. */
-  refused(error: DOMException): void;
+  onRefused(error: DOMException): void;
   /**
    * This tab has the leader's lock. `takesOver`: it was stolen from another tab, which may not know
    * yet.
    */
-  gained(takesOver: boolean): void;
+  onGained(takesOver: boolean): void;
   /** Another tab has stolen the leader's lock from this one. */
-  lost(): void;
+  onLost(): void;
 }
 
 export class Leadership {
   readonly #store: string;
-  /** The name of the leader's lock. */
-  readonly #name: string;
+  readonly #leaderLock: string;
   /** The name of this tab's own lock, which shows that the tab is open. */
   readonly #livenessLock: string;
   readonly #events: LeadershipEvents;
   /** Releases this tab's own lock. */
   #releaseLiveness: () => void = () => {};
-  #isKnown = false;
-  #isOver = false;
+  #isRegistered = false;
+  #hasEnded = false;
   /** Aborts the pending request for the leader's lock. */
   #pendingRequest: AbortController | undefined;
   /** Releases the leader's lock. */
   #releaseLead: (() => void) | undefined;
   /** The client id of the tab that held the leader's lock when this tab last looked. */
-  #suspect: string | undefined;
+  #lastHolder: string | undefined;
 
   constructor(store: string, tab: TabId, events: LeadershipEvents) {
     this.#store = store;
-    this.#name = storeName(store);
+    this.#leaderLock = storeName(store);
     this.#livenessLock = tabName(store, tab);
     this.#events = events;
     this.#holdLiveness(false);
@@ -59,31 +58,31 @@ export class Leadership {
    * Holds this tab's own lock while the tab is open. WebKit takes the locks away from a page in the
    * back/forward cache. The page may return, so the lock is requested again; without it, other tabs
    * would believe that this one is gone.
-   * @param isAgain whether the lock was held before
+   * @param isRetry whether the lock was held before
    */
-  #holdLiveness(isAgain: boolean): void {
-    if (this.#isOver) return;
-    const held = new Promise<void>((resolve) => {
+  #holdLiveness(isRetry: boolean): void {
+    if (this.#hasEnded) return;
+    const released = new Promise<void>((resolve) => {
       this.#releaseLiveness = resolve;
     });
     const hold = () => {
-      this.#isKnown = true;
-      this.#events.known();
-      return held;
+      this.#isRegistered = true;
+      this.#events.onRegistered();
+      return released;
     };
     navigator.locks.request(this.#livenessLock, hold).catch((error) => {
-      if (!this.#isKnown && !isAgain) {
-        this.#events.refused(error);
+      if (!this.#isRegistered && !isRetry) {
+        this.#events.onRefused(error);
         return;
       }
-      this.#isKnown = false;
-      setTimeout(() => this.#holdLiveness(true), AGAIN_MS);
+      this.#isRegistered = false;
+      setTimeout(() => this.#holdLiveness(true), RETRY_DELAY_MS);
     });
   }
 
   /** Whether this tab holds its own lock, so that others can see that it is open. */
-  get isKnown(): boolean {
-    return this.#isKnown;
+  get isRegistered(): boolean {
+    return this.#isRegistered;
   }
 
   /** Joins the queue for the leader's lock. */
@@ -95,11 +94,11 @@ export class Leadership {
   }
 
   /** Records which tab holds the leader's lock. `stealLock` steals it only from the same tab. */
-  noteHolder(): void {
-    const looked = holders().then((holderOf) => {
-      this.#suspect = holderOf(this.#name);
+  recordHolder(): void {
+    const query = queryHolders().then((holderOf) => {
+      this.#lastHolder = holderOf(this.#leaderLock);
     });
-    quietly(looked);
+    ignoreRejection(query);
   }
 
   /**
@@ -107,34 +106,34 @@ export class Leadership {
    * then.
    */
   async takeOverFrom(leader: TabId): Promise<void> {
-    await this.#take((holder, holderOf) => holder === holderOf(tabName(this.#store, leader)));
+    await this.#stealIf((holder, holderOf) => holder === holderOf(tabName(this.#store, leader)));
     this.requestLock();
   }
 
   /**
    * Steals the leader's lock from an unresponsive tab: from `leader`, or from the tab that
-   * `noteHolder` has recorded if no leader has announced itself. Does nothing if another tab was
+   * `recordHolder` has recorded if no leader has announced itself. Does nothing if another tab was
    * faster.
-   * @param isSilent returns whether the leader is still unresponsive; called immediately before the
-   * lock is stolen
+   * @param isUnresponsive returns whether the leader is still unresponsive; called immediately
+   * before the lock is stolen
    */
-  async stealLock(leader: TabId | undefined, isSilent: () => boolean): Promise<void> {
-    await this.#take((holder, holderOf) => {
-      const suspect = leader === undefined ? this.#suspect : holderOf(tabName(this.#store, leader));
-      this.#suspect = holder;
-      return holder === suspect && isSilent();
+  async stealLock(leader: TabId | undefined, isUnresponsive: () => boolean): Promise<void> {
+    await this.#stealIf((holder, holderOf) => {
+      const expected = leader === undefined ? this.#lastHolder : holderOf(tabName(this.#store, leader));
+      this.#lastHolder = holder;
+      return holder === expected && isUnresponsive();
     });
   }
 
-  /** Steals the leader's lock if `isTheOne` accepts its holder. */
-  async #take(isTheOne: (holder: string, holderOf: HolderOf) => boolean): Promise<void> {
+  /** Steals the leader's lock if `shouldSteal` accepts its holder. */
+  async #stealIf(shouldSteal: (holder: string, holderOf: HolderOf) => boolean): Promise<void> {
     // The succession lock lets one tab at a time do this. The second one then sees that the lock
     // has another holder.
-    await navigator.locks.request(successionName(this.#store), async () => {
-      const holderOf = await holders();
-      const holder = holderOf(this.#name);
+    await navigator.locks.request(failoverLockName(this.#store), async () => {
+      const holderOf = await queryHolders();
+      const holder = holderOf(this.#leaderLock);
       // Nobody holds the lock: the browser gives it to the next tab in the queue.
-      if (holder === undefined || this.#releaseLead || !isTheOne(holder, holderOf)) return;
+      if (holder === undefined || this.#releaseLead || !shouldSteal(holder, holderOf)) return;
       this.#pendingRequest?.abort();
       this.#pendingRequest = undefined;
       await new Promise<void>((resolve) => this.#request({ steal: true }, true, resolve));
@@ -145,20 +144,20 @@ export class Leadership {
    * Returns whether another tab has stolen the leader's lock. This tab may not have been notified
    * yet.
    */
-  async isTaken(): Promise<boolean> {
-    if (!this.#isKnown) return false;
-    const holderOf = await holders();
-    return holderOf(this.#name) !== holderOf(this.#livenessLock);
+  async isStolen(): Promise<boolean> {
+    if (!this.#isRegistered) return false;
+    const holderOf = await queryHolders();
+    return holderOf(this.#leaderLock) !== holderOf(this.#livenessLock);
   }
 
   /**
-   * Calls `gone` when a tab has closed, crashed or been discarded: its own lock becomes free then.
-   * Returns a function that stops watching.
+   * Calls `listener` when a tab has closed, crashed or been discarded: its own lock becomes free
+   * then. Returns a function that stops watching.
    */
-  onTabGone(tab: TabId, gone: () => void): () => void {
-    const watching = new AbortController();
-    quietly(navigator.locks.request(tabName(this.#store, tab), { signal: watching.signal }, gone));
-    return () => watching.abort();
+  onTabGone(tab: TabId, listener: () => void): () => void {
+    const controller = new AbortController();
+    ignoreRejection(navigator.locks.request(tabName(this.#store, tab), { signal: controller.signal }, listener));
+    return () => controller.abort();
   }
 
   /** Releases the leader's lock, if this tab holds it. */
@@ -173,26 +172,26 @@ export class Leadership {
     this.#pendingRequest?.abort();
     this.#pendingRequest = undefined;
     this.releaseLock();
-    this.#isOver = true;
+    this.#hasEnded = true;
     this.#releaseLiveness();
   }
 
-  #request(options: LockOptions, takesOver: boolean, granted: () => void = () => {}): void {
-    let own: (() => void) | undefined;
+  #request(options: LockOptions, takesOver: boolean, onGranted: () => void = () => {}): void {
+    let release: (() => void) | undefined;
     const hold = () =>
       new Promise<void>((resolve) => {
-        own = resolve;
+        release = resolve;
         this.#releaseLead = resolve;
         this.#pendingRequest = undefined;
-        granted();
-        this.#events.gained(takesOver);
+        onGranted();
+        this.#events.onGained(takesOver);
       });
-    navigator.locks.request(this.#name, options, hold).catch(() => {
+    navigator.locks.request(this.#leaderLock, options, hold).catch(() => {
       // Either the request was aborted before the lock was granted, or the lock was stolen. Only
-      // the second case has set `own`.
-      if (own === undefined || this.#releaseLead !== own) return;
+      // the second case has set `release`.
+      if (release === undefined || this.#releaseLead !== release) return;
       this.#releaseLead = undefined;
-      this.#events.lost();
+      this.#events.onLost();
     });
   }
 }
@@ -201,12 +200,12 @@ export class Leadership {
 type HolderOf = (lock: string) => string | undefined;
 
 /** Queries the holders of all locks at this moment. */
-async function holders(): Promise<HolderOf> {
+async function queryHolders(): Promise<HolderOf> {
   const { held = [] } = await navigator.locks.query();
   return (name) => held.find((lock) => lock.name === name)?.clientId;
 }
 
 /** Ignores the error of a request that only fails when it is aborted. */
-function quietly(request: Promise<unknown>): void {
+function ignoreRejection(request: Promise<unknown>): void {
   request.catch(() => {});
 }

@@ -9,13 +9,13 @@ import type { Settings } from './settings.js';
  * The version of this protocol. Tabs with different versions cannot share a store, so old tabs of
  * an updated application have to be reloaded.
  */
-export const TABS_VERSION = 8;
+export const TABS_VERSION = 9;
 
 /** Messages to all tabs. */
 export type Announcement =
   /** The sender leads: it has the store open (`ready`) or is opening it. */
   | {
-      readonly say: 'leading';
+      readonly type: 'leading';
       readonly version: number;
       readonly leader: TabId;
       readonly term: number;
@@ -23,21 +23,21 @@ export type Announcement =
       readonly settings: Settings;
     }
   /** The sender looks for the leader. */
-  | { readonly say: 'seeking' }
+  | { readonly type: 'seeking' }
   /** The store was deleted from this device. */
-  | { readonly say: 'forgotten' };
+  | { readonly type: 'forgotten' };
 
 /** Messages of a joined follower to the leader, sent over a `ReliableChannel`. */
-export type FollowerSays =
-  | { readonly say: 'ask'; readonly id: number; readonly request: Asked }
-  | { readonly say: 'watch'; readonly prefixes: readonly string[] }
-  | { readonly say: 'present'; readonly id: string; readonly value: Uint8Array | undefined };
+export type FollowerMessage =
+  | { readonly type: 'call'; readonly id: number; readonly request: ForwardedRequest }
+  | { readonly type: 'watch'; readonly prefixes: readonly string[] }
+  | { readonly type: 'present'; readonly id: string; readonly value: Uint8Array | undefined };
 
 /** Messages of the leader to a joined follower. They are sent over a `ReliableChannel`, too. */
-export type LeaderSays =
-  | { readonly say: 'reply'; readonly id: number; readonly reply: unknown }
-  | { readonly say: 'failure'; readonly id: number; readonly failure: Failure }
-  | { readonly say: 'event'; readonly event: HostEvent };
+export type LeaderMessage =
+  | { readonly type: 'reply'; readonly id: number; readonly reply: unknown }
+  | { readonly type: 'failure'; readonly id: number; readonly failure: Failure }
+  | { readonly type: 'event'; readonly event: HostEvent };
 
 /**
  * All messages to the leader. A tab repeats `join` until it is answered. A tab that joins again
@@ -45,73 +45,73 @@ export type LeaderSays =
  */
 export type ToLeader = { readonly tab: TabId; readonly term: number } & (
   | {
-      readonly say: 'join';
+      readonly type: 'join';
       readonly joinId: number;
       readonly watched: readonly string[];
       readonly visible: boolean;
       readonly settings: Settings;
     }
-  | (FollowerSays & Numbered)
-  | ({ readonly say: 'ping'; readonly visible: boolean } & AckState)
-  | { readonly say: 'leave' }
+  | (FollowerMessage & Numbered)
+  | ({ readonly type: 'ping'; readonly visible: boolean } & AckState)
+  | { readonly type: 'leave' }
 );
 
 /** All messages to a follower. */
 export type ToFollower = { readonly term: number } & (
-  | { readonly say: 'joined'; readonly joinId: number; readonly opened: Calls['open']['reply'] }
-  | (LeaderSays & Numbered)
-  | ({ readonly say: 'pong' } & AckState)
+  | { readonly type: 'joined'; readonly joinId: number; readonly opened: Calls['open']['reply'] }
+  | (LeaderMessage & Numbered)
+  | ({ readonly type: 'pong' } & AckState)
   /** The leader does not know the receiver, or believed it was gone. It has to join again. */
-  | { readonly say: 'unknown' }
+  | { readonly type: 'unknown' }
   /** Handover: the leader has closed the store, and the receiver should open it. */
-  | { readonly say: 'handover'; readonly resumeFrom: string | undefined }
+  | { readonly type: 'handover'; readonly resumeFrom: string | undefined }
 );
 
 /** The calls that a follower sends to the leader. */
-export type Asked = Exclude<Request, { call: 'open' | 'configure' | 'watch' | 'present' | 'close' }>;
+export type ForwardedRequest = Exclude<Request, { call: 'open' | 'configure' | 'watch' | 'present' | 'close' }>;
 
-/** The channels between the tabs: one that all tabs receive, and one for each tab. */
-export class Mailbox {
+/** The BroadcastChannels between the tabs: one that all tabs receive, and one for each tab. */
+export class TabChannel {
   readonly #store: string;
-  readonly #all: BroadcastChannel;
-  readonly #own: BroadcastChannel;
-  readonly #others = new Map<TabId, BroadcastChannel>();
+  readonly #broadcast: BroadcastChannel;
+  readonly #inbox: BroadcastChannel;
+  readonly #outgoing = new Map<TabId, BroadcastChannel>();
 
   constructor(
     store: string,
     tab: TabId,
-    hear: (message: Announcement) => void,
-    receive: (message: ToLeader | ToFollower) => void,
+    onAnnouncement: (message: Announcement) => void,
+    onMessage: (message: ToLeader | ToFollower) => void,
   ) {
     this.#store = store;
-    this.#all = new BroadcastChannel(storeName(store));
-    this.#all.onmessage = ({ data }) => hear(data);
-    this.#own = new BroadcastChannel(tabName(store, tab));
-    this.#own.onmessage = ({ data }) => receive(data);
+    this.#broadcast = new BroadcastChannel(storeName(store));
+    this.#broadcast.onmessage = ({ data }) => onAnnouncement(data);
+    this.#inbox = new BroadcastChannel(tabName(store, tab));
+    this.#inbox.onmessage = ({ data }) => onMessage(data);
   }
 
   announce(message: Announcement): void {
-    this.#all.postMessage(message);
+    this.#broadcast.postMessage(message);
   }
 
   send(tab: TabId, message: ToLeader | ToFollower): void {
-    let channel = this.#others.get(tab);
+    let channel = this.#outgoing.get(tab);
     if (!channel) {
       channel = new BroadcastChannel(tabName(this.#store, tab));
-      this.#others.set(tab, channel);
+      this.#outgoing.set(tab, channel);
     }
     channel.postMessage(message);
   }
 
   /** Closes the channel to a tab. */
-  forget(tab: TabId): void {
-    this.#others.get(tab)?.close();
-    this.#others.delete(tab);
+  disconnect(tab: TabId): void {
+    this.#outgoing.get(tab)?.close();
+    this.#outgoing.delete(tab);
   }
 
   close(): void {
-    this.#all.close();
-    this.#own.close();
-    for (const tab of [...this.#others.keys()]) this.forget(tab);
+    this.#broadcast.close();
+    this.#inbox.close();
+    for (const tab of [...this.#outgoing.keys()]) this.disconnect(tab);
   }
 }

@@ -12,7 +12,7 @@ export function storeName(store: string): string {
 }
 
 /** The lock under which tabs take over from an unresponsive leader, one at a time. */
-export function successionName(store: string): string {
+export function failoverLockName(store: string): string {
   return `gossipstore:succession/${store}`;
 }
 

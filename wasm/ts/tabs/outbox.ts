@@ -5,7 +5,7 @@
  * A write that may be sent twice has a request id, so that the engine does not execute it twice.
  */
 import type { Failure, Reply, Request } from '../engine/host.js';
-import type { Asked } from './messages.js';
+import type { ForwardedRequest } from './messages.js';
 import type { TabId } from './names.js';
 
 /**
@@ -13,17 +13,17 @@ import type { TabId } from './names.js';
  * so many of a tab's requests (`CALLS_WAITING_MAX` in core; this must not be higher). Later calls
  * wait here, reads too, so that they see the earlier writes.
  */
-const NAMED_WAITING_MAX = 64;
+const WRITES_IN_FLIGHT_MAX = 64;
 
 /** A call as it is sent. */
-export interface Outgoing {
+export interface OutgoingCall {
   readonly id: number;
-  readonly request: Asked;
+  readonly request: ForwardedRequest;
 }
 
-interface Waiting {
+interface PendingCall {
   readonly id: number;
-  request: Asked;
+  request: ForwardedRequest;
   readonly resolve: (reply: unknown) => void;
   readonly reject: (failure: Failure) => void;
 }
@@ -41,20 +41,20 @@ const ABANDONED: Failure = {
 export class Outbox {
   readonly #caller: TabId;
   /** Calls that are not sent yet, in order. */
-  #queue: Waiting[] = [];
+  #queue: PendingCall[] = [];
   /** Calls that are sent and not answered, in order. */
-  readonly #sent = new Map<number, Waiting>();
+  readonly #sent = new Map<number, PendingCall>();
   /** The numbers of the sent writes that have a request id. */
-  readonly #named = new Set<number>();
+  readonly #writesInFlight = new Set<number>();
   #nextId = 1;
-  #nextNumber = 1;
-  #send: ((call: Outgoing) => void) | undefined;
-  #emptied: (() => void)[] = [];
+  #nextWriteNumber = 1;
+  #send: ((call: OutgoingCall) => void) | undefined;
+  #drainWaiters: (() => void)[] = [];
   /**
    * Whether there are, or may be, other tabs that could take over the pending writes. Only then do
    * writes need request ids.
    */
-  hasOthers = false;
+  hasOtherTabs = false;
 
   constructor(caller: TabId) {
     this.#caller = caller;
@@ -64,7 +64,7 @@ export class Outbox {
     return this.#queue.length + this.#sent.size;
   }
 
-  ask<R extends Asked>(request: R): Promise<Reply<R>> {
+  call<R extends ForwardedRequest>(request: R): Promise<Reply<R>> {
     return new Promise<unknown>((resolve, reject) => {
       this.#queue.push({ id: this.#nextId++, request, resolve, reject });
       this.#flush();
@@ -72,7 +72,7 @@ export class Outbox {
   }
 
   /** Passes calls to `send` from now on; `undefined`: they wait. */
-  route(send: ((call: Outgoing) => void) | undefined): void {
+  route(send: ((call: OutgoingCall) => void) | undefined): void {
     this.#send = send;
     this.#flush();
   }
@@ -81,58 +81,56 @@ export class Outbox {
    * Queues the unanswered calls again, because their receiver will not answer them. A write without
    * a request id could be executed twice, so it fails instead.
    */
-  sendAgain(failure = ABANDONED): void {
+  requeue(failure = ABANDONED): void {
     this.#send = undefined;
-    const again: Waiting[] = [];
-    for (const waiting of this.#sent.values()) {
-      if (isWrite(waiting.request) && !waiting.request.requestId) waiting.reject(failure);
-      else again.push(waiting);
+    const retries: PendingCall[] = [];
+    for (const call of this.#sent.values()) {
+      if (isWrite(call.request) && !call.request.requestId) call.reject(failure);
+      else retries.push(call);
     }
     this.#sent.clear();
-    this.#named.clear();
-    this.#queue = [...again, ...this.#queue];
-    this.#tellEmptied();
+    this.#writesInFlight.clear();
+    this.#queue = [...retries, ...this.#queue];
+    this.#notifyDrained();
   }
 
-  replied(id: number, reply: unknown): void {
+  resolve(id: number, reply: unknown): void {
     this.#take(id)?.resolve(reply);
     this.#flush();
   }
 
-  failed(id: number, failure: Failure): void {
+  reject(id: number, failure: Failure): void {
     this.#take(id)?.reject(failure);
     this.#flush();
   }
 
-  /** Rejects all calls. */
-  failAll(failure: Failure): void {
-    const all = [...this.#sent.values(), ...this.#queue];
+  rejectAll(failure: Failure): void {
+    const calls = [...this.#sent.values(), ...this.#queue];
     this.#sent.clear();
-    this.#named.clear();
+    this.#writesInFlight.clear();
     this.#queue = [];
-    for (const waiting of all) waiting.reject(failure);
-    this.#tellEmptied();
+    for (const call of calls) call.reject(failure);
+    this.#notifyDrained();
   }
 
   /** Resolves when no call is waiting. */
-  empty(): Promise<void> {
+  drained(): Promise<void> {
     if (this.size === 0) return Promise.resolve();
-    return new Promise((resolve) => this.#emptied.push(resolve));
+    return new Promise((resolve) => this.#drainWaiters.push(resolve));
   }
 
-  #take(id: number): Waiting | undefined {
-    const waiting = this.#sent.get(id);
+  #take(id: number): PendingCall | undefined {
+    const call = this.#sent.get(id);
     this.#sent.delete(id);
-    if (waiting && isWrite(waiting.request) && waiting.request.requestId)
-      this.#named.delete(waiting.request.requestId.n);
+    if (call && isWrite(call.request) && call.request.requestId) this.#writesInFlight.delete(call.request.requestId.n);
     // Deferred, because the callers may make further calls when they get this reply.
-    if (this.size === 0) queueMicrotask(() => this.#tellEmptied());
-    return waiting;
+    if (this.size === 0) queueMicrotask(() => this.#notifyDrained());
+    return call;
   }
 
-  #tellEmptied(): void {
+  #notifyDrained(): void {
     if (this.size > 0) return;
-    for (const emptied of this.#emptied.splice(0)) emptied();
+    for (const resolve of this.#drainWaiters.splice(0)) resolve();
   }
 
   #flush(): void {
@@ -140,15 +138,15 @@ export class Outbox {
       const [next] = this.#queue;
       if (!next) return;
       // A write keeps its request id when it is sent again, which makes it idempotent.
-      if (isWrite(next.request) && (next.request.requestId || this.hasOthers)) {
-        const n = next.request.requestId?.n ?? this.#nextNumber;
-        const [oldest = n] = this.#named;
-        if (n - oldest >= NAMED_WAITING_MAX) return;
+      if (isWrite(next.request) && (next.request.requestId || this.hasOtherTabs)) {
+        const n = next.request.requestId?.n ?? this.#nextWriteNumber;
+        const [oldest = n] = this.#writesInFlight;
+        if (n - oldest >= WRITES_IN_FLIGHT_MAX) return;
         if (!next.request.requestId) {
-          this.#nextNumber += 1;
+          this.#nextWriteNumber += 1;
           next.request = { ...next.request, requestId: { caller: this.#caller, n } };
         }
-        this.#named.add(n);
+        this.#writesInFlight.add(n);
       }
       this.#queue.shift();
       this.#sent.set(next.id, next);

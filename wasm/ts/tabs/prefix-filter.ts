@@ -2,12 +2,12 @@
 import type { ChangedEvent } from '../engine/host.js';
 
 /** Returns the part of an event that a tab needs that watches these prefixes. */
-export function under(event: ChangedEvent, prefixes: readonly string[]): ChangedEvent {
+export function filterByPrefixes(event: ChangedEvent, prefixes: readonly string[]): ChangedEvent {
   if (prefixes.includes('')) return event;
-  const isWanted = isUnder(prefixes);
-  const places: number[] = [];
-  for (const [at, key] of event.keys.entries()) if (isWanted(key)) places.push(at);
-  const pick = <T>(column: readonly T[]) => places.map((at) => column[at] as T);
+  const isWanted = prefixMatcher(prefixes);
+  const indexes: number[] = [];
+  for (const [i, key] of event.keys.entries()) if (isWanted(key)) indexes.push(i);
+  const pick = <T>(column: readonly T[]) => indexes.map((i) => column[i] as T);
   return {
     ...event,
     keys: pick(event.keys),
@@ -20,6 +20,6 @@ export function under(event: ChangedEvent, prefixes: readonly string[]): Changed
   };
 }
 
-export function isUnder(prefixes: readonly string[]): (key: string) => boolean {
+export function prefixMatcher(prefixes: readonly string[]): (key: string) => boolean {
   return (key) => prefixes.some((prefix) => key.startsWith(prefix));
 }

@@ -9,35 +9,35 @@
 /** This page's ids by store id. */
 const ids = new Map<string, string>();
 
-const name = (store: string) => `gossipstore/tab/${store}`;
+const storageKey = (store: string) => `gossipstore/tab/${store}`;
 
 /** Returns this tab's presence id for a store. No other tab has the same one. */
-export function tabId(store: string): string {
-  const former = take(store);
-  const id = former ?? randomId();
+export function presenceId(store: string): string {
+  const saved = takeSavedId(store);
+  const id = saved ?? randomId();
   if (ids.size === 0) {
-    globalThis.window?.addEventListener('pagehide', leave);
+    globalThis.window?.addEventListener('pagehide', saveIds);
     // The page returns from the back/forward cache and keeps its ids.
     globalThis.window?.addEventListener('pageshow', () => {
-      for (const store of ids.keys()) take(store);
+      for (const store of ids.keys()) takeSavedId(store);
     });
   }
   ids.set(store, id);
   return id;
 }
 
-function leave(): void {
+function saveIds(): void {
   try {
-    for (const [store, id] of ids) storage()?.setItem(name(store), id);
+    for (const [store, id] of ids) storage()?.setItem(storageKey(store), id);
   } catch {
     // The quota is exhausted. The next page gets a new id.
   }
 }
 
-function take(store: string): string | undefined {
+function takeSavedId(store: string): string | undefined {
   try {
-    const id = storage()?.getItem(name(store));
-    storage()?.removeItem(name(store));
+    const id = storage()?.getItem(storageKey(store));
+    storage()?.removeItem(storageKey(store));
     return id && /^[0-9a-f]{16}$/.test(id) ? id : undefined;
   } catch {
     return undefined;

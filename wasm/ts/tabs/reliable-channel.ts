@@ -33,7 +33,7 @@ export class ReliableChannel<Message extends object> {
    * The number of messages that the other side has sent, as far as known. If it is higher than
    * `#received`, some are lost.
    */
-  #otherSent = 0;
+  #remoteSent = 0;
 
   constructor(post: (message: Message & Numbered) => void) {
     this.#post = post;
@@ -58,7 +58,7 @@ export class ReliableChannel<Message extends object> {
    * or it will be sent again after the lost messages before it.
    */
   receive({ number }: Numbered): boolean {
-    this.#otherSent = Math.max(this.#otherSent, number);
+    this.#remoteSent = Math.max(this.#remoteSent, number);
     if (number !== this.#received + 1) return false;
     this.#received = number;
     return true;
@@ -66,16 +66,16 @@ export class ReliableChannel<Message extends object> {
 
   /** Returns the acknowledgement state to send with a ping or pong. */
   ackState(): AckState {
-    const resend = this.#otherSent > this.#received;
+    const resend = this.#remoteSent > this.#received;
     // The lost messages are requested once. If that request is lost too, the other side's next
     // state shows that messages are missing, and they are requested again.
-    this.#otherSent = this.#received;
+    this.#remoteSent = this.#received;
     return { sent: this.#sent, received: this.#received, resend };
   }
 
   /** Processes the other side's acknowledgement state. */
   acknowledge({ sent, received, resend }: AckState): void {
-    this.#otherSent = Math.max(this.#otherSent, sent);
+    this.#remoteSent = Math.max(this.#remoteSent, sent);
     const first = this.#sent - this.#unacknowledged.length + 1;
     this.#unacknowledged.splice(0, Math.max(0, received + 1 - first));
     // The acknowledged messages were removed above, so these are the lost ones.

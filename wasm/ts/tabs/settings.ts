@@ -5,29 +5,29 @@
 import type { CheckedOptions } from '../options.js';
 
 /** Options of one tab; `undefined`: the tab has not set this one. */
-export type Chosen = Partial<Pick<CheckedOptions, 'relays' | 'ice' | 'cache' | 'mailbox'>>;
+export type SharedOptions = Partial<Pick<CheckedOptions, 'relays' | 'ice' | 'cache' | 'mailbox'>>;
 
-export interface Settings extends Chosen {
+export interface Settings extends SharedOptions {
   /** When a tab last set one of them, in milliseconds since 1970. */
-  readonly since: number;
+  readonly updatedAt: number;
 }
 
-export function choose({ relays, ice, cache, mailbox }: Chosen): Settings {
-  return { since: Date.now(), relays, ice, cache, mailbox };
+export function toSettings({ relays, ice, cache, mailbox }: SharedOptions): Settings {
+  return { updatedAt: Date.now(), relays, ice, cache, mailbox };
 }
 
-/** Merges two settings: of each option the latest value. */
-export function newest(one: Settings, other: Settings): Settings {
-  const [old, young] = one.since <= other.since ? [one, other] : [other, one];
-  const { relays = old.relays, ice = old.ice, cache = old.cache, mailbox = old.mailbox } = young;
-  return { since: young.since, relays, ice, cache, mailbox };
+/** Takes the latest value of each option. */
+export function mergeSettings(a: Settings, b: Settings): Settings {
+  const [older, newer] = a.updatedAt <= b.updatedAt ? [a, b] : [b, a];
+  const { relays = older.relays, ice = older.ice, cache = older.cache, mailbox = older.mailbox } = newer;
+  return { updatedAt: newer.updatedAt, relays, ice, cache, mailbox };
 }
 
 /** Returns whether two settings are equal. If not, the store has to be reopened. */
-export function areSame(one: Settings, other: Settings): boolean {
-  return describe(one) === describe(other);
+export function areEqual(a: Settings, b: Settings): boolean {
+  return serialize(a) === serialize(b);
 }
 
-function describe({ relays, ice, cache, mailbox }: Settings): string {
+function serialize({ relays, ice, cache, mailbox }: Settings): string {
   return JSON.stringify([relays, ice, cache, mailbox]);
 }

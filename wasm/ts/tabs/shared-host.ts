@@ -13,25 +13,26 @@
 import type { Calls, Failure, HostEvent, Reply, Request, Status, StoreHost } from '../engine/host.js';
 import { offlineStatus } from '../engine/offline-status.js';
 import { deleteRecoveryInvitation } from '../engine/recovery-invitation.js';
-import { LastKnown } from '../engine/store-state.js';
+import { StoreState } from '../engine/store-state.js';
 import { Follower, PING_INTERVAL_MS } from './follower.js';
 import { Leader } from './leader.js';
 import type { Announcement } from './messages.js';
-import { areSame, choose, newest } from './settings.js';
-import { missingFeature, refusal } from './support.js';
+import { areEqual, mergeSettings, toSettings } from './settings.js';
+import { describeRefusal, missingFeature } from './support.js';
 import { Tab } from './tab.js';
 
 /**
  * After how many pings without an open store the status reports a problem: 5 seconds in which this
  * tab was running.
  */
-const UNSERVED_PINGS = 25;
+const UNAVAILABLE_PINGS = 25;
 
 /** The problem that the status reports then. */
-const UNSERVED = 'no tab of this browser can reach the stored data; if one is paused in a debugger, resume or close it';
+const NO_LEADER =
+  'no tab of this browser can reach the stored data; if one is paused in a debugger, resume or close it';
 
 /** How long the receiver of a handover has to take the store. */
-const OFFER_PATIENCE_MS = 1_000;
+const HANDOVER_TIMEOUT_MS = 1_000;
 
 /** The failure in tabs that had the store open when it was deleted. */
 const FORGOTTEN: Failure = {
@@ -41,7 +42,7 @@ const FORGOTTEN: Failure = {
 };
 
 type OpenRequest = Calls['open']['request'];
-type Opened = Calls['open']['reply'];
+type OpenReply = Calls['open']['reply'];
 
 export class SharedHost implements StoreHost {
   readonly #listeners = new Set<(event: HostEvent) => void>();
@@ -52,13 +53,13 @@ export class SharedHost implements StoreHost {
   /** The error of calls while this tab has no role. */
   #failure: Failure = { code: 'Closed', message: 'the store is not open; open it first' };
   /** The pending reply to `open`. */
-  #opening: { resolve: (opened: Opened) => void; reject: (failure: Failure) => void } | undefined;
-  #pinging: ReturnType<typeof setInterval> | undefined;
+  #pendingOpen: { resolve: (opened: OpenReply) => void; reject: (failure: Failure) => void } | undefined;
+  #pingTimer: ReturnType<typeof setInterval> | undefined;
   /** The number of pings since the store was last available. */
-  #unserved = 0;
+  #unavailablePings = 0;
 
-  get isOver(): boolean {
-    return !this.#role && this.#tab?.known !== undefined;
+  get hasEnded(): boolean {
+    return !this.#role && this.#tab?.state !== undefined;
   }
 
   subscribe(listener: (event: HostEvent) => void): () => void {
@@ -67,10 +68,10 @@ export class SharedHost implements StoreHost {
   }
 
   call<R extends Request>(request: R): Promise<Reply<R>> {
-    return this.#carryOut(request) as Promise<Reply<R>>;
+    return this.#execute(request) as Promise<Reply<R>>;
   }
 
-  #carryOut(request: Request): Promise<unknown> {
+  #execute(request: Request): Promise<unknown> {
     if (request.call === 'open') return this.#open(request);
     if (request.call === 'close') return this.#close();
     const tab = this.#tab;
@@ -79,33 +80,33 @@ export class SharedHost implements StoreHost {
     switch (request.call) {
       case 'configure': {
         const before = tab.settings;
-        tab.settings = newest(before, choose(request));
-        if (!areSame(before, tab.settings)) role.applySettings();
+        tab.settings = mergeSettings(before, toSettings(request));
+        if (!areEqual(before, tab.settings)) role.applySettings();
         return Promise.resolve();
       }
       case 'watch':
         tab.watched = request.prefixes;
-        role.watch();
+        role.syncWatched();
         return Promise.resolve();
       case 'present':
         tab.presence = request;
-        role.present();
+        role.publishPresence();
         return Promise.resolve();
       default:
-        return tab.outbox.ask(request);
+        return tab.outbox.call(request);
     }
   }
 
-  #open(request: OpenRequest): Promise<Opened> {
-    const opened = new Promise<Opened>((resolve, reject) => {
-      this.#opening = { resolve, reject };
+  #open(request: OpenRequest): Promise<OpenReply> {
+    const opened = new Promise<OpenReply>((resolve, reject) => {
+      this.#pendingOpen = { resolve, reject };
     });
     try {
       const missing = missingFeature();
       if (missing === undefined) this.#connect(request);
       else this.#refuse(missing);
     } catch (error) {
-      this.#refuse(refusal(error));
+      this.#refuse(describeRefusal(error));
     }
     return opened;
   }
@@ -117,43 +118,46 @@ export class SharedHost implements StoreHost {
   /** Connects this tab to the others. Throws if the browser does not allow it. */
   #connect(request: OpenRequest): void {
     const tab: Tab = new Tab(request, {
-      known: () => this.#ping(tab),
-      refused: ({ name, message }) => this.#refuse(`the browser does not allow Web Locks: ${name}: ${message}`),
-      gained: (takesOver) => this.#lead(tab, takesOver),
-      lost: () => {
-        if (this.#role instanceof Leader) this.#superseded(tab);
+      onRegistered: () => this.#ping(tab),
+      onRefused: ({ name, message }) => this.#refuse(`the browser does not allow Web Locks: ${name}: ${message}`),
+      onGained: (takesOver) => this.#lead(tab, takesOver),
+      onLost: () => {
+        if (this.#role instanceof Leader) this.#onSuperseded(tab);
         tab.leadership.requestLock();
       },
-      announced: (message) => this.#announced(tab, message),
-      received: (message) => this.#role?.receive(message),
-      opened: (opened) => this.#opened(tab, opened),
-      reported: (event) => this.#emit(event),
-      closed: () => this.#lead(tab, false),
-      superseded: () => this.#superseded(tab),
-      handedOver: () => this.#handedOver(tab),
-      failed: (failure) => this.#end(failure),
+      onAnnouncement: (message) => this.#onAnnouncement(tab, message),
+      onMessage: (message) => this.#role?.receive(message),
+      onOpened: (opened) => this.#onOpened(tab, opened),
+      onEvent: (event) => this.#emit(event),
+      onClosed: () => this.#lead(tab, false),
+      onSuperseded: () => this.#onSuperseded(tab),
+      onHandedOver: () => this.#onHandedOver(tab),
+      onFailed: (failure) => this.#end(failure),
     });
     this.#tab = tab;
-    this.#pinging = setInterval(() => this.#ping(tab), PING_INTERVAL_MS);
-    this.#follow(tab).seek();
+    this.#pingTimer = setInterval(() => this.#ping(tab), PING_INTERVAL_MS);
+    this.#follow(tab).findLeader();
   }
 
-  #announced(tab: Tab, message: Announcement): void {
-    tab.outbox.hasOthers = true;
-    if (message.say === 'forgotten') {
+  #onAnnouncement(tab: Tab, message: Announcement): void {
+    tab.outbox.hasOtherTabs = true;
+    if (message.type === 'forgotten') {
       deleteRecoveryInvitation(tab.request.name);
       this.#end(FORGOTTEN);
     } else {
-      this.#role?.hear(message);
+      this.#role?.onAnnouncement(message);
     }
   }
 
-  /** Pings the leader. Reports a problem if the store was not available for `UNSERVED_PINGS`. */
-  #ping({ known }: Tab): void {
-    this.#unserved = this.#role?.isServed ? 0 : this.#unserved + 1;
-    if (this.#unserved === UNSERVED_PINGS && known) {
-      const { storage } = known.status;
-      this.#emit({ event: 'status', status: { ...known.status, storage: { ...storage, problem: UNSERVED } } });
+  /** Pings the leader. Reports a problem if the store was not available for `UNAVAILABLE_PINGS`. */
+  #ping({ state }: Tab): void {
+    this.#unavailablePings = this.#role?.isReady ? 0 : this.#unavailablePings + 1;
+    if (this.#unavailablePings === UNAVAILABLE_PINGS && state) {
+      const { storage } = state.status;
+      this.#emit({
+        event: 'status',
+        status: { ...state.status, storage: { ...storage, problem: NO_LEADER } },
+      });
     }
     if (this.#role instanceof Follower) this.#role.ping();
   }
@@ -162,34 +166,34 @@ export class SharedHost implements StoreHost {
 
   #follow(tab: Tab): Follower {
     const follower = new Follower(tab);
-    this.#become(tab, follower);
+    this.#setRole(tab, follower);
     return follower;
   }
 
   #lead(tab: Tab, takesOver: boolean): void {
     if (!this.#role) return;
     const leader = new Leader(tab);
-    this.#become(tab, leader);
+    this.#setRole(tab, leader);
     void leader.open(takesOver);
   }
 
-  #become(tab: Tab, role: Leader | Follower): void {
+  #setRole(tab: Tab, role: Leader | Follower): void {
     this.#role?.end();
-    tab.outbox.sendAgain();
+    tab.outbox.requeue();
     this.#role = role;
   }
 
   /** Stops leading, because another tab has taken the store over. */
-  #superseded(tab: Tab): void {
+  #onSuperseded(tab: Tab): void {
     const follower = this.#follow(tab);
     // Released in case this tab still holds the lock: it must queue behind the tab that has the
     // store.
     tab.leadership.releaseLock();
-    follower.seek();
+    follower.findLeader();
   }
 
   /** Stops leading, because this tab has handed the store over to another one. */
-  #handedOver(tab: Tab): void {
+  #onHandedOver(tab: Tab): void {
     this.#follow(tab);
     // Normally the receiver has stolen the lock by now. If not, release it, so that the next tab in
     // the queue gets it.
@@ -197,11 +201,11 @@ export class SharedHost implements StoreHost {
       if (!(this.#role instanceof Follower)) return;
       tab.leadership.releaseLock();
       tab.leadership.requestLock();
-    }, OFFER_PATIENCE_MS);
+    }, HANDOVER_TIMEOUT_MS);
   }
 
   async #close(): Promise<undefined> {
-    await this.#tab?.outbox.empty();
+    await this.#tab?.outbox.drained();
     if (!this.#role) return;
     if (this.#role instanceof Leader) await this.#role.close();
     this.#end({ code: 'Closed', message: 'the store is closed; open it again' });
@@ -211,22 +215,22 @@ export class SharedHost implements StoreHost {
   #end(failure: Failure): void {
     const role = this.#role;
     const tab = this.#tab;
-    if (!role && !this.#opening) return;
+    if (!role && !this.#pendingOpen) return;
     this.#role = undefined;
     this.#failure = failure;
-    clearInterval(this.#pinging);
+    clearInterval(this.#pingTimer);
     if (role instanceof Follower) role.leave();
     role?.end();
-    const status = tab?.known?.status;
+    const status = tab?.state?.status;
     // A leader that has closed the store has already reported its final status.
     if (status && ((role instanceof Follower && role.hasLeader) || failure === FORGOTTEN)) {
       this.#emit({ event: 'status', status: offlineStatus(status, failure.message) });
     }
     this.#emit({ event: 'presence', present: [], changed: [] });
     tab?.close(failure);
-    const opening = this.#opening;
-    this.#opening = undefined;
-    if (opening) opening.reject(failure);
+    const pendingOpen = this.#pendingOpen;
+    this.#pendingOpen = undefined;
+    if (pendingOpen) pendingOpen.reject(failure);
     else if (failure.code !== 'Closed') this.#emit({ event: 'error', failure });
   }
 
@@ -236,14 +240,14 @@ export class SharedHost implements StoreHost {
    * The store is open: resolves the pending `open`, or reports the state that may have changed
    * since the previous leader.
    */
-  #opened(tab: Tab, opened: Opened): void {
+  #onOpened(tab: Tab, opened: OpenReply): void {
     const status = this.#withTabState(opened.status);
-    const opening = this.#opening;
-    this.#opening = undefined;
-    this.#unserved = 0;
-    tab.known = new LastKnown({ ...opened, status }, tab.known?.home);
-    if (opening) {
-      opening.resolve({ ...opened, status });
+    const pendingOpen = this.#pendingOpen;
+    this.#pendingOpen = undefined;
+    this.#unavailablePings = 0;
+    tab.state = new StoreState({ ...opened, status }, tab.state?.presenceHost);
+    if (pendingOpen) {
+      pendingOpen.resolve({ ...opened, status });
       return;
     }
     this.#emit({ event: 'reopened' });
@@ -254,16 +258,16 @@ export class SharedHost implements StoreHost {
   }
 
   #emit(event: HostEvent): void {
-    const own = event.event === 'status' ? { ...event, status: this.#withTabState(event.status) } : event;
-    this.#tab?.known?.note(own);
-    for (const listener of this.#listeners) listener(own);
+    const tabEvent = event.event === 'status' ? { ...event, status: this.#withTabState(event.status) } : event;
+    this.#tab?.state?.apply(tabEvent);
+    for (const listener of this.#listeners) listener(tabEvent);
   }
 
   /** Adds to a status what only this tab knows: its role, and whether stored data was lost. */
   #withTabState(status: Status): Status {
     // A later leader does not know about the loss.
-    const lost = this.#tab?.known?.status.storage.lost ?? status.storage.lost;
-    const own = lost === undefined ? status : { ...status, storage: { ...status.storage, lost } };
-    return this.#role instanceof Follower && this.#role.hasLeader ? { ...own, role: 'follower' } : own;
+    const lost = this.#tab?.state?.status.storage.lost ?? status.storage.lost;
+    const tabStatus = lost === undefined ? status : { ...status, storage: { ...status.storage, lost } };
+    return this.#role instanceof Follower && this.#role.hasLeader ? { ...tabStatus, role: 'follower' } : tabStatus;
   }
 }

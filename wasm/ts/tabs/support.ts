@@ -19,7 +19,7 @@ export function missingFeature(): string | undefined {
 }
 
 /** Returns why nothing can be stored, for an error that the browser threw. */
-export function refusal(error: unknown): string {
-  const words = error instanceof Error ? `${error.name}: ${error.message}` : String(error);
-  return `the browser refuses to store anything for this page; allow cookies and site data for it (${words})`;
+export function describeRefusal(error: unknown): string {
+  const detail = error instanceof Error ? `${error.name}: ${error.message}` : String(error);
+  return `the browser refuses to store anything for this page; allow cookies and site data for it (${detail})`;
 }

@@ -3,9 +3,9 @@ import type { Failure, HostEvent } from '../engine/host.js';
 import type { LocalHost } from '../engine/local-host.js';
 import { Backlog } from './backlog.js';
 import type { Leadership } from './leadership.js';
-import type { Asked, LeaderSays, Mailbox, ToLeader } from './messages.js';
+import type { ForwardedRequest, LeaderMessage, TabChannel, ToLeader } from './messages.js';
 import type { TabId } from './names.js';
-import { under } from './prefix-filter.js';
+import { filterByPrefixes } from './prefix-filter.js';
 import { ReliableChannel } from './reliable-channel.js';
 
 /**
@@ -13,26 +13,26 @@ import { ReliableChannel } from './reliable-channel.js';
  * browser has frozen receives nothing, and messages to it accumulate in the browser's memory and in
  * the `ReliableChannel`. Beyond this number, events for the tab are coalesced by key.
  */
-const AHEAD_MAX = 256;
+const UNACKNOWLEDGED_MAX = 256;
 
 /** A follower that has joined. */
 interface JoinedTab {
   readonly joinId: number;
-  readonly channel: ReliableChannel<LeaderSays>;
+  readonly channel: ReliableChannel<LeaderMessage>;
   watched: readonly string[];
   visible: boolean;
   /** When the last message from it arrived, by `performance.now()`. */
-  heardAt: number;
-  /** The id under which it is present, if it is. */
-  present: string | undefined;
+  lastSeenAt: number;
+  /** `undefined` while it publishes no presence. */
+  presenceId: string | undefined;
   /** Coalesced events, while it has too many unacknowledged messages. */
   backlog: Backlog | undefined;
-  readonly forget: () => void;
+  readonly unwatch: () => void;
 }
 
 export class TabServer {
   readonly #host: LocalHost;
-  readonly #mailbox: Mailbox;
+  readonly #tabChannel: TabChannel;
   readonly #leadership: Leadership;
   readonly #term: number;
   readonly #followers = new Map<TabId, JoinedTab>();
@@ -44,25 +44,25 @@ export class TabServer {
    * the next leader.
    */
   #isClosing = false;
-  #isOver = false;
-  readonly #followersChanged: (followers: number) => void;
+  #hasEnded = false;
+  readonly #onFollowersChanged: (followers: number) => void;
 
   constructor(
     host: LocalHost,
-    mailbox: Mailbox,
+    tabChannel: TabChannel,
     leadership: Leadership,
     term: number,
     watched: readonly string[],
-    followersChanged: (followers: number) => void,
+    onFollowersChanged: (followers: number) => void,
   ) {
     this.#host = host;
-    this.#mailbox = mailbox;
+    this.#tabChannel = tabChannel;
     this.#leadership = leadership;
     this.#term = term;
     this.#watched = watched;
-    this.#followersChanged = followersChanged;
-    this.#unsubscribe = host.subscribe((event) => this.#tell(event));
-    this.#watch();
+    this.#onFollowersChanged = onFollowersChanged;
+    this.#unsubscribe = host.subscribe((event) => this.#broadcast(event));
+    this.#syncWatched();
   }
 
   /** Whether the store is being closed, so that new calls are left to the next leader. */
@@ -70,53 +70,52 @@ export class TabServer {
     return this.#isClosing;
   }
 
-  /** The number of followers. */
-  get size(): number {
+  get followerCount(): number {
     return this.#followers.size;
   }
 
-  /** Returns a visible follower that was heard from since `heardSince`, by `performance.now()`. */
-  visibleFollower(heardSince: number): TabId | undefined {
-    for (const [tab, { visible, heardAt }] of this.#followers) if (visible && heardAt >= heardSince) return tab;
+  /** Returns a visible follower that was seen since `seenSince`, by `performance.now()`. */
+  visibleFollower(seenSince: number): TabId | undefined {
+    for (const [tab, { visible, lastSeenAt }] of this.#followers) if (visible && lastSeenAt >= seenSince) return tab;
     return undefined;
   }
 
   receive(message: ToLeader): void {
     const { tab } = message;
-    if (this.#isOver || message.term !== this.#term) return;
-    if (message.say === 'join') {
-      this.#join(message);
+    if (this.#hasEnded || message.term !== this.#term) return;
+    if (message.type === 'join') {
+      this.#onJoin(message);
       return;
     }
     const follower = this.#followers.get(tab);
     if (!follower) {
-      if (message.say === 'ping') this.#rejectUnknown(tab);
+      if (message.type === 'ping') this.#rejectUnknown(tab);
       return;
     }
-    follower.heardAt = performance.now();
+    follower.lastSeenAt = performance.now();
     if ('number' in message && !follower.channel.receive(message)) return;
-    switch (message.say) {
-      case 'ask':
-        this.#carryOut(tab, follower, message.id, message.request);
+    switch (message.type) {
+      case 'call':
+        this.#execute(tab, follower, message.id, message.request);
         break;
       case 'watch':
         follower.watched = message.prefixes;
-        this.#watch();
+        this.#syncWatched();
         break;
       case 'present':
-        this.#present(follower, message.id, message.value);
+        this.#publishPresence(follower, message.id, message.value);
         break;
       case 'ping':
         follower.visible = message.visible;
         follower.channel.acknowledge(message);
-        this.#catchUp(follower);
+        this.#flushBacklog(follower);
         // Closing may never finish if the browser stops this tab. Without a pong, the followers
         // notice and take over.
         if (this.#isClosing) return;
-        this.#mailbox.send(tab, { say: 'pong', term: this.#term, ...follower.channel.ackState() });
+        this.#tabChannel.send(tab, { type: 'pong', term: this.#term, ...follower.channel.ackState() });
         break;
       case 'leave':
-        this.#leave(tab);
+        this.#removeFollower(tab);
         break;
     }
   }
@@ -124,7 +123,7 @@ export class TabServer {
   /** Sets the prefixes that this tab itself watches. */
   watch(prefixes: readonly string[]): void {
     this.#watched = prefixes;
-    this.#watch();
+    this.#syncWatched();
   }
 
   /** Stops accepting calls. Calls that were accepted before are still answered. */
@@ -134,42 +133,42 @@ export class TabServer {
 
   /** Hands the store, which this tab has closed, over to a follower. */
   handOver(tab: TabId, resumeFrom: string | undefined): void {
-    this.#mailbox.send(tab, { say: 'handover', term: this.#term, resumeFrom });
+    this.#tabChannel.send(tab, { type: 'handover', term: this.#term, resumeFrom });
   }
 
   /** Stops serving: nothing is answered after this. */
   end(): void {
-    this.#isOver = true;
+    this.#hasEnded = true;
     this.#unsubscribe();
-    for (const [tab, { forget }] of this.#followers) {
-      forget();
-      this.#mailbox.forget(tab);
+    for (const [tab, { unwatch }] of this.#followers) {
+      unwatch();
+      this.#tabChannel.disconnect(tab);
     }
     this.#followers.clear();
   }
 
-  #join({ tab, joinId, watched, visible }: Extract<ToLeader, { say: 'join' }>): void {
+  #onJoin({ tab, joinId, watched, visible }: Extract<ToLeader, { type: 'join' }>): void {
     if (this.#isClosing) return;
     const term = this.#term;
     const before = this.#followers.get(tab);
     if (before?.joinId !== joinId) {
-      before?.forget();
+      before?.unwatch();
       this.#followers.set(tab, {
         joinId,
-        channel: new ReliableChannel((message) => this.#mailbox.send(tab, { ...message, term })),
+        channel: new ReliableChannel((message) => this.#tabChannel.send(tab, { ...message, term })),
         watched,
         visible,
-        heardAt: performance.now(),
+        lastSeenAt: performance.now(),
         // Kept when the tab joins again: if it closes before it announces its presence again,
         // that presence still has to be withdrawn.
-        present: before?.present,
+        presenceId: before?.presenceId,
         backlog: undefined,
-        forget: this.#leadership.onTabGone(tab, () => this.#leave(tab)),
+        unwatch: this.#leadership.onTabGone(tab, () => this.#removeFollower(tab)),
       });
-      this.#watch();
+      this.#syncWatched();
     }
-    this.#mailbox.send(tab, { say: 'joined', term, joinId, opened: this.#host.opened() });
-    this.#followersChanged(this.#followers.size);
+    this.#tabChannel.send(tab, { type: 'joined', term, joinId, opened: this.#host.opened() });
+    this.#onFollowersChanged(this.#followers.size);
   }
 
   /**
@@ -178,45 +177,46 @@ export class TabServer {
    */
   #rejectUnknown(tab: TabId): void {
     if (this.#isClosing) return;
-    this.#mailbox.send(tab, { say: 'unknown', term: this.#term });
-    this.#mailbox.forget(tab);
+    this.#tabChannel.send(tab, { type: 'unknown', term: this.#term });
+    this.#tabChannel.disconnect(tab);
   }
 
-  #leave(tab: TabId): void {
+  #removeFollower(tab: TabId): void {
     const follower = this.#followers.get(tab);
     if (!follower) return;
-    follower.forget();
+    follower.unwatch();
     this.#followers.delete(tab);
-    this.#mailbox.forget(tab);
-    this.#watch();
+    this.#tabChannel.disconnect(tab);
+    this.#syncWatched();
     // A reloaded tab continues under the same presence id. Then the presence must not be withdrawn.
-    const goesOn = [...this.#followers.values()].some(({ present }) => present === follower.present);
-    if (follower.present !== undefined && !goesOn) this.#present(follower, follower.present, undefined);
-    this.#followersChanged(this.#followers.size);
+    const isIdInUse = [...this.#followers.values()].some(({ presenceId }) => presenceId === follower.presenceId);
+    if (follower.presenceId !== undefined && !isIdInUse)
+      this.#publishPresence(follower, follower.presenceId, undefined);
+    this.#onFollowersChanged(this.#followers.size);
   }
 
-  #carryOut(tab: TabId, follower: JoinedTab, id: number, request: Asked): void {
+  #execute(tab: TabId, follower: JoinedTab, id: number, request: ForwardedRequest): void {
     if (this.#isClosing) return;
-    const answer = (message: LeaderSays) => {
+    const respond = (message: LeaderMessage) => {
       if (this.#followers.get(tab) === follower) follower.channel.send(message);
     };
     this.#host.call(request).then(
-      (reply) => answer({ say: 'reply', id, reply }),
+      (reply) => respond({ type: 'reply', id, reply }),
       (failure: Failure) => {
         // Not answered, because the follower sends the call again to the next leader.
         if (failure.code === 'Superseded' || failure.code === 'Closed') return;
-        answer({ say: 'failure', id, failure: plain(failure) });
+        respond({ type: 'failure', id, failure: withoutCause(failure) });
       },
     );
   }
 
-  #present(follower: JoinedTab, id: string, value: Uint8Array | undefined): void {
-    follower.present = value && id;
+  #publishPresence(follower: JoinedTab, id: string, value: Uint8Array | undefined): void {
+    follower.presenceId = value && id;
     // Fails only if the engine has stopped. Its final event withdraws all presences.
     this.#host.call({ call: 'present', id, value }).catch(() => {});
   }
 
-  #watch(): void {
+  #syncWatched(): void {
     const all = new Set(this.#watched);
     for (const { watched } of this.#followers.values()) for (const prefix of watched) all.add(prefix);
     const prefixes = all.has('') ? [''] : [...all].sort();
@@ -224,22 +224,22 @@ export class TabServer {
     this.#host.call({ call: 'watch', prefixes }).catch(() => {});
   }
 
-  #tell(event: HostEvent): void {
+  #broadcast(event: HostEvent): void {
     for (const follower of this.#followers.values()) {
-      if (!follower.backlog && follower.channel.unacknowledged >= AHEAD_MAX) follower.backlog = new Backlog();
+      if (!follower.backlog && follower.channel.unacknowledged >= UNACKNOWLEDGED_MAX) follower.backlog = new Backlog();
       if (follower.backlog) follower.backlog.push(event, follower.watched);
       else this.#sendEvent(follower, event);
     }
   }
 
   #sendEvent({ channel, watched }: JoinedTab, event: HostEvent): void {
-    channel.send({ say: 'event', event: event.event === 'changed' ? under(event, watched) : event });
+    channel.send({ type: 'event', event: event.event === 'changed' ? filterByPrefixes(event, watched) : event });
   }
 
   /** Sends the backlog to a follower that receives messages again. */
-  #catchUp(follower: JoinedTab): void {
+  #flushBacklog(follower: JoinedTab): void {
     const { backlog, channel } = follower;
-    if (!backlog || channel.unacknowledged >= AHEAD_MAX) return;
+    if (!backlog || channel.unacknowledged >= UNACKNOWLEDGED_MAX) return;
     follower.backlog = undefined;
     for (const event of backlog.events()) this.#sendEvent(follower, event);
   }
@@ -248,6 +248,6 @@ export class TabServer {
 /**
  * Returns a failure that structured clone can copy: its cause may be any value, so it is left out.
  */
-function plain({ code, message }: Failure): Failure {
+function withoutCause({ code, message }: Failure): Failure {
   return { code, message };
 }

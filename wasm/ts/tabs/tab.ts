@@ -1,30 +1,30 @@
 import type { Calls, Failure, HostEvent, Request } from '../engine/host.js';
-import type { LastKnown } from '../engine/store-state.js';
+import type { StoreState } from '../engine/store-state.js';
 import { Leadership, type LeadershipEvents } from './leadership.js';
-import { type Announcement, Mailbox, type ToFollower, type ToLeader } from './messages.js';
+import { type Announcement, TabChannel, type ToFollower, type ToLeader } from './messages.js';
 import { Outbox } from './outbox.js';
-import { choose, type Settings } from './settings.js';
+import { type Settings, toSettings } from './settings.js';
 
 type OpenRequest = Calls['open']['request'];
 
-/** What the locks and the channels of a tab report, and the leader or follower that it is. */
+/** The callbacks of a tab's locks, its channel and its role as leader or follower. */
 export interface TabEvents extends LeadershipEvents {
   /** A message to all tabs has arrived. */
-  announced(message: Announcement): void;
+  onAnnouncement(message: Announcement): void;
   /** A message to this tab has arrived. */
-  received(message: ToLeader | ToFollower): void;
+  onMessage(message: ToLeader | ToFollower): void;
   /** The store is open, here or in the leader, and calls are answered from now on. */
-  opened(opened: Calls['open']['reply']): void;
+  onOpened(onOpened: Calls['open']['reply']): void;
   /** The store has changed, or its state. */
-  reported(event: HostEvent): void;
+  onEvent(event: HostEvent): void;
   /** The leader has closed the store in order to open it with other options. */
-  closed(): void;
+  onClosed(): void;
   /** Another tab has taken the store over from the leader. */
-  superseded(): void;
+  onSuperseded(): void;
   /** The leader has closed the store and handed it over to another tab. */
-  handedOver(): void;
+  onHandedOver(): void;
   /** This tab can no longer use the store. */
-  failed(failure: Failure): void;
+  onFailed(failure: Failure): void;
 }
 
 /** The state of a tab that remains when it changes between follower and leader. */
@@ -33,18 +33,18 @@ export class Tab {
   /** The request with which this tab has opened the store. */
   readonly request: OpenRequest;
   readonly events: TabEvents;
-  readonly mailbox: Mailbox;
+  readonly tabChannel: TabChannel;
   readonly leadership: Leadership;
   /** The calls of this tab that are not answered yet. */
   readonly outbox = new Outbox(this.id);
-  /** The newest options that this tab has heard of. */
+  /** The newest options that this tab knows. */
   settings: Settings;
   /** The prefixes that this tab watches. */
   watched: readonly string[] = [];
   /** The presence that this tab publishes. */
   presence: Extract<Request, { call: 'present' }> | undefined;
   /** The state of the store as this tab has last reported it; `undefined` until it is open. */
-  known: LastKnown | undefined;
+  state: StoreState | undefined;
   /** The last event of the previous leader, if it has closed the store for this tab to open it. */
   resumeFrom: string | undefined;
 
@@ -52,17 +52,17 @@ export class Tab {
   constructor(request: OpenRequest, events: TabEvents) {
     this.request = request;
     this.events = events;
-    this.settings = choose(request);
-    this.mailbox = new Mailbox(request.name, this.id, events.announced, events.received);
+    this.settings = toSettings(request);
+    this.tabChannel = new TabChannel(request.name, this.id, events.onAnnouncement, events.onMessage);
     this.leadership = new Leadership(request.name, this.id, events);
   }
 
   /** Disconnects this tab from the others. Pending calls fail. */
   close(failure: Failure): void {
-    this.mailbox.close();
+    this.tabChannel.close();
     this.leadership.end();
     this.outbox.route(undefined);
-    this.outbox.failAll(failure);
+    this.outbox.rejectAll(failure);
   }
 }
 

@@ -7,8 +7,8 @@ const SURROGATES = [0xd800, 0xdfff] as const;
 export function compareKeys(a: string, b: string): number {
   if (a === b) return 0;
   const common = Math.min(a.length, b.length);
-  for (let at = 0; at < common; at += 1) {
-    const difference = rank(a.charCodeAt(at)) - rank(b.charCodeAt(at));
+  for (let i = 0; i < common; i += 1) {
+    const difference = rank(a.charCodeAt(i)) - rank(b.charCodeAt(i));
     if (difference !== 0) return difference;
   }
   return a.length - b.length;

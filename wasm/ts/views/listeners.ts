@@ -6,7 +6,7 @@ export class Listeners {
     return this.#listeners.size === 0;
   }
 
-  /** Calls `listener` at each `tell`, until the returned function is called. */
+  /** Calls `listener` at each `notify`, until the returned function is called. */
   add(listener: () => void): () => void {
     // A new function for each subscription, so that the same listener can subscribe twice.
     const call = () => listener();
@@ -14,7 +14,7 @@ export class Listeners {
     return () => this.#listeners.delete(call);
   }
 
-  tell(): void {
+  notify(): void {
     for (const listener of [...this.#listeners]) {
       try {
         listener();

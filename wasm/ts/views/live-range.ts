@@ -7,17 +7,17 @@
  */
 import { areEqualBytes } from '../codec/equal.js';
 import { fromBytes, toBytes } from '../codec/payload.js';
-import type { ChangedEvent, Found, Page, ScanRequest } from '../engine/host.js';
+import type { ChangedEvent, Page, ScanRequest, ValueBytes } from '../engine/host.js';
 import { compareKeys } from './key-order.js';
 
 /** An entry: its bytes and the value that they encode. */
 interface Cell<T> {
-  readonly bytes: Found;
+  readonly bytes: ValueBytes;
   readonly value: T;
 }
 
 /** The effect of this tab's own writes to a key, until the engine reports it. */
-interface OwnCell<T> {
+interface OptimisticCell<T> {
   /** `undefined`: the key was deleted. */
   readonly cell: Cell<T> | undefined;
   /** The number of writes that the engine has not answered yet. */
@@ -27,14 +27,14 @@ interface OwnCell<T> {
 }
 
 /** A write of this tab: `null` is a deletion, a number an addition to a counter. */
-export type OwnWrite = readonly [key: string, value: Uint8Array | number | null];
+export type OptimisticWrite = readonly [key: string, value: Uint8Array | number | null];
 
 /**
  * Handles a change of a live range.
  * @param keys the keys of which any value has changed, also a sibling beside the winner
- * @param shown those of them that read differently
+ * @param visible those of them that read differently
  */
-export type Hear = (keys: ReadonlySet<string>, shown: ReadonlySet<string>) => void;
+export type RangeListener = (keys: ReadonlySet<string>, visible: ReadonlySet<string>) => void;
 
 /** The engine, as a live range uses it. */
 export interface RangeSource {
@@ -44,37 +44,37 @@ export interface RangeSource {
 export class LiveRange<T> {
   readonly prefix: string;
   readonly #source: RangeSource;
-  readonly #changed: Hear;
+  readonly #onChange: RangeListener;
   /** The entries as the engine has reported them. */
   #entries = new Map<string, Cell<T>>();
   /** The siblings beside the winner, of keys in conflict. */
   #siblings = new Map<string, readonly T[]>();
-  readonly #own = new Map<string, OwnCell<T>>();
-  /** The keys of `#own` whose writes were all answered. */
-  readonly #answered = new Set<string>();
+  readonly #optimistic = new Map<string, OptimisticCell<T>>();
+  /** The keys of `#optimistic` whose writes were all answered. */
+  readonly #settledKeys = new Set<string>();
   /** The revision of the last event. */
   #revision = 0;
   /** The events that arrive while entries are loaded. */
-  #waiting: ChangedEvent[] | undefined;
+  #bufferedEvents: ChangedEvent[] | undefined;
   /** The number of the last loading. An earlier one that is still running is given up. */
-  #loading = 0;
+  #loadId = 0;
   #isLoaded = false;
   /** Resolves when the entries are loaded for the first time. */
   readonly loaded: Promise<void>;
-  #tellLoaded = () => {};
+  #resolveLoaded = () => {};
   #snapshot: ReadonlyMap<string, T> = new Map();
   /** The keys whose values have changed since the snapshot. */
   readonly #stale = new Set<string>();
   /** Whether keys were added or removed since the snapshot. */
-  #hasOtherKeys = false;
+  #hasKeySetChanged = false;
 
-  /** @param changed is called after each change */
-  constructor(prefix: string, source: RangeSource, changed: Hear) {
+  /** @param onChange is called after each change */
+  constructor(prefix: string, source: RangeSource, onChange: RangeListener) {
     this.prefix = prefix;
     this.#source = source;
-    this.#changed = changed;
+    this.#onChange = onChange;
     this.loaded = new Promise((resolve) => {
-      this.#tellLoaded = resolve;
+      this.#resolveLoaded = resolve;
     });
   }
 
@@ -85,22 +85,22 @@ export class LiveRange<T> {
 
   /** Returns the value of a key, or `undefined`. */
   get(key: string): T | undefined {
-    return this.#shown(key)?.value;
+    return this.#visibleCell(key)?.value;
   }
 
   /** Returns the encoded value of a key, or `undefined`. */
-  bytes(key: string): Found | undefined {
-    return this.#shown(key)?.bytes;
+  bytes(key: string): ValueBytes | undefined {
+    return this.#visibleCell(key)?.bytes;
   }
 
   /**
    * Returns all values of a key that are known, the shown one first: those of this tab that the
    * engine has not reported yet, and the siblings of a key in conflict.
    */
-  all(key: string): readonly T[] {
-    const own = this.#own.get(key);
-    if (own && !own.cell) return [];
-    const cells = [own?.cell, this.#entries.get(key)].filter((cell) => cell !== undefined);
+  allValues(key: string): readonly T[] {
+    const optimistic = this.#optimistic.get(key);
+    if (optimistic && !optimistic.cell) return [];
+    const cells = [optimistic?.cell, this.#entries.get(key)].filter((cell) => cell !== undefined);
     return [...cells.map(({ value }) => value), ...(this.#siblings.get(key) ?? [])];
   }
 
@@ -111,10 +111,10 @@ export class LiveRange<T> {
   get snapshot(): ReadonlyMap<string, T> {
     if (this.#stale.size === 0) return this.#snapshot;
     // Copying a map keeps its order, and is several times as fast as building one.
-    const next = new Map(this.#hasOtherKeys ? [] : this.#snapshot);
-    for (const key of this.#hasOtherKeys ? this.#sortedKeys() : this.#stale) next.set(key, this.get(key) as T);
+    const next = new Map(this.#hasKeySetChanged ? [] : this.#snapshot);
+    for (const key of this.#hasKeySetChanged ? this.#sortedKeys() : this.#stale) next.set(key, this.get(key) as T);
     this.#stale.clear();
-    this.#hasOtherKeys = false;
+    this.#hasKeySetChanged = false;
     this.#snapshot = next;
     return next;
   }
@@ -124,21 +124,21 @@ export class LiveRange<T> {
    * been missed in between. The old entries stay visible until then.
    */
   async load(): Promise<void> {
-    const loading = ++this.#loading;
-    const waiting: ChangedEvent[] = [];
-    this.#waiting = waiting;
+    const loadId = ++this.#loadId;
+    const buffered: ChangedEvent[] = [];
+    this.#bufferedEvents = buffered;
     // Revisions are counted for each opening. All answered writes are included in what is loaded.
     this.#revision = 0;
-    for (const own of this.#own.values()) own.revision = 0;
+    for (const optimistic of this.#optimistic.values()) optimistic.revision = 0;
     const entries = new Map<string, Cell<T>>();
     const siblings = new Map<string, readonly T[]>();
     const pages: Page[] = [];
     let from: { readonly gt?: string } = {};
     for (;;) {
       const page = await this.#source.scan({ prefix: this.prefix, values: true, bulk: true, ...from });
-      if (loading !== this.#loading) return;
-      for (const [at, key] of page.keys.entries()) {
-        entries.set(key, this.#cell(page.values[at] as Found, this.#entries.get(key)));
+      if (loadId !== this.#loadId) return;
+      for (const [i, key] of page.keys.entries()) {
+        entries.set(key, this.#toCell(page.values[i] as ValueBytes, this.#entries.get(key)));
       }
       for (const [key, values] of page.siblings)
         siblings.set(
@@ -149,7 +149,7 @@ export class LiveRange<T> {
       if (page.next === undefined) break;
       from = { gt: page.next };
     }
-    this.#waiting = undefined;
+    this.#bufferedEvents = undefined;
     const changed = new Set(this.#entries.keys());
     for (const [key, cell] of entries) {
       if (this.#entries.get(key) === cell) changed.delete(key);
@@ -159,55 +159,55 @@ export class LiveRange<T> {
     this.#entries = entries;
     this.#siblings = siblings;
     this.#revision = pages[0]?.revision ?? 0;
-    for (const event of waiting) this.#apply(event, changed, (key) => revisionOf(pages, key) < event.revision);
+    for (const event of buffered) this.#apply(event, changed, (key) => revisionOf(pages, key) < event.revision);
     this.#isLoaded = true;
-    this.#dropIncluded(changed);
-    this.#note(changed);
-    this.#tellLoaded();
+    this.#dropConfirmed(changed);
+    this.#notify(changed);
+    this.#resolveLoaded();
   }
 
   /** Handles a change that the engine reports. */
-  hear(event: ChangedEvent): void {
-    if (this.#waiting) {
-      this.#waiting.push(event);
+  onChanged(event: ChangedEvent): void {
+    if (this.#bufferedEvents) {
+      this.#bufferedEvents.push(event);
       return;
     }
     const changed = new Set<string>();
     this.#apply(event, changed, () => true);
-    this.#dropIncluded(changed);
-    if (changed.size > 0) this.#note(changed);
+    this.#dropConfirmed(changed);
+    if (changed.size > 0) this.#notify(changed);
   }
 
   /**
    * Shows writes of this tab.
    * @param done resolves with a revision that includes the writes, or rejects if they have failed
    */
-  write(writes: Iterable<OwnWrite>, done: Promise<number>): void {
+  write(writes: Iterable<OptimisticWrite>, done: Promise<number>): void {
     const written = new Set<string>();
     for (const [key, value] of writes) {
       if (!key.startsWith(this.prefix)) continue;
-      const before = this.#own.get(key);
-      const cell = this.#written(key, value);
+      const before = this.#optimistic.get(key);
+      const cell = this.#cellAfterWrite(key, value);
       const pending = (before?.pending ?? 0) + (written.has(key) ? 0 : 1);
-      this.#own.set(key, { cell, pending, revision: before?.revision ?? 0 });
-      this.#answered.delete(key);
+      this.#optimistic.set(key, { cell, pending, revision: before?.revision ?? 0 });
+      this.#settledKeys.delete(key);
       written.add(key);
     }
     if (written.size === 0) return;
-    this.#note(written);
-    const answered = (revision: number) => {
+    this.#notify(written);
+    const onSettled = (revision: number) => {
       const changed = new Set<string>();
       for (const key of written) {
-        const own = this.#own.get(key);
-        if (!own) continue;
-        own.pending -= 1;
-        own.revision = Math.max(own.revision, revision);
-        if (own.pending === 0) this.#answered.add(key);
+        const optimistic = this.#optimistic.get(key);
+        if (!optimistic) continue;
+        optimistic.pending -= 1;
+        optimistic.revision = Math.max(optimistic.revision, revision);
+        if (optimistic.pending === 0) this.#settledKeys.add(key);
       }
-      this.#dropIncluded(changed);
-      if (changed.size > 0) this.#note(changed);
+      this.#dropConfirmed(changed);
+      if (changed.size > 0) this.#notify(changed);
     };
-    done.then(answered, () => answered(0));
+    done.then(onSettled, () => onSettled(0));
   }
 
   /** Shows that this tab has deleted every key. `done` as in `write`. */
@@ -218,22 +218,22 @@ export class LiveRange<T> {
     );
   }
 
-  #shown(key: string): Cell<T> | undefined {
-    const own = this.#own.get(key);
-    return own ? own.cell : this.#entries.get(key);
+  #visibleCell(key: string): Cell<T> | undefined {
+    const optimistic = this.#optimistic.get(key);
+    return optimistic ? optimistic.cell : this.#entries.get(key);
   }
 
-  #written(key: string, value: Uint8Array | number | null): Cell<T> | undefined {
+  #cellAfterWrite(key: string, value: Uint8Array | number | null): Cell<T> | undefined {
     if (value === null) return undefined;
-    const before = this.#shown(key);
-    if (typeof value !== 'number') return this.#cell(value, before);
+    const before = this.#visibleCell(key);
+    if (typeof value !== 'number') return this.#toCell(value, before);
     const sum = Number(before?.value ?? 0) + value;
     // The key holds another value, so the write will fail.
-    return Number.isSafeInteger(sum) ? this.#cell(toBytes(sum), before) : before;
+    return Number.isSafeInteger(sum) ? this.#toCell(toBytes(sum), before) : before;
   }
 
   /** Returns the cell of these bytes: an earlier one if it has the same bytes. */
-  #cell(bytes: Found, ...earlier: readonly (Cell<T> | undefined)[]): Cell<T> {
+  #toCell(bytes: ValueBytes, ...earlier: readonly (Cell<T> | undefined)[]): Cell<T> {
     const same = earlier.find((cell) => cell && areEqualBytes(cell.bytes, bytes));
     return same ?? { bytes, value: fromBytes<T>(bytes) };
   }
@@ -244,12 +244,12 @@ export class LiveRange<T> {
     isNewer: (key: string) => boolean,
   ): void {
     this.#revision = Math.max(this.#revision, revision);
-    for (const [at, key] of keys.entries()) {
+    for (const [i, key] of keys.entries()) {
       if (!key.startsWith(this.prefix) || !isNewer(key)) continue;
-      const bytes = values[at];
+      const bytes = values[i];
       this.#siblings.delete(key);
       if (bytes === undefined) this.#entries.delete(key);
-      else this.#entries.set(key, this.#cell(bytes, this.#own.get(key)?.cell, this.#entries.get(key)));
+      else this.#entries.set(key, this.#toCell(bytes, this.#optimistic.get(key)?.cell, this.#entries.get(key)));
       changed.add(key);
     }
     for (const [key, others] of siblings) {
@@ -261,33 +261,33 @@ export class LiveRange<T> {
     }
   }
 
-  /** Forgets the own writes that the reported entries include. */
-  #dropIncluded(changed: Set<string>): void {
-    for (const key of this.#answered) {
-      const own = this.#own.get(key);
-      if (own && own.revision > this.#revision) continue;
-      this.#answered.delete(key);
-      this.#own.delete(key);
-      if (this.#entries.get(key) !== own?.cell) changed.add(key);
+  /** Forgets the optimistic writes that the reported entries include. */
+  #dropConfirmed(changed: Set<string>): void {
+    for (const key of this.#settledKeys) {
+      const optimistic = this.#optimistic.get(key);
+      if (optimistic && optimistic.revision > this.#revision) continue;
+      this.#settledKeys.delete(key);
+      this.#optimistic.delete(key);
+      if (this.#entries.get(key) !== optimistic?.cell) changed.add(key);
     }
   }
 
-  #note(changed: ReadonlySet<string>): void {
-    const shown = new Set<string>();
+  #notify(changed: ReadonlySet<string>): void {
+    const visible = new Set<string>();
     for (const key of changed) {
-      const cell = this.#shown(key);
-      const isKnown = this.#snapshot.has(key) === (cell !== undefined);
-      if (isKnown && !this.#stale.has(key) && this.#snapshot.get(key) === cell?.value) continue;
-      shown.add(key);
+      const cell = this.#visibleCell(key);
+      const isKeyUnchanged = this.#snapshot.has(key) === (cell !== undefined);
+      if (isKeyUnchanged && !this.#stale.has(key) && this.#snapshot.get(key) === cell?.value) continue;
+      visible.add(key);
       this.#stale.add(key);
-      if (!isKnown) this.#hasOtherKeys = true;
+      if (!isKeyUnchanged) this.#hasKeySetChanged = true;
     }
-    this.#changed(changed, shown);
+    this.#onChange(changed, visible);
   }
 
   #sortedKeys(): string[] {
     const keys = new Set(this.#entries.keys());
-    for (const [key, { cell }] of this.#own) {
+    for (const [key, { cell }] of this.#optimistic) {
       if (cell) keys.add(key);
       else keys.delete(key);
     }

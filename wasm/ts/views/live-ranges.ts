@@ -2,19 +2,19 @@
 import { unpack } from '../codec/packed-values.js';
 import type { HostEvent, Writes } from '../engine/host.js';
 import type { WatchedPrefixes } from '../operations/watched-prefixes.js';
-import { type Hear, LiveRange, type OwnWrite, type RangeSource } from './live-range.js';
-import { EntriesView, type Subscribed, ValueView, type View } from './view.js';
+import { LiveRange, type OptimisticWrite, type RangeListener, type RangeSource } from './live-range.js';
+import { EntriesView, type SubscribedViews, ValueView, type View } from './view.js';
 
 /** A reader of a live range. */
 interface Reader {
-  readonly hear: Hear;
+  readonly onChange: RangeListener;
 }
 
 /**
  * A live range and its readers. They are held weakly: a reader holds its range, and the application
  * holds the readers. So one that is no longer used costs nothing.
  */
-interface Shared {
+interface SharedRange {
   readonly range: WeakRef<LiveRange<unknown>>;
   readonly readers: Map<string, WeakRef<Reader>>;
   readonly unwatch: () => void;
@@ -23,9 +23,9 @@ interface Shared {
 export class LiveRanges {
   readonly #source: RangeSource;
   readonly #watched: WatchedPrefixes;
-  readonly #ranges = new Map<string, Shared>();
-  readonly #subscribed: Subscribed = new Set();
-  readonly #collected = new FinalizationRegistry<readonly [prefix: string, shared: Shared]>(([prefix, shared]) => {
+  readonly #ranges = new Map<string, SharedRange>();
+  readonly #subscribed: SubscribedViews = new Set();
+  readonly #finalizer = new FinalizationRegistry<readonly [prefix: string, shared: SharedRange]>(([prefix, shared]) => {
     shared.unwatch();
     if (this.#ranges.get(prefix) === shared) this.#ranges.delete(prefix);
   });
@@ -42,7 +42,7 @@ export class LiveRanges {
 
   /** Returns the view of all entries whose keys begin with `prefix`. */
   entries<V>(prefix: string): View<ReadonlyMap<string, V>> {
-    return this.reader(prefix, 'entries', (range, all) => new EntriesView(range as LiveRange<V>, all));
+    return this.reader(prefix, 'entries', (range, subscribed) => new EntriesView(range as LiveRange<V>, subscribed));
   }
 
   /** Returns the view of the value of one key. */
@@ -51,7 +51,7 @@ export class LiveRanges {
     const covering = [...this.#ranges].filter(([prefix, { range }]) => key.startsWith(prefix) && range.deref());
     // A range that is loaded already has the value at once.
     const [prefix] = covering.find(([, { readers }]) => readers.get(name)?.deref()) ?? covering[0] ?? [key];
-    return this.reader(prefix, name, (range, all) => new ValueView(key, range as LiveRange<V>, all));
+    return this.reader(prefix, name, (range, subscribed) => new ValueView(key, range as LiveRange<V>, subscribed));
   }
 
   /** Returns a loaded range with this key, if there is one. */
@@ -63,16 +63,16 @@ export class LiveRanges {
     return undefined;
   }
 
-  hear(event: HostEvent): void {
+  onHostEvent(event: HostEvent): void {
     if (event.event !== 'changed' && event.event !== 'reopened') return;
     for (const { range } of this.#ranges.values()) {
-      if (event.event === 'changed') range.deref()?.hear(event);
+      if (event.event === 'changed') range.deref()?.onChanged(event);
       else void range.deref()?.load();
     }
   }
 
   /** Shows writes of this tab before they are sent to the engine, until `done` settles. */
-  anticipate(writes: readonly OwnWrite[], done: Promise<unknown>): void {
+  writeOptimistically(writes: readonly OptimisticWrite[], done: Promise<unknown>): void {
     const revision = done.then(() => 0);
     // The caller handles the error.
     revision.catch(() => {});
@@ -87,9 +87,9 @@ export class LiveRanges {
     if (this.isEmpty) return;
     const unpacked = 'bytes' in values ? unpack(values) : values;
     // Other siblings may remain after a deletion with a context. The engine reports which.
-    const known = keys.map((key, at) => [key, unpacked[at] ?? null] as const);
-    const shown = known.filter(([, value], at) => value !== null || contexts?.[at] === undefined);
-    for (const { range } of this.#ranges.values()) range.deref()?.write(shown, done);
+    const writes = keys.map((key, i) => [key, unpacked[i] ?? null] as const);
+    const visible = writes.filter(([, value], i) => value !== null || contexts?.[i] === undefined);
+    for (const { range } of this.#ranges.values()) range.deref()?.write(visible, done);
   }
 
   /** Shows that this tab has deleted every key. `done` as in `write`. */
@@ -99,33 +99,33 @@ export class LiveRanges {
 
   /**
    * Returns the reader of this name of a range.
-   * @param make makes the reader if there is none
+   * @param create makes the reader if there is none
    */
   reader<R extends Reader>(
     prefix: string,
     name: string,
-    make: (range: LiveRange<unknown>, subscribed: Subscribed) => R,
+    create: (range: LiveRange<unknown>, subscribed: SubscribedViews) => R,
   ): R {
     const shared = this.#ranges.get(prefix);
-    const known = shared?.readers.get(name)?.deref();
-    if (known) return known as R;
-    const made = make(shared?.range.deref() ?? this.#open(prefix), this.#subscribed);
-    this.#ranges.get(prefix)?.readers.set(name, new WeakRef(made));
-    return made;
+    const existing = shared?.readers.get(name)?.deref();
+    if (existing) return existing as R;
+    const reader = create(shared?.range.deref() ?? this.#open(prefix), this.#subscribed);
+    this.#ranges.get(prefix)?.readers.set(name, new WeakRef(reader));
+    return reader;
   }
 
   #open(prefix: string): LiveRange<unknown> {
     const readers = new Map<string, WeakRef<Reader>>();
-    const range = new LiveRange<unknown>(prefix, this.#source, (keys, shown) => {
+    const range = new LiveRange<unknown>(prefix, this.#source, (keys, visible) => {
       for (const [name, reader] of readers) {
         const live = reader.deref();
-        if (live) live.hear(keys, shown);
+        if (live) live.onChange(keys, visible);
         else readers.delete(name);
       }
     });
-    const shared: Shared = { range: new WeakRef(range), readers, unwatch: this.#watched.add(prefix) };
+    const shared: SharedRange = { range: new WeakRef(range), readers, unwatch: this.#watched.add(prefix) };
     this.#ranges.set(prefix, shared);
-    this.#collected.register(range, [prefix, shared]);
+    this.#finalizer.register(range, [prefix, shared]);
     // Fails only if the store is closed or the engine has stopped.
     range.load().catch(() => {});
     return range;

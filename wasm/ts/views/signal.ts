@@ -10,9 +10,9 @@ import { Listeners } from './listeners.js';
 export class Signal {
   readonly #listeners = new Listeners();
   /** Whether a change was reported in this task. */
-  #isTold = false;
+  #hasNotified = false;
   /** Whether another change has followed it. */
-  #isDue = false;
+  #isDirty = false;
 
   get hasListeners(): boolean {
     return !this.#listeners.isEmpty;
@@ -24,18 +24,18 @@ export class Signal {
   }
 
   /** Reports a change. */
-  tell(): void {
-    if (this.#isTold) {
-      this.#isDue = true;
+  notify(): void {
+    if (this.#hasNotified) {
+      this.#isDirty = true;
       return;
     }
-    this.#isTold = true;
+    this.#hasNotified = true;
     queueMicrotask(() => {
-      this.#isTold = false;
-      if (!this.#isDue) return;
-      this.#isDue = false;
-      this.tell();
+      this.#hasNotified = false;
+      if (!this.#isDirty) return;
+      this.#isDirty = false;
+      this.notify();
     });
-    this.#listeners.tell();
+    this.#listeners.notify();
   }
 }

@@ -25,15 +25,15 @@ export interface View<T> {
 }
 
 /** The views that have subscribers. They are listed here so that they are not garbage-collected. */
-export type Subscribed = Set<View<unknown>>;
+export type SubscribedViews = Set<View<unknown>>;
 
 /** A view that is computed from a live range. */
 export abstract class RangeView<T> implements View<T> {
   readonly #range: LiveRange<unknown>;
-  readonly #subscribed: Subscribed;
+  readonly #subscribed: SubscribedViews;
   readonly #signal = new Signal();
 
-  constructor(range: LiveRange<unknown>, subscribed: Subscribed) {
+  constructor(range: LiveRange<unknown>, subscribed: SubscribedViews) {
     this.#range = range;
     this.#subscribed = subscribed;
   }
@@ -64,8 +64,8 @@ export abstract class RangeView<T> implements View<T> {
   }
 
   /** Notifies the subscribers that `current` has changed. */
-  protected tell(): void {
-    this.#signal.tell();
+  protected notify(): void {
+    this.#signal.notify();
   }
 }
 
@@ -73,7 +73,7 @@ export abstract class RangeView<T> implements View<T> {
 export class EntriesView<V> extends RangeView<ReadonlyMap<string, V>> {
   readonly #range: LiveRange<V>;
 
-  constructor(range: LiveRange<V>, subscribed: Subscribed) {
+  constructor(range: LiveRange<V>, subscribed: SubscribedViews) {
     super(range, subscribed);
     this.#range = range;
   }
@@ -82,8 +82,8 @@ export class EntriesView<V> extends RangeView<ReadonlyMap<string, V>> {
     return this.#range.snapshot;
   }
 
-  hear(_: ReadonlySet<string>, shown: ReadonlySet<string>): void {
-    if (shown.size > 0) this.tell();
+  onChange(_: ReadonlySet<string>, visible: ReadonlySet<string>): void {
+    if (visible.size > 0) this.notify();
   }
 }
 
@@ -91,23 +91,22 @@ export class EntriesView<V> extends RangeView<ReadonlyMap<string, V>> {
 export class ValueView<V> extends RangeView<V | undefined> {
   readonly #key: string;
   readonly #range: LiveRange<V>;
-  /** The value of which the subscribers know. */
-  #told: V | undefined;
+  #lastNotified: V | undefined;
 
-  constructor(key: string, range: LiveRange<V>, subscribed: Subscribed) {
+  constructor(key: string, range: LiveRange<V>, subscribed: SubscribedViews) {
     super(range, subscribed);
     this.#key = key;
     this.#range = range;
-    this.#told = this.current;
+    this.#lastNotified = this.current;
   }
 
   get current(): V | undefined {
     return this.#range.get(this.#key);
   }
 
-  hear(_: ReadonlySet<string>, shown: ReadonlySet<string>): void {
-    if (!shown.has(this.#key) || this.#told === this.current) return;
-    this.#told = this.current;
-    this.tell();
+  onChange(_: ReadonlySet<string>, visible: ReadonlySet<string>): void {
+    if (!visible.has(this.#key) || this.#lastNotified === this.current) return;
+    this.#lastNotified = this.current;
+    this.notify();
   }
 }
