@@ -99,7 +99,7 @@ impl Membership {
         // Collect the relays one by one instead of reserving memory for the count: each takes
         // bytes, so the end of the record limits them.
         let count = from.length("relays", usize::MAX)?;
-        let relays: Result<_, _> = (0..count).map(|_| Ok(from.text(usize::MAX)?.into())).collect();
+        let relays: Result<_, _> = (0..count).map(|_| from.text(usize::MAX).map(Into::into)).collect();
         let relays = relays?;
         from.finish()?;
         Ok(Self {

@@ -12,7 +12,7 @@ use chacha20poly1305::{AeadInPlace as _, ChaCha20Poly1305, KeyInit as _};
 use super::PackId;
 use crate::wire::{
     FRAME_BYTES_MAX, WireError,
-    bytes::{Reader, Writer as _},
+    bytes::{DecodeError, Reader, Writer as _},
 };
 
 /// A chunk is sealed when its text has this many bytes. The last frame may exceed them.
@@ -157,8 +157,8 @@ impl PackReader {
             let before = from.clone();
             let sealed = match from.length("chunk of a pack", SEALED_BYTES_MAX) {
                 Ok(length) => from.take(length),
-                Err(WireError::Truncated) => Err(WireError::Truncated),
-                Err(error) => return Err(error),
+                Err(DecodeError::Truncated) => Err(DecodeError::Truncated),
+                Err(error) => return Err(error.into()),
             };
             let Ok(sealed) = sealed else {
                 self.rest = before.rest().into();

@@ -4,12 +4,11 @@
 mod cipher;
 mod packs;
 mod recorder;
-mod request;
 
 pub use cipher::PackReader;
-pub use packs::{Pack, Packs, Upload};
-pub use recorder::Recorder;
-pub use request::{
+pub use gossipstore_relay_protocol::mailbox::{
     AccessKey, Action, Listed, Listing, Locator, PACKS_MAX, PART_BYTES_MAX, PackId, Part, REQUEST_BYTES_MAX, Request,
     STATUS_OUTDATED, SUMMARY_BYTES_MAX, read_list,
 };
+pub use packs::{Pack, Packs, Upload};
+pub use recorder::Recorder;

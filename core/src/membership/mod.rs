@@ -9,9 +9,9 @@
 
 mod invitation;
 mod proof;
-pub mod relay_url;
 mod secret;
 
+pub use gossipstore_relay_protocol::relay_url;
 pub use invitation::{Invitation, InvitationError, NAME_BYTES_MAX, RELAY_BYTES_MAX, RELAYS_MAX};
 pub use proof::{CHALLENGE_BYTES, PROOF_BYTES, Prover, Side};
 pub use secret::{SECRET_BYTES, Secret, Topics};

@@ -2,6 +2,7 @@
 
 use core::fmt;
 
+use super::bytes::DecodeError;
 use crate::id::Dot;
 
 /// Why bytes are not a valid frame. Reading them has changed no state.
@@ -71,3 +72,18 @@ impl fmt::Display for WireError {
 }
 
 impl core::error::Error for WireError {}
+
+impl From<DecodeError> for WireError {
+    fn from(error: DecodeError) -> Self {
+        match error {
+            DecodeError::Truncated => Self::Truncated,
+            DecodeError::Trailing { bytes } => Self::Trailing { bytes },
+            DecodeError::TooLong { field, length, max } => Self::TooLong {
+                what: field,
+                length,
+                max,
+            },
+            DecodeError::OutOfRange(field) => Self::OutOfRange(field),
+        }
+    }
+}

@@ -232,7 +232,7 @@ pub fn read_leaves<E: From<WireError>>(
     while !from.is_empty() {
         let author = authors.read(&mut from)?;
         let next = previous.filter(|(previous, _)| *previous == author);
-        let skipped = from.varint()?;
+        let skipped = from.varint().map_err(WireError::from)?;
         let block = checked_block(next.map_or(0, |(_, next)| next), skipped)?;
         let (bits, more) = read_bits(&mut from)?;
         if bits == Bits::default() {

@@ -7,7 +7,6 @@
 //! `PROTOCOL.md` specifies each frame byte by byte.
 
 mod authors;
-pub(crate) mod bytes;
 mod end;
 mod error;
 mod events;
@@ -25,6 +24,7 @@ pub use error::WireError;
 pub use events::{EventReader, EventRecord, EventWriter};
 pub use frame::{Frame, SampleRate, Tag, choices, paged, write_choice};
 pub use gossip::{Gossip, TxnWriter};
+pub(crate) use gossipstore_relay_protocol::bytes;
 pub use hello::{Base, EPOCH, Hello, HelloFlags, LACKS_VALUES};
 pub use leaves::{Bits, LeafWriter, LiveBlock, LiveDots, bit_of, read_leaves};
 pub use presence::{PRESENCE_BYTES_MAX, Presence};

@@ -128,7 +128,7 @@ impl Registrations {
             return false;
         };
         // The relay demands a longer registration. Let it choose the duration.
-        if refusal == Refusal::INVALID_TTL && registration.seconds.take().is_some() {
+        if refusal == Refusal::InvalidTtl && registration.seconds.take().is_some() {
             registration.register_at = Some(now);
             return false;
         }
@@ -245,7 +245,7 @@ mod tests {
 
         fn register_failed(&mut self) -> bool {
             self.registrations
-                .register_failed(&self.relay, Refusal::INVALID_TTL, self.now, &mut self.random)
+                .register_failed(&self.relay, Refusal::InvalidTtl, self.now, &mut self.random)
         }
 
         fn discover_failed(&mut self, stale: bool) {

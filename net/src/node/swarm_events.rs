@@ -185,11 +185,12 @@ impl Node {
                 self.registrations.registered(&relay, seconds, now, &mut self.random);
                 self.relays.note(&relay, None);
             }
-            Answer::Registered(Err(refusal @ Refusal(status))) => {
+            Answer::Registered(Err(refusal)) => {
                 if self
                     .registrations
                     .register_failed(&relay, refusal, now, &mut self.random)
                 {
+                    let status = i32::from(refusal);
                     let note = format!("it relays connections but does not support finding members (status {status})");
                     self.relays.note(&relay, Some(note));
                 }
@@ -202,7 +203,7 @@ impl Node {
                 }
             }
             Answer::Discovered(Err(refusal)) => {
-                let stale = self.namespaces.forget(&relay) && refusal == Refusal::INVALID_COOKIE;
+                let stale = self.namespaces.forget(&relay) && refusal == Refusal::InvalidCookie;
                 self.registrations.discover_failed(&relay, stale, now, &mut self.random);
             }
         }

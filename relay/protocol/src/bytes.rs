@@ -1,109 +1,165 @@
 //! Reading and writing primitive values: bytes, varints and text.
 
 use alloc::vec::Vec;
-
-use super::WireError;
+use core::fmt;
 
 /// Reads from a slice, never beyond its end.
 #[derive(Clone, Debug)]
-pub(crate) struct Reader<'a> {
+pub struct Reader<'a> {
     rest: &'a [u8],
 }
 
 impl<'a> Reader<'a> {
-    pub(crate) fn new(bytes: &'a [u8]) -> Self {
+    /// Starts at the first byte.
+    #[inline]
+    pub fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes }
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    /// Returns whether all bytes have been read.
+    #[inline]
+    pub fn is_empty(&self) -> bool {
         self.rest.is_empty()
     }
 
-    pub(crate) fn rest(self) -> &'a [u8] {
+    /// Returns the unread bytes.
+    #[inline]
+    pub fn rest(self) -> &'a [u8] {
         self.rest
     }
 
-    pub(crate) fn finish(self) -> Result<(), WireError> {
+    /// Checks that all bytes have been read.
+    #[inline]
+    pub fn finish(self) -> Result<(), DecodeError> {
         if self.is_empty() {
             Ok(())
         } else {
-            Err(WireError::Trailing { bytes: self.rest.len() })
+            Err(DecodeError::Trailing { bytes: self.rest.len() })
         }
     }
 
-    pub(crate) fn byte(&mut self) -> Result<u8, WireError> {
+    /// Reads one byte.
+    #[inline]
+    pub fn byte(&mut self) -> Result<u8, DecodeError> {
         let [byte] = self.array()?;
         Ok(byte)
     }
 
-    pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N], WireError> {
-        let (array, rest) = self.rest.split_first_chunk().ok_or(WireError::Truncated)?;
+    /// Reads `N` bytes.
+    #[inline]
+    pub fn array<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
+        let (array, rest) = self.rest.split_first_chunk().ok_or(DecodeError::Truncated)?;
         self.rest = rest;
         Ok(*array)
     }
 
-    pub(crate) fn take(&mut self, length: usize) -> Result<&'a [u8], WireError> {
-        let (taken, rest) = self.rest.split_at_checked(length).ok_or(WireError::Truncated)?;
+    /// Reads `length` bytes without copying them.
+    #[inline]
+    pub fn take(&mut self, length: usize) -> Result<&'a [u8], DecodeError> {
+        let (taken, rest) = self.rest.split_at_checked(length).ok_or(DecodeError::Truncated)?;
         self.rest = rest;
         Ok(taken)
     }
 
-    pub(crate) fn varint(&mut self) -> Result<u64, WireError> {
+    /// Reads an unsigned LEB128 number in its shortest form.
+    pub fn varint(&mut self) -> Result<u64, DecodeError> {
         let mut value = 0;
         for shift in (0..64).step_by(7) {
             let byte = self.byte()?;
             let bits = u64::from(byte & 0x7f);
             if (bits << shift) >> shift != bits {
-                return Err(WireError::OutOfRange("varint"));
+                return Err(DecodeError::OutOfRange("varint"));
             }
             value |= bits << shift;
             if byte & 0x80 == 0 {
                 // Each number has exactly one encoding, so that equal frames have equal bytes.
                 return if byte == 0 && shift > 0 {
-                    Err(WireError::OutOfRange("varint"))
+                    Err(DecodeError::OutOfRange("varint"))
                 } else {
                     Ok(value)
                 };
             }
         }
-        Err(WireError::OutOfRange("varint"))
+        Err(DecodeError::OutOfRange("varint"))
     }
 
     /// Reads text that is preceded by its length in bytes.
-    pub(crate) fn text(&mut self, bytes_max: usize) -> Result<&'a str, WireError> {
+    pub fn text(&mut self, bytes_max: usize) -> Result<&'a str, DecodeError> {
         let length = self.length("text", bytes_max)?;
-        core::str::from_utf8(self.take(length)?).map_err(|_| WireError::OutOfRange("text"))
+        core::str::from_utf8(self.take(length)?).map_err(|_| DecodeError::OutOfRange("text"))
     }
 
-    /// Reads a length or count and checks it against its bound. `what` names it in the error.
-    pub(crate) fn length(&mut self, what: &'static str, max: usize) -> Result<usize, WireError> {
+    /// Reads a length or count and checks it against its bound. `field` names it in the error.
+    pub fn length(&mut self, field: &'static str, max: usize) -> Result<usize, DecodeError> {
         let length = self.varint()?;
         usize::try_from(length)
             .ok()
             .filter(|length| *length <= max)
-            .ok_or(WireError::TooLong {
-                what,
+            .ok_or(DecodeError::TooLong {
+                field,
                 length,
                 max: max as u64,
             })
     }
 }
 
+/// Why a [`Reader`] cannot read a value.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum DecodeError {
+    /// The message ends too early.
+    Truncated,
+    /// Surplus bytes follow the end of the message.
+    Trailing {
+        /// The number of surplus bytes.
+        bytes: usize,
+    },
+    /// A length or count exceeds its bound.
+    TooLong {
+        /// The part of the message that is too long.
+        field: &'static str,
+        /// The length that the message announces.
+        length: u64,
+        /// The greatest length allowed.
+        max: u64,
+    },
+    /// A number is not valid at its position. The text names the field.
+    OutOfRange(&'static str),
+}
+
+impl fmt::Display for DecodeError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Truncated => write!(f, "the message ends too early"),
+            Self::Trailing { bytes } => write!(f, "{bytes} surplus bytes follow the end of the message"),
+            Self::TooLong { field, length, max } => write!(f, "{field}: {length} exceeds the bound of {max}"),
+            Self::OutOfRange(field) => write!(f, "{field} is out of range"),
+        }
+    }
+}
+
+impl core::error::Error for DecodeError {}
+
 /// Maps signed to unsigned numbers so that numbers near 0 stay small.
-pub(crate) fn zigzag(value: i64) -> u64 {
+#[inline]
+pub fn zigzag(value: i64) -> u64 {
     ((value << 1) ^ (value >> 63)) as u64
 }
 
 /// Reverses [`zigzag`].
-pub(crate) fn unzigzag(value: u64) -> i64 {
+#[inline]
+pub fn unzigzag(value: u64) -> i64 {
     (value >> 1) as i64 ^ -((value & 1) as i64)
 }
 
 /// Appends primitive values to a buffer.
-pub(crate) trait Writer {
+pub trait Writer {
+    /// Appends one byte.
     fn byte(&mut self, byte: u8);
+
+    /// Appends bytes without their length.
     fn put(&mut self, bytes: &[u8]);
 
+    /// Appends an unsigned LEB128 number in its shortest form.
     fn varint(&mut self, mut value: u64) {
         while value >= 0x80 {
             self.byte(value as u8 | 0x80);
@@ -112,6 +168,7 @@ pub(crate) trait Writer {
         self.byte(value as u8);
     }
 
+    /// Appends text, preceded by its length in bytes.
     fn text(&mut self, text: &str) {
         self.varint(text.len() as u64);
         self.put(text.as_bytes());
@@ -119,10 +176,12 @@ pub(crate) trait Writer {
 }
 
 impl Writer for Vec<u8> {
+    #[inline]
     fn byte(&mut self, byte: u8) {
         self.push(byte);
     }
 
+    #[inline]
     fn put(&mut self, bytes: &[u8]) {
         self.extend_from_slice(bytes);
     }
@@ -174,12 +233,12 @@ mod tests {
         let length = Reader::new(&bytes).length("keys", 10);
         assert_eq!(
             length,
-            Err(WireError::TooLong {
-                what: "keys",
+            Err(DecodeError::TooLong {
+                field: "keys",
                 length: u64::MAX,
                 max: 10
             })
         );
-        assert_eq!(Reader::new(&[1]).take(2), Err(WireError::Truncated));
+        assert_eq!(Reader::new(&[1]).take(2), Err(DecodeError::Truncated));
     }
 }

@@ -2,17 +2,14 @@
 //!
 //! A member sends each request as the body of an HTTP POST, without headers of its own. So browsers
 //! send no preflight request, and can send one more request while a tab closes.
-//! PROTOCOL.md, section 7, defines the bytes.
+//! `core/PROTOCOL.md`, section 7, defines the bytes.
 
 use alloc::vec::Vec;
 use core::fmt;
 
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
-use crate::wire::{
-    WireError,
-    bytes::{Reader, Writer as _},
-};
+use crate::bytes::{DecodeError, Reader, Writer as _};
 
 const VERSION: u8 = 1;
 
@@ -30,7 +27,7 @@ pub const STATUS_OUTDATED: u16 = 205;
 /// mailbox has about as many as its size has digits in base 2.
 pub const PACKS_MAX: usize = 256;
 
-/// The most bytes of a pack in one request or answer.
+/// The most bytes of a pack in one request or response.
 pub const PART_BYTES_MAX: usize = 1024 * 1024;
 
 /// The most bytes of a summary: about 50,000 authors.
@@ -62,12 +59,12 @@ impl PackId {
     /// Stands for the missing parent of a snapshot.
     const NONE: Self = Self([0; 16]);
 
-    fn read(from: &mut Reader<'_>) -> Result<Option<Self>, WireError> {
-        Ok(Some(Self(from.array()?)).filter(|id| *id != Self::NONE))
+    fn read(reader: &mut Reader<'_>) -> Result<Option<Self>, DecodeError> {
+        Ok(Some(Self(reader.array()?)).filter(|id| *id != Self::NONE))
     }
 
-    fn read_some(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        Self::read(from)?.ok_or(WireError::OutOfRange("pack id"))
+    fn read_required(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        Self::read(reader)?.ok_or(DecodeError::OutOfRange("pack id"))
     }
 }
 
@@ -137,7 +134,7 @@ pub struct Listing<'a> {
     pub summary: &'a [u8],
 }
 
-/// A pack in the answer to [`Action::List`].
+/// A pack in the response to [`Action::List`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Listed<'a> {
     /// The pack.
@@ -151,6 +148,38 @@ pub struct Listed<'a> {
     /// The pack itself, if it is short.
     pub pack: Option<&'a [u8]>,
 }
+
+/// Why bytes are not a valid request.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum RequestError {
+    /// The member uses another version of the mailbox protocol.
+    Version(u8),
+    /// This version has no action with this number.
+    UnknownAction(u8),
+    /// A field is malformed.
+    Decode(DecodeError),
+}
+
+impl From<DecodeError> for RequestError {
+    fn from(error: DecodeError) -> Self {
+        Self::Decode(error)
+    }
+}
+
+impl fmt::Display for RequestError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Version(version) => write!(
+                f,
+                "the member uses protocol version {version}, this relay uses version {VERSION}"
+            ),
+            Self::UnknownAction(action) => write!(f, "action {action} is unknown"),
+            Self::Decode(error) => error.fmt(f),
+        }
+    }
+}
+
+impl core::error::Error for RequestError {}
 
 impl<'a> Request<'a> {
     /// Encodes the request.
@@ -192,33 +221,35 @@ impl<'a> Request<'a> {
     ///
     /// # Errors
     /// If the bytes are not a valid request.
-    pub fn decode(bytes: &'a [u8]) -> Result<Self, WireError> {
-        let mut from = Reader::new(bytes);
-        match from.byte()? {
+    pub fn decode(bytes: &'a [u8]) -> Result<Self, RequestError> {
+        let mut reader = Reader::new(bytes);
+        match reader.byte()? {
             VERSION => {}
-            other => return Err(WireError::Version(other)),
+            other => return Err(RequestError::Version(other)),
         }
-        let access = AccessKey(from.array()?);
-        let action = match from.byte()? {
+        let access = AccessKey(reader.array()?);
+        let action = match reader.byte()? {
             LIST => Action::List,
             GET => Action::Get {
-                id: PackId::read_some(&mut from)?,
-                offset: from.varint()?,
+                id: PackId::read_required(&mut reader)?,
+                offset: reader.varint()?,
             },
             PUT => {
-                let (id, offset) = (PackId::read_some(&mut from)?, from.varint()?);
-                let listing = match from.byte()? {
+                let id = PackId::read_required(&mut reader)?;
+                let offset = reader.varint()?;
+                let listing = match reader.byte()? {
                     0 => None,
-                    1 => Some(Listing::read(&mut from)?),
-                    _ => return Err(WireError::OutOfRange("last part")),
+                    1 => Some(Listing::read(&mut reader)?),
+                    _ => return Err(DecodeError::OutOfRange("last part").into()),
                 };
-                let bytes = from.rest();
+                let bytes = reader.rest();
                 if bytes.len() > PART_BYTES_MAX {
-                    return Err(WireError::TooLong {
-                        what: "part of a pack",
+                    return Err(DecodeError::TooLong {
+                        field: "part of a pack",
                         length: bytes.len() as u64,
                         max: PART_BYTES_MAX as u64,
-                    });
+                    }
+                    .into());
                 }
                 let action = Action::Put(Part {
                     id,
@@ -229,21 +260,23 @@ impl<'a> Request<'a> {
                 return Ok(Self { access, action });
             }
             ERASE => Action::Erase,
-            LOCATE => Action::Locate(Locator(from.array()?)),
-            other => return Err(WireError::UnknownFrame(other)),
+            LOCATE => Action::Locate(Locator(reader.array()?)),
+            other => return Err(RequestError::UnknownAction(other)),
         };
-        from.finish()?;
+        reader.finish()?;
         Ok(Self { access, action })
     }
 }
 
 impl<'a> Listing<'a> {
-    fn read(from: &mut Reader<'a>) -> Result<Self, WireError> {
-        let parent = PackId::read(from)?;
-        let count = from.length("replaced packs", PACKS_MAX)?;
-        let replaces = (0..count).map(|_| PackId::read_some(from)).collect::<Result<_, _>>()?;
-        let length = from.length("summary", SUMMARY_BYTES_MAX)?;
-        let summary = from.take(length)?;
+    fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
+        let parent = PackId::read(reader)?;
+        let count = reader.length("replaced packs", PACKS_MAX)?;
+        let replaces = (0..count)
+            .map(|_| PackId::read_required(reader))
+            .collect::<Result<_, _>>()?;
+        let length = reader.length("summary", SUMMARY_BYTES_MAX)?;
+        let summary = reader.take(length)?;
         Ok(Self {
             parent,
             replaces,
@@ -253,7 +286,7 @@ impl<'a> Listing<'a> {
 }
 
 impl Listed<'_> {
-    /// Appends the pack to the answer to [`Action::List`].
+    /// Appends the pack to the response to [`Action::List`].
     pub fn write(&self, out: &mut Vec<u8>) {
         out.put(&self.id.0);
         out.put(&self.parent.unwrap_or(PackId::NONE).0);
@@ -267,26 +300,26 @@ impl Listed<'_> {
     }
 }
 
-/// Decodes the answer to [`Action::List`].
+/// Decodes the response to [`Action::List`].
 ///
 /// # Errors
 /// If the bytes are not a valid list.
-pub fn read_list(bytes: &[u8]) -> Result<Vec<Listed<'_>>, WireError> {
-    let mut from = Reader::new(bytes);
+pub fn read_list(bytes: &[u8]) -> Result<Vec<Listed<'_>>, DecodeError> {
+    let mut reader = Reader::new(bytes);
     let mut packs = Vec::new();
-    while !from.is_empty() {
+    while !reader.is_empty() {
         if packs.len() == PACKS_MAX {
-            return Err(WireError::OutOfRange("number of packs"));
+            return Err(DecodeError::OutOfRange("number of packs"));
         }
-        let id = PackId::read_some(&mut from)?;
-        let parent = PackId::read(&mut from)?;
-        let length = from.varint()?;
-        let summary_length = from.length("summary", SUMMARY_BYTES_MAX)?;
-        let summary = from.take(summary_length)?;
-        let pack = match from.byte()? {
+        let id = PackId::read_required(&mut reader)?;
+        let parent = PackId::read(&mut reader)?;
+        let length = reader.varint()?;
+        let summary_length = reader.length("summary", SUMMARY_BYTES_MAX)?;
+        let summary = reader.take(summary_length)?;
+        let pack = match reader.byte()? {
             0 => None,
-            1 => Some(from.take(usize::try_from(length).unwrap_or(usize::MAX))?),
-            _ => return Err(WireError::OutOfRange("included pack")),
+            1 => Some(reader.take(usize::try_from(length).unwrap_or(usize::MAX))?),
+            _ => return Err(DecodeError::OutOfRange("included pack")),
         };
         packs.push(Listed {
             id,

@@ -17,15 +17,15 @@ const HOST_BYTES_MAX: usize = 253;
 pub fn to_multiaddress(url: &str) -> Option<Result<String, String>> {
     let (scheme, rest) = url.split_once("://")?;
     Some(match scheme.to_ascii_lowercase().as_str() {
-        "ws" => convert(rest, "ws", 80),
-        "wss" => convert(rest, "wss", 443),
+        "ws" => parse_after_scheme(rest, "ws", 80),
+        "wss" => parse_after_scheme(rest, "wss", 443),
         "http" => Err(format!("relays speak WebSocket; use ws://{rest}")),
         "https" => Err(format!("relays speak WebSocket; use wss://{rest}")),
         _ => Err("its scheme must be ws:// or wss://".into()),
     })
 }
 
-fn convert(rest: &str, scheme: &str, usual_port: u16) -> Result<String, String> {
+fn parse_after_scheme(rest: &str, scheme: &str, default_port: u16) -> Result<String, String> {
     let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
     if path.contains(['?', '#']) {
         return Err("it must end with the path; remove the part from ? or # on".into());
@@ -35,7 +35,7 @@ fn convert(rest: &str, scheme: &str, usual_port: u16) -> Result<String, String> 
     }
     let (host, port) = split_port(authority)?;
     let port = match port {
-        None => usual_port,
+        None => default_port,
         Some(digits) => match digits.parse() {
             Ok(port) if port > 0 => port,
             _ => return Err(format!("`{digits}` is not a port; use a number from 1 to 65535")),
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn converts_urls_to_multiaddresses_and_back() {
-        for (url, address, back) in [
+        for (url, address, normalized) in [
             ("ws://192.168.1.20:9091", "/ip4/192.168.1.20/tcp/9091/ws", None),
             (
                 "WS://localhost:9091/",
@@ -135,7 +135,7 @@ mod tests {
             ("wss://müsli.example:8443", "/dns/müsli.example/tcp/8443/wss", None),
         ] {
             assert_eq!(to_multiaddress(url).unwrap().unwrap(), address);
-            assert_eq!(from_multiaddress(address).unwrap(), back.unwrap_or(url));
+            assert_eq!(from_multiaddress(address).unwrap(), normalized.unwrap_or(url));
         }
     }
 

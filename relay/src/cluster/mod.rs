@@ -14,7 +14,7 @@ mod transport;
 use std::{fmt, net::SocketAddr, sync::Arc, time::Duration};
 
 use futures::{StreamExt as _, future::ready, stream};
-use gossipstore_core::mailbox::Locator;
+use gossipstore_relay_protocol::mailbox::Locator;
 use libp2p::{Multiaddr, PeerId, kad::KBucketKey};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 

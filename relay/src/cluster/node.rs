@@ -3,7 +3,7 @@
 use std::{collections::HashMap, time::Duration};
 
 use futures::StreamExt as _;
-use gossipstore_core::{mailbox::Locator, membership::relay_url};
+use gossipstore_relay_protocol::{mailbox::Locator, relay_url};
 use libp2p::{
     Multiaddr, PeerId, StreamProtocol, Swarm,
     connection_limits::{self, ConnectionLimits},

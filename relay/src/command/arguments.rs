@@ -3,8 +3,8 @@
 use std::{net::SocketAddr, path::PathBuf};
 
 use clap::{ArgAction, Parser, ValueEnum, builder::RangedU64ValueParser};
-use gossipstore_core::membership::relay_url;
 use gossipstore_relay::{AddressRange, Limits, MailboxOptions};
+use gossipstore_relay_protocol::relay_url;
 use libp2p::{Multiaddr, multiaddr::Protocol};
 use rustls_acme::acme::LETS_ENCRYPT_PRODUCTION_DIRECTORY;
 

@@ -1,6 +1,6 @@
 //! The output after the start: an address that a person can type, and code to paste.
 
-use gossipstore_core::membership::relay_url;
+use gossipstore_relay_protocol::relay_url;
 use libp2p::Multiaddr;
 
 /// Returns a text that shows how to use the relay, or `None` if its address has no URL.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossipstore_core::mailbox::REQUEST_BYTES_MAX;
+use gossipstore_relay_protocol::mailbox::REQUEST_BYTES_MAX;
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as _, Incoming};
 

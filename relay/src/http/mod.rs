@@ -10,7 +10,7 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
-use gossipstore_core::mailbox::{Action, Request as MailboxRequest};
+use gossipstore_relay_protocol::mailbox::{Action, Request as MailboxRequest};
 use hyper::{Method, Request, Response, StatusCode, body::Incoming};
 
 pub(crate) use self::response::{Body, invalid_websocket};

@@ -3,7 +3,7 @@
 use std::{io, path::PathBuf, vec};
 
 use bytes::Bytes;
-use gossipstore_core::mailbox::{Listed, PART_BYTES_MAX};
+use gossipstore_relay_protocol::mailbox::{Listed, PART_BYTES_MAX};
 
 use super::pack::{Opened, Pack};
 

@@ -44,7 +44,7 @@ impl Locks {
 
 #[cfg(test)]
 mod tests {
-    use gossipstore_core::mailbox::AccessKey;
+    use gossipstore_relay_protocol::mailbox::AccessKey;
 
     use super::*;
 

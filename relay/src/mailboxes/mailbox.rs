@@ -12,7 +12,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use gossipstore_core::mailbox::{Listing, Locator, PACKS_MAX, PackId, Part};
+use gossipstore_relay_protocol::mailbox::{Listing, Locator, PACKS_MAX, PackId, Part};
 
 use super::{
     pack::{self, Opened, Pack},

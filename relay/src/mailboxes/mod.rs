@@ -1,8 +1,8 @@
 //! Mailboxes: encrypted copies of stores, for members who are never online together.
 //!
-//! A member sends each request over HTTP. `gossipstore_core::mailbox` defines the messages. The
-//! relay cannot read a pack. It only ensures that the parent of each listed pack is listed, so that
-//! members can read everything that the relay has acknowledged.
+//! A member sends each request over HTTP. `gossipstore_relay_protocol::mailbox` defines the
+//! messages. The relay cannot read a pack. It only ensures that the parent of each listed pack is
+//! listed, so that members can read everything that the relay has acknowledged.
 //!
 //! All mailboxes lie in one folder: `mailbox` is a folder inside it, `pack` a file in that, and
 //! `sweep` deletes expired data. `sizes` and `quota` limit how much is stored.
@@ -26,7 +26,7 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
-use gossipstore_core::mailbox::{Action, Request};
+use gossipstore_relay_protocol::mailbox::{Action, Request};
 use tokio::sync::Semaphore;
 
 pub(crate) use self::{

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use gossipstore_core::mailbox::AccessKey;
+use gossipstore_relay_protocol::mailbox::AccessKey;
 
 /// Number of hexadecimal digits that name the outer folder. 256 outer folders keep each folder
 /// small enough for all file systems.

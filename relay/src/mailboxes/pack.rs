@@ -15,7 +15,7 @@ use std::{
     time::SystemTime,
 };
 
-use gossipstore_core::mailbox::{PackId, SUMMARY_BYTES_MAX};
+use gossipstore_relay_protocol::mailbox::{PackId, SUMMARY_BYTES_MAX};
 
 /// Ends each file, and names the version of the format.
 const MAGIC: &[u8; 4] = b"gsm1";

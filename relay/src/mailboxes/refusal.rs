@@ -2,14 +2,14 @@
 
 use std::{fmt, io};
 
-use gossipstore_core::{mailbox::PACKS_MAX, wire::WireError};
+use gossipstore_relay_protocol::mailbox::{PACKS_MAX, RequestError};
 use hyper::StatusCode;
 
 /// The reason why a request was not carried out. The listed packs have not changed.
 #[derive(Debug)]
 pub(crate) enum Refusal {
     /// The bytes are not a valid request.
-    Invalid(WireError),
+    Invalid(RequestError),
     /// The body of the request is too long.
     TooLong,
     /// The client sends the body too slowly.
@@ -95,8 +95,8 @@ impl From<io::Error> for Refusal {
     }
 }
 
-impl From<WireError> for Refusal {
-    fn from(error: WireError) -> Self {
+impl From<RequestError> for Refusal {
+    fn from(error: RequestError) -> Self {
         Self::Invalid(error)
     }
 }

@@ -7,7 +7,7 @@
 //! one. A member that reconnects registers again.
 //!
 //! [`Rendezvous`] is a pure state machine: it receives requests and the current time, and returns
-//! responses. `wire` defines the messages, `registry` stores the registrations, `cookie` lets
+//! responses. `wire` encodes the messages, `registry` stores the registrations, `cookie` lets
 //! members receive only new registrations, and `allowance` limits the rate of requests.
 
 mod allowance;
@@ -23,6 +23,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use gossipstore_relay_protocol::rendezvous::{Discover, Refusal, Register};
 use libp2p::{
     PeerId,
     core::{PeerRecord, SignedEnvelope},
@@ -33,7 +34,7 @@ use self::{
     allowance::Allowance,
     namespace::Namespace,
     registry::{Discovered, Registry},
-    wire::{Codec, Discover, Refusal, Register, Request, Response},
+    wire::{Codec, Request, Response},
 };
 use crate::{
     limits::{
@@ -229,7 +230,9 @@ mod tests {
     use bytes::Bytes;
     use libp2p::identity::Keypair;
 
-    use super::{wire::Unregister, *};
+    use gossipstore_relay_protocol::rendezvous::Unregister;
+
+    use super::*;
     use crate::limits::REQUESTS_PER_MINUTE;
 
     /// A server with one connected member.

@@ -1,19 +1,20 @@
-//! The messages of `/rendezvous/1.0.0`: protobuf with a length prefix, one request and at most one
-//! response on each stream (libp2p specification `rendezvous/README.md`, section "Protobuf").
+//! The server's codec: converts protobuf messages to requests, and responses to messages.
 
 use std::io;
 
 use asynchronous_codec::FramedRead;
-use bytes::Bytes;
 use futures::{AsyncRead, AsyncWrite, AsyncWriteExt as _, StreamExt as _};
+use gossipstore_relay_protocol::rendezvous::{
+    self, Discover, DiscoverResponse, MessageType, Refusal, Register, RegisterResponse, RequestMessage,
+    ResponseMessage, STATUS_OK, Unregister,
+};
 use libp2p::{StreamProtocol, request_response};
 use prost::Message as _;
 
 use super::registry::{Discovered, Found};
 use crate::limits::RECORD_BYTES_MAX;
 
-/// The name of the protocol, including its version.
-pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/rendezvous/1.0.0");
+pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new(rendezvous::PROTOCOL);
 
 /// Maximum size of a request, in bytes. It is twice the longest record, so that a record that is
 /// slightly too long gets a response with the reason.
@@ -45,148 +46,43 @@ impl Response {
     }
 }
 
-/// The reason why a request is refused, with the specification's numbers. The specification has one
-/// more status, for internal errors of the server.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Refusal {
-    /// The namespace is missing, empty or too long.
-    InvalidNamespace = 100,
-    /// The record is missing, too long, or not signed by the peer that it describes.
-    InvalidRecord = 101,
-    /// The lifetime is too short or too long.
-    InvalidTtl = 102,
-    /// This run of the relay did not create the cookie for this namespace.
-    InvalidCookie = 103,
-    /// The record describes another peer.
-    NotAuthorized = 200,
-    /// A limit is reached: the registry is full, or the member sends too many requests.
-    Unavailable = 400,
-}
-
-/// The status of a successful response.
-const OK: i32 = 0;
-
-/// The fields of a message that a server reads. Fields of responses are skipped, like unknown ones.
-#[derive(Clone, PartialEq, prost::Message)]
-struct Asked {
-    #[prost(enumeration = "Kind", optional, tag = "1")]
-    kind: Option<i32>,
-    #[prost(message, optional, tag = "2")]
-    register: Option<Register>,
-    #[prost(message, optional, tag = "4")]
-    unregister: Option<Unregister>,
-    #[prost(message, optional, tag = "5")]
-    discover: Option<Discover>,
-}
-
-/// The fields of a message that a server writes.
-#[derive(Clone, PartialEq, prost::Message)]
-struct Answered {
-    #[prost(enumeration = "Kind", optional, tag = "1")]
-    kind: Option<i32>,
-    #[prost(message, optional, tag = "3")]
-    register: Option<RegisterAnswer>,
-    #[prost(message, optional, tag = "6")]
-    discover: Option<DiscoverAnswer>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, prost::Enumeration)]
-#[repr(i32)]
-enum Kind {
-    Register = 0,
-    RegisterAnswer = 1,
-    Unregister = 2,
-    Discover = 3,
-    DiscoverAnswer = 4,
-}
-
-/// A registration, as it appears in a registration request and in a discovery response.
-#[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct Register {
-    #[prost(string, optional, tag = "1")]
-    pub(crate) namespace: Option<String>,
-    /// A peer record in a signed envelope (libp2p RFCs 0002 and 0003).
-    #[prost(bytes = "bytes", optional, tag = "2")]
-    pub(crate) record: Option<Bytes>,
-    /// The requested lifetime in a request, the remaining lifetime in a response, in seconds.
-    #[prost(uint64, optional, tag = "3")]
-    pub(crate) seconds: Option<u64>,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-struct RegisterAnswer {
-    #[prost(int32, optional, tag = "1")]
-    status: Option<i32>,
-    #[prost(uint64, optional, tag = "3")]
-    seconds: Option<u64>,
-}
-
-/// A request to end a registration.
-#[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct Unregister {
-    #[prost(string, optional, tag = "1")]
-    pub(crate) namespace: Option<String>,
-}
-
-/// A discovery request.
-#[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct Discover {
-    /// The namespace to search. By the specification, a request without one asks for all
-    /// namespaces.
-    #[prost(string, optional, tag = "1")]
-    pub(crate) namespace: Option<String>,
-    /// Maximum number of registrations in the response.
-    #[prost(uint64, optional, tag = "2")]
-    pub(crate) limit: Option<u64>,
-    /// The cookie from an earlier response. The registrations in that response are left out.
-    #[prost(bytes = "vec", optional, tag = "3")]
-    pub(crate) cookie: Option<Vec<u8>>,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-struct DiscoverAnswer {
-    #[prost(message, repeated, tag = "1")]
-    registrations: Vec<Register>,
-    #[prost(bytes = "vec", optional, tag = "2")]
-    cookie: Option<Vec<u8>>,
-    #[prost(int32, optional, tag = "3")]
-    status: Option<i32>,
-}
-
-impl TryFrom<Asked> for Request {
+impl TryFrom<RequestMessage> for Request {
     type Error = io::Error;
 
-    fn try_from(asked: Asked) -> io::Result<Self> {
-        let request = match asked.kind.and_then(|kind| Kind::try_from(kind).ok()) {
-            Some(Kind::Register) => asked.register.map(Self::Register),
-            Some(Kind::Unregister) => asked.unregister.map(Self::Unregister),
-            Some(Kind::Discover) => asked.discover.map(Self::Discover),
-            Some(Kind::RegisterAnswer | Kind::DiscoverAnswer) | None => None,
+    fn try_from(message: RequestMessage) -> io::Result<Self> {
+        let request = match message
+            .message_type
+            .and_then(|number| MessageType::try_from(number).ok())
+        {
+            Some(MessageType::Register) => message.register.map(Self::Register),
+            Some(MessageType::Unregister) => message.unregister.map(Self::Unregister),
+            Some(MessageType::Discover) => message.discover.map(Self::Discover),
+            Some(MessageType::RegisterResponse | MessageType::DiscoverResponse) | None => None,
         };
         request.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "the message is not a request"))
     }
 }
 
-impl From<Response> for Answered {
+impl From<Response> for ResponseMessage {
     fn from(response: Response) -> Self {
-        let mut answered = Self::default();
+        let mut message = Self::default();
         match response {
             Response::Register(outcome) => {
-                answered.set_kind(Kind::RegisterAnswer);
-                answered.register = Some(RegisterAnswer {
-                    status: Some(outcome.map_or_else(|refusal| refusal as i32, |_| OK)),
+                message.message_type = Some(MessageType::RegisterResponse.into());
+                message.register = Some(RegisterResponse {
+                    status: Some(outcome.map_or_else(|refusal| refusal as i32, |_| STATUS_OK)),
                     seconds: outcome.ok(),
                 });
             }
             Response::Discover(outcome) => {
-                answered.set_kind(Kind::DiscoverAnswer);
-                answered.discover = Some(match outcome {
-                    Ok(Discovered { registrations, cookie }) => DiscoverAnswer {
+                message.message_type = Some(MessageType::DiscoverResponse.into());
+                message.discover = Some(match outcome {
+                    Ok(Discovered { registrations, cookie }) => DiscoverResponse {
                         registrations: registrations.into_iter().map(Register::from).collect(),
                         cookie: Some(cookie.into_bytes()),
-                        status: Some(OK),
+                        status: Some(STATUS_OK),
                     },
-                    Err(refusal) => DiscoverAnswer {
+                    Err(refusal) => DiscoverResponse {
                         registrations: Vec::new(),
                         cookie: None,
                         status: Some(refusal as i32),
@@ -194,7 +90,7 @@ impl From<Response> for Answered {
                 });
             }
         }
-        answered
+        message
     }
 }
 
@@ -221,35 +117,35 @@ impl request_response::Codec for Codec {
     where
         T: AsyncRead + Unpin + Send,
     {
-        let mut messages = FramedRead::new(io, prost_codec::Codec::<Asked>::new(REQUEST_BYTES_MAX));
-        let asked = messages.next().await.ok_or(io::ErrorKind::UnexpectedEof)??;
-        asked.try_into()
+        let mut messages = FramedRead::new(io, prost_codec::Codec::<RequestMessage>::new(REQUEST_BYTES_MAX));
+        let message = messages.next().await.ok_or(io::ErrorKind::UnexpectedEof)??;
+        message.try_into()
     }
 
     async fn write_response<T>(&mut self, _: &StreamProtocol, io: &mut T, response: Response) -> io::Result<()>
     where
         T: AsyncWrite + Unpin + Send,
     {
-        let answered = Answered::from(response).encode_length_delimited_to_vec();
-        io.write_all(&answered).await
+        let bytes = ResponseMessage::from(response).encode_length_delimited_to_vec();
+        io.write_all(&bytes).await
     }
 
     async fn read_response<T>(&mut self, _: &StreamProtocol, _: &mut T) -> io::Result<Response>
     where
         T: AsyncRead + Unpin + Send,
     {
-        Err(never())
+        Err(unsupported())
     }
 
     async fn write_request<T>(&mut self, _: &StreamProtocol, _: &mut T, _: Request) -> io::Result<()>
     where
         T: AsyncWrite + Unpin + Send,
     {
-        Err(never())
+        Err(unsupported())
     }
 }
 
-fn never() -> io::Error {
+fn unsupported() -> io::Error {
     io::Error::new(io::ErrorKind::Unsupported, "the relay sends no rendezvous requests")
 }
 
@@ -257,6 +153,7 @@ fn never() -> io::Error {
 mod tests {
     use std::time::{Duration, Instant};
 
+    use bytes::Bytes;
     use futures::{executor::block_on, io::Cursor};
     use libp2p::PeerId;
     use proptest::{collection::vec, prelude::*};
@@ -272,7 +169,7 @@ mod tests {
         block_on(Codec.read_request(&PROTOCOL, &mut Cursor::new(bytes)))
     }
 
-    fn written(response: Response) -> Vec<u8> {
+    fn encode(response: Response) -> Vec<u8> {
         let mut bytes = Cursor::new(Vec::new());
         block_on(Codec.write_response(&PROTOCOL, &mut bytes, response)).unwrap();
         bytes.into_inner()
@@ -376,7 +273,7 @@ mod tests {
             ),
         ];
         for (response, expected) in cases {
-            assert_eq!(written(response), expected);
+            assert_eq!(encode(response), expected);
         }
     }
 
@@ -396,11 +293,11 @@ mod tests {
             let discovered = registry
                 .discover(&PeerId::random(), &namespace, None, usize::MAX, now)
                 .unwrap();
-            let rest = written(Response::Discover(Ok(Discovered {
+            let rest = encode(Response::Discover(Ok(Discovered {
                 registrations: Vec::new(),
                 ..discovered.clone()
             })));
-            let bytes = written(Response::Discover(Ok(discovered))).len() - rest.len();
+            let bytes = encode(Response::Discover(Ok(discovered))).len() - rest.len();
             // The two length prefixes around the registrations have grown, too, by two bytes each.
             assert!(bytes <= DISCOVERED_BYTES_MAX + 4);
             assert!(bytes >= DISCOVERED_BYTES_MAX - 2 * RECORD_BYTES_MAX);
@@ -408,12 +305,12 @@ mod tests {
     }
 
     /// Checks that the server reads these bytes and responds without a panic.
-    fn is_harmless(bytes: &[u8]) {
+    fn assert_no_panic(bytes: &[u8]) {
         if let Ok(request) = read(bytes) {
             let mut rendezvous = Rendezvous::new(1, 1);
             let (member, now) = (PeerId::random(), Instant::now());
             rendezvous.connected(member, Source::LOCAL, now);
-            rendezvous.answer(member, request, now).map(written);
+            rendezvous.answer(member, request, now).map(encode);
         }
     }
 
@@ -422,11 +319,11 @@ mod tests {
 
         #[test]
         fn random_bytes_cause_no_panic(mut bytes in vec(any::<u8>(), 0..200), kind in 0_u8..5) {
-            is_harmless(&bytes);
+            assert_no_panic(&bytes);
             // A valid beginning makes the decoder read further.
             let length = bytes.len() as u8;
             bytes.splice(0..0, [length + 2, 0x08, kind]);
-            is_harmless(&bytes);
+            assert_no_panic(&bytes);
         }
 
         #[test]
@@ -434,8 +331,8 @@ mod tests {
             let mut bytes = requests()[nth].0.to_vec();
             let at = at.index(bytes.len());
             bytes[at] = byte;
-            is_harmless(&bytes);
-            is_harmless(&bytes[..at]);
+            assert_no_panic(&bytes);
+            assert_no_panic(&bytes[..at]);
         }
     }
 }

@@ -287,7 +287,7 @@ impl Frame<'_> {
 
 impl Tag {
     pub(super) fn read(from: &mut Reader<'_>) -> Result<Self, WireError> {
-        from.array().map(u16::from_le_bytes).map(Self)
+        Ok(Self(u16::from_le_bytes(from.array()?)))
     }
 
     pub(super) fn write(self, out: &mut Vec<u8>) {

@@ -9,6 +9,7 @@ use std::{
 };
 
 use futures::{AsyncWriteExt as _, FutureExt as _, future::BoxFuture};
+use gossipstore_relay_protocol::rendezvous::PROTOCOL;
 use libp2p::{
     Stream,
     core::{
@@ -20,8 +21,6 @@ use libp2p::{
 
 use super::{Answer, Request};
 use crate::link::framing::Reader;
-
-const PROTOCOL: &str = "/rendezvous/1.0.0";
 
 /// The longest answer in bytes, as in libp2p's client. Our relay's answers have a tenth of it.
 const ANSWER_BYTES_MAX: usize = 1024 * 1024;

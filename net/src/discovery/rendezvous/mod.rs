@@ -13,6 +13,7 @@ use std::{
     task::{Context, Poll},
 };
 
+pub(crate) use gossipstore_relay_protocol::rendezvous::Refusal;
 use libp2p::{
     Multiaddr, PeerId,
     core::{Endpoint, PeerRecord, transport::PortUse},
@@ -22,7 +23,7 @@ use libp2p::{
 };
 
 use self::handler::Handler;
-pub(crate) use self::wire::{Answer, Cookie, Namespace, Refusal, Request};
+pub(crate) use self::wire::{Answer, Cookie, Namespace, Request};
 
 /// The network behaviour. It reports each answer with the relay that gave it. A request gets no
 /// answer if its connection ends.

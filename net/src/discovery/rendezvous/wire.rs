@@ -1,20 +1,24 @@
-//! The messages of the rendezvous protocol: protobuf with a length prefix. Only the fields that a
-//! member uses are declared.
+//! The client's codec: builds rendezvous requests and reads their answers.
 
+use gossipstore_relay_protocol::rendezvous::{
+    Discover, DiscoverResponse, MessageType, Refusal, Register, RegisterResponse, RequestMessage, ResponseMessage,
+    STATUS_OK, Unregister,
+};
 use libp2p::PeerId;
 use prost::Message as _;
 
 /// The name under which members register.
 pub(crate) type Namespace = String;
 
-/// A relay's note of the members that it has reported already.
+/// An opaque cursor with which a relay skips the members that it has already returned.
 pub(crate) type Cookie = Vec<u8>;
 
 /// A request to a relay.
 #[derive(Debug)]
-pub(crate) struct Request(Asked);
+pub(crate) struct Request(RequestMessage);
 
-/// The outcome of a request. A request to unregister has none.
+/// The outcome of a request. A request to unregister has none. A missing or malformed answer
+/// counts as [`Refusal::Unavailable`].
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) enum Answer {
     /// The lifetime of the registration, in seconds.
@@ -31,53 +35,41 @@ pub(crate) struct Discovered {
     pub(crate) cookie: Option<Cookie>,
 }
 
-/// The status of a failed request, as the specification numbers it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Refusal(pub(crate) i32);
-
-impl Refusal {
-    pub(crate) const INVALID_TTL: Self = Self(102);
-    pub(crate) const INVALID_COOKIE: Self = Self(103);
-    /// Also stands for a missing or malformed answer.
-    pub(crate) const UNAVAILABLE: Self = Self(400);
-}
-
 impl Request {
     /// Registers a signed peer record.
     pub(super) fn register(namespace: Namespace, record: Vec<u8>, seconds: Option<u64>) -> Self {
-        let register = Some(Register {
-            namespace,
-            record,
-            seconds,
-        });
-        Self(Asked {
-            register,
-            ..Asked::of_kind(REGISTER)
+        Self(RequestMessage {
+            message_type: Some(MessageType::Register.into()),
+            register: Some(Register {
+                namespace: Some(namespace),
+                record: Some(record.into()),
+                seconds,
+            }),
+            ..RequestMessage::default()
         })
     }
 
     /// Ends a registration.
     pub(crate) fn unregister(namespace: Namespace) -> Self {
-        let unregister = Some(Query {
-            namespace,
-            ..Query::default()
-        });
-        Self(Asked {
-            unregister,
-            ..Asked::of_kind(UNREGISTER)
+        Self(RequestMessage {
+            message_type: Some(MessageType::Unregister.into()),
+            unregister: Some(Unregister {
+                namespace: Some(namespace),
+            }),
+            ..RequestMessage::default()
         })
     }
 
     /// Asks for up to `limit` members. With a cookie, only for new ones.
     pub(crate) fn discover(namespace: Namespace, limit: u64, cookie: Option<Cookie>) -> Self {
-        let discover = Some(Query {
-            namespace,
-            limit: Some(limit),
-            cookie,
-        });
-        Self(Asked {
-            discover,
-            ..Asked::of_kind(DISCOVER)
+        Self(RequestMessage {
+            message_type: Some(MessageType::Discover.into()),
+            discover: Some(Discover {
+                namespace: Some(namespace),
+                limit: Some(limit),
+                cookie,
+            }),
+            ..RequestMessage::default()
         })
     }
 
@@ -87,99 +79,50 @@ impl Request {
 
     /// Decodes the answer to this request, without its length prefix.
     pub(super) fn read_answer(self, bytes: &[u8]) -> Option<Answer> {
-        let answered = Answered::decode(bytes).unwrap_or_default();
+        let message = ResponseMessage::decode(bytes).unwrap_or_default();
         if self.0.register.is_some() {
-            let seconds = |answer: RegisterAnswer| check(answer.status).and(answer.seconds.ok_or(Refusal::UNAVAILABLE));
+            let seconds =
+                |answer: RegisterResponse| check_status(answer.status).and(answer.seconds.ok_or(Refusal::Unavailable));
             return Some(Answer::Registered(
-                answered.register.map_or(Err(Refusal::UNAVAILABLE), seconds),
+                message.register.map_or(Err(Refusal::Unavailable), seconds),
             ));
         }
-        let Query { namespace, limit, .. } = self.0.discover?;
+        let Discover { namespace, limit, .. } = self.0.discover?;
         let limit = limit.unwrap_or_default() as usize;
-        let discovered = |answer: DiscoverAnswer| {
-            check(answer.status).map(|()| Discovered {
-                namespace,
+        let discovered = |answer: DiscoverResponse| {
+            check_status(answer.status).map(|()| Discovered {
+                namespace: namespace.unwrap_or_default(),
                 members: answer
                     .registrations
                     .iter()
                     .take(limit)
-                    .filter_map(Register::member)
+                    .filter_map(read_member)
                     .collect(),
                 cookie: answer.cookie,
             })
         };
         Some(Answer::Discovered(
-            answered.discover.map_or(Err(Refusal::UNAVAILABLE), discovered),
+            message.discover.map_or(Err(Refusal::Unavailable), discovered),
         ))
     }
 }
 
-fn check(status: i32) -> Result<(), Refusal> {
-    if status == OK { Ok(()) } else { Err(Refusal(status)) }
-}
-
-const REGISTER: i32 = 0;
-const UNREGISTER: i32 = 2;
-const DISCOVER: i32 = 3;
-
-/// The status of a successful request.
-const OK: i32 = 0;
-
-/// The fields of a message that a client writes.
-#[derive(Clone, PartialEq, prost::Message)]
-struct Asked {
-    #[prost(int32, required, tag = "1")]
-    kind: i32,
-    #[prost(message, optional, tag = "2")]
-    register: Option<Register>,
-    #[prost(message, optional, tag = "4")]
-    unregister: Option<Query>,
-    #[prost(message, optional, tag = "5")]
-    discover: Option<Query>,
-}
-
-impl Asked {
-    fn of_kind(kind: i32) -> Self {
-        Self {
-            kind,
-            ..Self::default()
-        }
+fn check_status(status: Option<i32>) -> Result<(), Refusal> {
+    match status {
+        None | Some(STATUS_OK) => Ok(()),
+        Some(status) => Err(Refusal::try_from(status).unwrap_or(Refusal::Unavailable)),
     }
 }
 
-/// `Discover` of the specification. With only a namespace, it is `Unregister`.
-#[derive(Clone, PartialEq, prost::Message)]
-struct Query {
-    #[prost(string, tag = "1")]
-    namespace: String,
-    #[prost(uint64, optional, tag = "2")]
-    limit: Option<u64>,
-    #[prost(bytes = "vec", optional, tag = "3")]
-    cookie: Option<Vec<u8>>,
+/// Returns the registered member and its remaining lifetime. The signature is not checked: a relay
+/// can invent members anyway, and each member authenticates when it is dialled.
+fn read_member(registration: &Register) -> Option<(PeerId, u64)> {
+    let envelope = Envelope::decode(registration.record.as_deref()?).ok()?;
+    let record = PeerRecord::decode(&envelope.payload[..]).ok()?;
+    Some((PeerId::from_bytes(&record.peer).ok()?, registration.seconds?))
 }
 
-#[derive(Clone, PartialEq, prost::Message)]
-struct Register {
-    #[prost(string, tag = "1")]
-    namespace: String,
-    /// An [`Envelope`].
-    #[prost(bytes = "vec", tag = "2")]
-    record: Vec<u8>,
-    #[prost(uint64, optional, tag = "3")]
-    seconds: Option<u64>,
-}
-
-impl Register {
-    /// Returns the registered member. The signature is not checked: a relay can invent members
-    /// anyway, and each member authenticates when it is dialled.
-    fn member(&self) -> Option<(PeerId, u64)> {
-        let envelope = Envelope::decode(&self.record[..]).ok()?;
-        let record = Record::decode(&envelope.payload[..]).ok()?;
-        Some((PeerId::from_bytes(&record.peer).ok()?, self.seconds?))
-    }
-}
-
-/// A signed envelope (libp2p RFC 0002) with a [`Record`].
+/// A signed envelope (libp2p RFC 0002) with a [`PeerRecord`].
 #[derive(Clone, PartialEq, prost::Message)]
 struct Envelope {
     #[prost(bytes = "vec", tag = "3")]
@@ -188,36 +131,9 @@ struct Envelope {
 
 /// A peer record (libp2p RFC 0003).
 #[derive(Clone, PartialEq, prost::Message)]
-struct Record {
+struct PeerRecord {
     #[prost(bytes = "vec", tag = "1")]
     peer: Vec<u8>,
-}
-
-/// The fields of a message that a client reads.
-#[derive(Clone, PartialEq, prost::Message)]
-struct Answered {
-    #[prost(message, optional, tag = "3")]
-    register: Option<RegisterAnswer>,
-    #[prost(message, optional, tag = "6")]
-    discover: Option<DiscoverAnswer>,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-struct RegisterAnswer {
-    #[prost(int32, tag = "1")]
-    status: i32,
-    #[prost(uint64, optional, tag = "3")]
-    seconds: Option<u64>,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-struct DiscoverAnswer {
-    #[prost(message, repeated, tag = "1")]
-    registrations: Vec<Register>,
-    #[prost(bytes = "vec", optional, tag = "2")]
-    cookie: Option<Vec<u8>>,
-    #[prost(int32, tag = "3")]
-    status: i32,
 }
 
 #[cfg(test)]
@@ -237,19 +153,20 @@ mod tests {
     #[test]
     fn reads_the_members_of_an_answer_and_skips_malformed_records() {
         let keypair = Keypair::generate_ed25519();
-        let listed = |record| Register {
-            namespace: "store".into(),
-            record,
+        let registration = |record: Vec<u8>| Register {
+            namespace: Some("store".into()),
+            record: Some(record.into()),
             seconds: Some(60),
         };
-        let answered = Answered {
+        let message = ResponseMessage {
+            message_type: None,
             register: None,
-            discover: Some(DiscoverAnswer {
+            discover: Some(DiscoverResponse {
                 registrations: [vec![0xff; 9], Rendezvous::new(&keypair).unwrap().record, Vec::new()]
-                    .map(listed)
+                    .map(registration)
                     .into(),
                 cookie: Some(vec![7]),
-                status: OK,
+                status: Some(STATUS_OK),
             }),
         };
         let expected = Discovered {
@@ -257,16 +174,16 @@ mod tests {
             members: vec![(keypair.public().to_peer_id(), 60)],
             cookie: Some(vec![7]),
         };
-        let answer = discover().read_answer(&answered.encode_to_vec());
+        let answer = discover().read_answer(&message.encode_to_vec());
         assert_eq!(answer, Some(Answer::Discovered(Ok(expected))));
     }
 
     #[test]
     fn reports_the_status_of_a_refusal() {
         let answer = register().read_answer(&[0x08, 1, 0x1a, 2, 0x08, 102]);
-        assert_eq!(answer, Some(Answer::Registered(Err(Refusal::INVALID_TTL))));
+        assert_eq!(answer, Some(Answer::Registered(Err(Refusal::InvalidTtl))));
         let answer = discover().read_answer(&[0x08, 4, 0x32, 2, 0x18, 103]);
-        assert_eq!(answer, Some(Answer::Discovered(Err(Refusal::INVALID_COOKIE))));
+        assert_eq!(answer, Some(Answer::Discovered(Err(Refusal::InvalidCookie))));
     }
 
     #[test]
@@ -277,7 +194,7 @@ mod tests {
             discover().0.encode_to_vec(),
             register().0.encode_to_vec(),
         ] {
-            let failed = Refusal::UNAVAILABLE;
+            let failed = Refusal::Unavailable;
             assert_eq!(register().read_answer(&bytes), Some(Answer::Registered(Err(failed))));
             assert_eq!(discover().read_answer(&bytes), Some(Answer::Discovered(Err(failed))));
             assert_eq!(Request::unregister("store".into()).read_answer(&bytes), None);

@@ -1,0 +1,17 @@
+//! The messages between members and relays. Both sides use this crate, so the relay does not depend
+//! on the replica.
+//!
+//! * [`mailbox`]: requests to mailboxes, and their responses.
+//! * [`relay_url`]: conversion between the URL of a relay and its multiaddress.
+//! * `rendezvous`: libp2p's rendezvous messages, with the feature of that name.
+//! * [`bytes`]: the primitive encodings, which the replica's formats use, too.
+
+#![no_std]
+
+extern crate alloc;
+
+pub mod bytes;
+pub mod mailbox;
+pub mod relay_url;
+#[cfg(feature = "rendezvous")]
+pub mod rendezvous;
