@@ -67,8 +67,6 @@ export async function noStreamIsLeft(ever: number, ...sides: Side[]): Promise<vo
 export interface Arrangement {
   dialler: Kind;
   listener: Kind;
-  /** Whether the peers run gossipsub, which keeps streams open. */
-  gossips: boolean;
   start: (kind: Kind, options: Options) => Promise<Side>;
   pair: Pair;
 }
@@ -116,7 +114,6 @@ export const test = base.extend<Arrangement, Standing>({
 
   dialler: ['rust', { option: true }],
   listener: ['js', { option: true }],
-  gossips: [false, { option: true }],
 
   start: async ({ browser, origin }, use) => {
     const contexts: BrowserContext[] = [];
@@ -136,8 +133,8 @@ export const test = base.extend<Arrangement, Standing>({
     expect(unexpected).toEqual([]);
   },
 
-  pair: async ({ start, relay, dialler, listener, gossips }, use) => {
-    const [listening, dialling] = await Promise.all([start(listener, { relay, gossips }), start(dialler, { gossips })]);
+  pair: async ({ start, relay, dialler, listener }, use) => {
+    const [listening, dialling] = await Promise.all([start(listener, { relay }), start(dialler, {})]);
     await dialling.peer.dial(await listening.peer.address());
     await Promise.all([dialling.peer.connected(listening.id), listening.peer.connected(dialling.id)]);
     await use({ dialler: dialling, listener: listening });

@@ -1,7 +1,6 @@
 // The JavaScript peer: js-libp2p in the configuration of a typical application.
 import { circuitRelayTransport } from '@libp2p/circuit-relay-v2';
-import { type GossipSub, gossipsub } from '@libp2p/gossipsub';
-import { type Identify, identify } from '@libp2p/identify';
+import { identify } from '@libp2p/identify';
 import type { Connection, Libp2p, Stream } from '@libp2p/interface';
 import { noise } from '@libp2p/noise';
 import { webRTC } from '@libp2p/webrtc';
@@ -23,8 +22,6 @@ const STREAMS_MAX = 1_024;
 
 /** Replaces timeouts of a few seconds in js-libp2p, because the tests may keep the machine busy. */
 const PATIENCE_MS = 60_000;
-
-type Services = { identify: Identify; gossip?: GossipSub };
 
 /** An asynchronous first-in, first-out queue. */
 class Queue<T> {
@@ -79,10 +76,19 @@ class InHand {
     });
   }
 
+  async readExact(bytes: number): Promise<void> {
+    while (this.#received < bytes) await next(this.stream, 'message');
+    this.#checkPattern();
+  }
+
   async readToEnd(): Promise<number> {
     await this.#reading.ended;
-    if (this.#flaw !== undefined) throw new Error(`byte ${this.#flaw} differs from the one that was sent`);
+    this.#checkPattern();
     return this.#received;
+  }
+
+  #checkPattern(): void {
+    if (this.#flaw !== undefined) throw new Error(`byte ${this.#flaw} differs from the one that was sent`);
   }
 }
 
@@ -103,17 +109,16 @@ function isDirect(connection: Connection): boolean {
 }
 
 class JsPeer implements Peer {
-  readonly #node: Libp2p<Services>;
+  readonly #node: Libp2p;
   readonly #streams: InHand[] = [];
   readonly #accepted = new Queue<number>();
-  readonly #messages = new Queue<Uint8Array>();
 
-  private constructor(node: Libp2p<Services>) {
+  private constructor(node: Libp2p) {
     this.#node = node;
   }
 
-  static async start({ relay, gossips = false }: Options): Promise<JsPeer> {
-    const node = await createLibp2p<Services>({
+  static async start({ relay }: Options): Promise<JsPeer> {
+    const node = await createLibp2p({
       addresses: { listen: relay === undefined ? [] : [`${relay}/p2p-circuit`, '/webrtc'] },
       transports: [webSockets(), circuitRelayTransport(), webRTC({ rtcConfiguration: { iceServers: [] } })],
       connectionEncrypters: [noise()],
@@ -122,14 +127,13 @@ class JsPeer implements Peer {
       connectionGater: { denyDialMultiaddr: () => false },
       connectionManager: { dialTimeout: PATIENCE_MS, inboundUpgradeTimeout: PATIENCE_MS },
       connectionMonitor: { pingTimeout: { minTimeout: PATIENCE_MS, maxTimeout: PATIENCE_MS } },
-      services: { identify: identify(), ...(gossips ? { gossip: gossipsub() } : {}) },
+      services: { identify: identify() },
     });
     const peer = new JsPeer(node);
     const limits = { maxInboundStreams: STREAMS_MAX, maxOutboundStreams: STREAMS_MAX };
     await node.handle(BY_HAND, (stream) => peer.#accepted.push(peer.#insert(stream)), limits);
     // The requester may have disconnected.
     await node.handle(ECHO, (stream) => echo(stream).catch(() => {}), limits);
-    node.services.gossip?.addEventListener('message', ({ detail }) => peer.#messages.push(detail.data));
     return peer;
   }
 
@@ -185,6 +189,10 @@ class JsPeer implements Peer {
     return this.#inHand(stream).stream.close();
   }
 
+  readExact(stream: number, bytes: number): Promise<void> {
+    return this.#inHand(stream).readExact(bytes);
+  }
+
   readToEnd(stream: number): Promise<number> {
     return this.#inHand(stream).readToEnd();
   }
@@ -212,32 +220,6 @@ class JsPeer implements Peer {
     };
     await Promise.all(Array.from({ length: atOnce }, ask));
     return good;
-  }
-
-  async subscribe(topic: string): Promise<void> {
-    this.#gossip.subscribe(topic);
-  }
-
-  async subscribed(peer: string, topic: string): Promise<void> {
-    const gossip = this.#gossip;
-    const is = () => gossip.getSubscribers(topic).some((subscriber) => subscriber.toString() === peer);
-    while (!is()) await next(gossip, 'subscription-change');
-  }
-
-  async publish(topic: string, bytes: number): Promise<void> {
-    await this.#gossip.publish(topic, pattern(0, bytes));
-  }
-
-  async message(): Promise<number> {
-    const message = await this.#messages.next();
-    const place = flaw(0, message);
-    if (place !== undefined) throw new Error(`byte ${place} differs from the one that was published`);
-    return message.length;
-  }
-
-  get #gossip(): GossipSub {
-    if (this.#node.services.gossip === undefined) throw new Error('gossip is disabled on this node');
-    return this.#node.services.gossip;
   }
 
   #connections(peer: string): Connection[] {

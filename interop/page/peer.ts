@@ -7,7 +7,6 @@ export type Kind = 'rust' | 'js';
 export interface Options {
   /** The relay through which the peer can be reached. Omitted if the peer only dials. */
   relay?: string;
-  gossips?: boolean;
 }
 
 /** The path of a connection: direct, or through the relay. */
@@ -36,6 +35,8 @@ export interface Peer {
   write(stream: number, bytes: number): Promise<void>;
   /** Closes the stream for writing. Resolves when the other side has received everything. */
   finish(stream: number): Promise<void>;
+  /** Reads the first `bytes` bytes of a stream. Rejects if they differ from the pattern. */
+  readExact(stream: number, bytes: number): Promise<void>;
   /**
    * Reads until the end of the stream. Resolves to the number of received bytes. Rejects if they
    * differ from the pattern, or if the stream is reset.
@@ -50,14 +51,6 @@ export interface Peer {
    * to the number of correct responses.
    */
   echoes(peer: string, count: number, atOnce: number): Promise<number>;
-
-  subscribe(topic: string): Promise<void>;
-  /** Resolves when a peer has announced its subscription to a topic. */
-  subscribed(peer: string, topic: string): Promise<void>;
-  /** Publishes the first `bytes` bytes of the pattern. */
-  publish(topic: string, bytes: number): Promise<void>;
-  /** Resolves to the size of the next message. Rejects if its content differs from the pattern. */
-  message(): Promise<number>;
 }
 
 /**

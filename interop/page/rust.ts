@@ -4,11 +4,11 @@ import type { Options, Peer } from './peer.ts';
 /** The generated bindings. They are built after this page, so they cannot be part of its bundle. */
 interface Bindings {
   default(): Promise<unknown>;
-  RustPeer: { start(relay: string | undefined, gossips: boolean): Peer };
+  RustPeer: { start(relay: string | undefined): Peer };
 }
 
-export async function start({ relay, gossips = false }: Options): Promise<Peer> {
+export async function start({ relay }: Options): Promise<Peer> {
   const bindings: Bindings = await import(/* @vite-ignore */ new URL('rust/interop.js', document.baseURI).href);
   await bindings.default();
-  return bindings.RustPeer.start(relay, gossips);
+  return bindings.RustPeer.start(relay);
 }

@@ -1,10 +1,9 @@
 //! The Rust peer in the tests with js-libp2p: a libp2p node in a browser tab, without a store. A
 //! test controls it through the methods of [`peer::RustPeer`], which match those of the JavaScript
-//! peer (`peer.ts`).
+//! peer (`page/peer.ts`).
 
 #![cfg(target_arch = "wasm32")]
 
-mod direct;
 mod node;
 mod pattern;
 mod peer;

@@ -1,24 +1,18 @@
 //! The libp2p node: a WebSocket to the relay, circuits through it, direct connections, and a record
 //! of their events.
 
-use std::{
-    collections::{HashSet, VecDeque},
-    error::Error,
-    rc::Rc,
-    time::Duration,
-};
+use std::{error::Error, rc::Rc, time::Duration};
 
 use futures::{StreamExt as _, channel::mpsc};
 use libp2p::{
     Multiaddr, PeerId, Swarm, Transport as _,
     core::{muxing::StreamMuxerBox, transport::OrTransport, upgrade::Version},
-    gossipsub, identify,
+    identify,
     identity::Keypair,
     multiaddr::Protocol,
     noise, relay,
     swarm::{
         self, ConnectionId, NetworkBehaviour, SwarmEvent,
-        behaviour::toggle::Toggle,
         dial_opts::{DialOpts, PeerCondition},
     },
     websocket_websys, yamux,
@@ -27,8 +21,7 @@ use libp2p_webrtc_browser as webrtc;
 use wasm_bindgen_futures::spawn_local;
 
 use crate::{
-    direct::{DirectOnly, is_direct},
-    streams::{Incoming, Streams},
+    streams::{Incoming, Streams, is_direct},
     watched::Watched,
 };
 
@@ -40,8 +33,7 @@ pub(crate) struct Behaviour {
     relay: relay::client::Behaviour,
     webrtc: webrtc::Behaviour,
     identify: identify::Behaviour,
-    pub(crate) streams: DirectOnly<Streams>,
-    pub(crate) gossip: Toggle<DirectOnly<gossipsub::Behaviour>>,
+    pub(crate) streams: Streams,
 }
 
 /// The events of the node so far.
@@ -53,10 +45,6 @@ pub(crate) struct Seen {
     pub(crate) address: Option<Multiaddr>,
     /// The failed dials, with their errors.
     pub(crate) failures: Vec<(ConnectionId, String)>,
-    /// The subscriptions of other peers, by topic.
-    pub(crate) subscribers: HashSet<(PeerId, String)>,
-    /// The received gossip messages that the test has not read yet.
-    pub(crate) messages: VecDeque<Vec<u8>>,
 }
 
 type Command = Box<dyn FnOnce(&mut Swarm<Behaviour>)>;
@@ -71,11 +59,8 @@ pub(crate) struct Node {
 impl Node {
     /// Starts a node. It can be reached through `relay`, if there is one. Also returns the receiver
     /// for streams that other peers open.
-    pub(crate) fn start(
-        relay: Option<Multiaddr>,
-        gossips: bool,
-    ) -> Result<(Self, mpsc::UnboundedReceiver<Incoming>), Box<dyn Error>> {
-        let (mut swarm, incoming) = swarm(gossips)?;
+    pub(crate) fn start(relay: Option<Multiaddr>) -> Result<(Self, mpsc::UnboundedReceiver<Incoming>), Box<dyn Error>> {
+        let (mut swarm, incoming) = swarm()?;
         if let Some(relay) = relay {
             swarm.listen_on(relay.with(Protocol::P2pCircuit))?;
             swarm.listen_on(Protocol::WebRTC.into())?;
@@ -146,18 +131,12 @@ impl Seen {
             SwarmEvent::NewListenAddr { address, .. } if address.iter().any(|part| part == Protocol::WebRTC) => {
                 self.address = Some(address);
             }
-            SwarmEvent::Behaviour(BehaviourEvent::Gossip(gossipsub::Event::Subscribed { peer_id, topic })) => {
-                self.subscribers.insert((peer_id, topic.into_string()));
-            }
-            SwarmEvent::Behaviour(BehaviourEvent::Gossip(gossipsub::Event::Message { message, .. })) => {
-                self.messages.push_back(message.data);
-            }
             _ => {}
         }
     }
 }
 
-fn swarm(gossips: bool) -> Result<(Swarm<Behaviour>, mpsc::UnboundedReceiver<Incoming>), Box<dyn Error>> {
+fn swarm() -> Result<(Swarm<Behaviour>, mpsc::UnboundedReceiver<Incoming>), Box<dyn Error>> {
     let keypair = Keypair::generate_ed25519();
     let peer = keypair.public().to_peer_id();
     let (circuits, relay) = relay::client::new(peer);
@@ -175,16 +154,11 @@ fn swarm(gossips: bool) -> Result<(Swarm<Behaviour>, mpsc::UnboundedReceiver<Inc
         .map(|either, _| either.into_inner())
         .boxed();
     let (streams, incoming) = Streams::new();
-    let gossip = gossips.then(|| {
-        let author = gossipsub::MessageAuthenticity::Signed(keypair.clone());
-        gossipsub::Behaviour::new(author, gossipsub::Config::default()).map(DirectOnly)
-    });
     let behaviour = Behaviour {
         relay,
         webrtc,
         identify: identify::Behaviour::new(identify::Config::new("/interop/1".into(), keypair.public())),
         streams,
-        gossip: gossip.transpose()?.into(),
     };
     let config = swarm::Config::with_wasm_executor().with_idle_connection_timeout(IDLE_PATIENCE);
     Ok((Swarm::new(transport, behaviour, peer, config), incoming))

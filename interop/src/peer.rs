@@ -12,7 +12,7 @@ use futures::{
     io::{ReadHalf, WriteHalf},
     stream,
 };
-use libp2p::{Multiaddr, PeerId, Stream, StreamProtocol, gossipsub::IdentTopic, multiaddr::Protocol};
+use libp2p::{Multiaddr, PeerId, Stream, StreamProtocol, multiaddr::Protocol};
 use wasm_bindgen::{JsError, prelude::wasm_bindgen};
 use wasm_bindgen_futures::spawn_local;
 
@@ -56,9 +56,9 @@ impl Streams {
 #[wasm_bindgen]
 impl RustPeer {
     /// Starts the node.
-    pub fn start(relay: Option<String>, gossips: bool) -> Result<RustPeer, JsError> {
+    pub fn start(relay: Option<String>) -> Result<RustPeer, JsError> {
         let relay = relay.map(|relay| relay.parse()).transpose()?;
-        let (node, mut incoming) = Node::start(relay, gossips).map_err(|error| JsError::new(&error.to_string()))?;
+        let (node, mut incoming) = Node::start(relay).map_err(|error| JsError::new(&error.to_string()))?;
         let streams = Rc::<Streams>::default();
         let inserted = streams.clone();
         spawn_local(async move {
@@ -147,6 +147,15 @@ impl RustPeer {
         Ok(finished?)
     }
 
+    #[wasm_bindgen(js_name = readExact)]
+    pub async fn read_exact(&self, stream: u32, bytes: usize) -> Result<(), JsError> {
+        let mut reader = take(&self.streams.readers, stream)?;
+        let mut buffer = vec![0; bytes];
+        reader.read_exact(&mut buffer).await?;
+        self.streams.readers.borrow_mut().insert(stream, reader);
+        check_pattern(0, &buffer)
+    }
+
     #[wasm_bindgen(js_name = readToEnd)]
     pub async fn read_to_end(&self, stream: u32) -> Result<usize, JsError> {
         let mut reader = take(&self.streams.readers, stream)?;
@@ -157,11 +166,7 @@ impl RustPeer {
             if count == 0 {
                 break;
             }
-            if let Some(place) = pattern::flaw(total, &buffer[..count]) {
-                return Err(JsError::new(&format!(
-                    "byte {place} differs from the one that was sent"
-                )));
-            }
+            check_pattern(total, &buffer[..count])?;
             total += count;
         }
         self.streams.readers.borrow_mut().insert(stream, reader);
@@ -190,48 +195,6 @@ impl RustPeer {
         }
         Ok(good)
     }
-
-    pub async fn subscribe(&self, topic: String) -> Result<(), JsError> {
-        self.node
-            .ask(move |swarm| {
-                let gossip = swarm.behaviour_mut().gossip.as_mut();
-                gossip.map(|gossip| gossip.0.subscribe(&IdentTopic::new(topic)))
-            })
-            .await
-            .ok_or_else(|| JsError::new("gossip is disabled on this node"))??;
-        Ok(())
-    }
-
-    pub async fn subscribed(&self, peer: &str, topic: String) -> Result<(), JsError> {
-        let subscriber = (peer.parse()?, topic);
-        let seen = &self.node.seen;
-        seen.until(|seen| seen.subscribers.contains(&subscriber).then_some(()))
-            .await;
-        Ok(())
-    }
-
-    pub async fn publish(&self, topic: String, bytes: usize) -> Result<(), JsError> {
-        let mut message = vec![0; bytes];
-        pattern::fill(0, &mut message);
-        self.node
-            .ask(move |swarm| {
-                let gossip = swarm.behaviour_mut().gossip.as_mut();
-                gossip.map(|gossip| gossip.0.publish(IdentTopic::new(topic), message))
-            })
-            .await
-            .ok_or_else(|| JsError::new("gossip is disabled on this node"))??;
-        Ok(())
-    }
-
-    pub async fn message(&self) -> Result<usize, JsError> {
-        let message = self.node.seen.until(|seen| seen.messages.pop_front()).await;
-        match pattern::flaw(0, &message) {
-            None => Ok(message.len()),
-            Some(place) => Err(JsError::new(&format!(
-                "byte {place} differs from the one that was published"
-            ))),
-        }
-    }
 }
 
 impl RustPeer {
@@ -253,7 +216,7 @@ impl RustPeer {
     async fn open_stream(&self, peer: PeerId, protocol: StreamProtocol) -> Result<Stream, JsError> {
         let opened = self
             .node
-            .ask(move |swarm| swarm.behaviour_mut().streams.0.open(peer, protocol));
+            .ask(move |swarm| swarm.behaviour_mut().streams.open(peer, protocol));
         let opened = opened.await.await;
         Ok(opened.map_err(|_| JsError::new("the connection is closed"))??)
     }
@@ -274,6 +237,15 @@ impl RustPeer {
 fn take<T>(halves: &RefCell<HashMap<u32, T>>, stream: u32) -> Result<T, JsError> {
     let half = halves.borrow_mut().remove(&stream);
     half.ok_or_else(|| JsError::new("the stream is unknown or in use"))
+}
+
+fn check_pattern(start: usize, bytes: &[u8]) -> Result<(), JsError> {
+    match pattern::flaw(start, bytes) {
+        None => Ok(()),
+        Some(place) => Err(JsError::new(&format!(
+            "byte {place} differs from the one that was sent"
+        ))),
+    }
 }
 
 async fn write_pattern(writer: &mut WriteHalf<Stream>, bytes: usize) -> io::Result<()> {

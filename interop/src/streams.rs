@@ -14,18 +14,18 @@ use futures::{
 use libp2p::{
     Multiaddr, PeerId, Stream, StreamProtocol,
     core::{
-        Endpoint,
+        ConnectedPoint, Endpoint,
         transport::PortUse,
         upgrade::{ReadyUpgrade, SelectUpgrade},
     },
+    multiaddr::Protocol,
     swarm::{
         ConnectionDenied, ConnectionHandler, ConnectionHandlerEvent, ConnectionId, FromSwarm, NetworkBehaviour,
         NotifyHandler, SubstreamProtocol, THandler, THandlerInEvent, THandlerOutEvent, ToSwarm,
         handler::{ConnectionEvent, DialUpgradeError, FullyNegotiatedInbound, FullyNegotiatedOutbound},
     },
 };
-
-use crate::direct::DirectOnly;
+use libp2p_webrtc_browser::is_circuit;
 
 /// The protocol of echoed streams: the receiver reads to the end, sends the same data back and
 /// closes the stream.
@@ -33,6 +33,15 @@ pub(crate) const ECHO: StreamProtocol = StreamProtocol::new("/interop/echo/1");
 
 /// The protocol of the streams that a test controls.
 pub(crate) const BY_HAND: StreamProtocol = StreamProtocol::new("/interop/by-hand/1");
+
+/// Returns whether this is a direct WebRTC connection.
+pub(crate) fn is_direct(endpoint: &ConnectedPoint) -> bool {
+    let address = match endpoint {
+        ConnectedPoint::Dialer { address, .. } => address,
+        ConnectedPoint::Listener { local_addr, .. } => local_addr,
+    };
+    address.iter().any(|part| part == Protocol::WebRTC) && !is_circuit(address)
+}
 
 /// A stream that the other side has opened.
 pub(crate) struct Incoming {
@@ -56,14 +65,14 @@ pub(crate) struct Streams {
 
 impl Streams {
     /// Returns the behaviour, and the receiver for streams that other peers open.
-    pub(crate) fn new() -> (DirectOnly<Self>, mpsc::UnboundedReceiver<Incoming>) {
+    pub(crate) fn new() -> (Self, mpsc::UnboundedReceiver<Incoming>) {
         let (incoming, received) = mpsc::unbounded();
         let behaviour = Self {
             direct: Vec::new(),
             incoming,
             requests: VecDeque::new(),
         };
-        (DirectOnly(behaviour), received)
+        (behaviour, received)
     }
 
     /// Opens a stream on the direct connection to `peer`. If there is none, the returned receiver
@@ -111,7 +120,7 @@ impl NetworkBehaviour for Streams {
 
     fn on_swarm_event(&mut self, event: FromSwarm) {
         match event {
-            FromSwarm::ConnectionEstablished(established) => {
+            FromSwarm::ConnectionEstablished(established) if is_direct(established.endpoint) => {
                 self.direct.push((established.peer_id, established.connection_id));
             }
             FromSwarm::ConnectionClosed(closed) => self.direct.retain(|(_, id)| *id != closed.connection_id),
@@ -136,7 +145,7 @@ impl NetworkBehaviour for Streams {
     }
 }
 
-/// The handler of a direct connection.
+/// The handler of a connection.
 pub(crate) struct Handler {
     incoming: mpsc::UnboundedSender<Incoming>,
     wanted: VecDeque<Open>,

@@ -8,6 +8,9 @@ const BULK_BYTES = 10_000_000;
 /** Amount of data that no test can transfer before its timeout. */
 const ENDLESS_BYTES = 2_000_000_000;
 
+/** Sizes of writes, in bytes: some fit into one message of a data channel, one does not. */
+const WRITE_SIZES = [1, 32, 50_000];
+
 /** Returns both directions in which a stream can be opened. */
 function bothWays({ dialler, listener }: Pair): [from: Side, to: Side][] {
   return [
@@ -43,6 +46,16 @@ for (const direction of DIRECTIONS) {
       await Promise.all([dialler.peer.finish(ours), listener.peer.finish(theirs)]);
       expect(await received).toEqual([BULK_BYTES - 1, BULK_BYTES]);
       await noStreamIsLeft(1, dialler, listener);
+    });
+
+    test('delivers a write while the stream stays open', async ({ pair }) => {
+      for (const bytes of WRITE_SIZES) {
+        for (const [from, to] of bothWays(pair)) {
+          const [ours, theirs] = await stream(from, to);
+          await from.peer.write(ours, bytes);
+          await expect(to.peer.readExact(theirs, bytes)).resolves.toBe(undefined);
+        }
+      }
     });
 
     test('opens 500 streams in a row from each side', async ({ pair }) => {
