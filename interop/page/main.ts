@@ -1,5 +1,5 @@
 // The test page. A test calls `start` to make it a Rust or a JavaScript peer.
-import { Census } from './census.ts';
+import { Census } from './monitor.ts';
 import type { Kind, Options, Peer } from './peer.ts';
 
 declare global {

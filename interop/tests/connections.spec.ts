@@ -1,5 +1,5 @@
 // Tests of how direct connections open and close.
-import { DIRECTIONS, expect, type Side, stream, test } from '../world.ts';
+import { DIRECTIONS, expect, type Side, stream, test } from '../fixtures.ts';
 
 /**
  * Number of streams that are opened at once. js-libp2p accepts 10 streams before it is ready to

@@ -1,6 +1,6 @@
 // Tests of the streams of a direct connection: data transfer, closing, resets, and left-over data
 // channels.
-import { DIRECTIONS, expect, noStreamIsLeft, type Pair, type Side, stream, test } from '../world.ts';
+import { DIRECTIONS, expect, noStreamIsLeft, type Pair, type Side, stream, test } from '../fixtures.ts';
 
 /** Amount of data for bulk transfers, far more than all buffers of both sides can hold. */
 const BULK_BYTES = 10_000_000;
