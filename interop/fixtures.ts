@@ -48,36 +48,36 @@ function remote(page: Page): Peer {
 }
 
 /** Opens a stream from one peer to the other. Returns its number on each side. */
-export async function stream(from: Side, to: Side): Promise<[ours: number, theirs: number]> {
+export async function openStream(from: Side, to: Side): Promise<[ours: number, theirs: number]> {
   return Promise.all([from.peer.open(to.id), to.peer.accept()]);
 }
 
 /**
- * Waits until no browser has an open stream. Checks first that there have been at least `ever`
+ * Waits until no browser has an open stream. Checks first that there have been at least `total`
  * streams.
  */
-export async function noStreamIsLeft(ever: number, ...sides: Side[]): Promise<void> {
+export async function expectAllStreamsClosed(total: number, ...sides: Side[]): Promise<void> {
   for (const { page } of sides) {
-    const streams = () => page.evaluate(() => window.census.streams());
-    expect((await streams()).ever).toBeGreaterThanOrEqual(ever);
+    const streams = () => page.evaluate(() => window.monitor.streams());
+    expect((await streams()).total).toBeGreaterThanOrEqual(total);
     await expect.poll(async () => (await streams()).open).toBe(0);
   }
 }
 
-export interface Arrangement {
+export interface TestFixtures {
   dialler: Kind;
   listener: Kind;
   start: (kind: Kind, options: Options) => Promise<Side>;
   pair: Pair;
 }
 
-interface Standing {
+interface WorkerFixtures {
   origin: string;
   /** The relay's address. */
   relay: string;
 }
 
-export const test = base.extend<Arrangement, Standing>({
+export const test = base.extend<TestFixtures, WorkerFixtures>({
   browser: [
     async ({ playwright }, use) => {
       const browser = await launch(playwright, 'chromium');
@@ -90,9 +90,9 @@ export const test = base.extend<Arrangement, Standing>({
   origin: [
     // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's needs from its pattern.
     async ({}, use) => {
-      const page = await serve(INTEROP_DIST);
-      await use(page.origin);
-      await page.close();
+      const server = await serve(INTEROP_DIST);
+      await use(server.origin);
+      await server.close();
     },
     { scope: 'worker' },
   ],
@@ -117,20 +117,20 @@ export const test = base.extend<Arrangement, Standing>({
 
   start: async ({ browser, origin }, use) => {
     const contexts: BrowserContext[] = [];
-    const unexpected: string[] = [];
+    const errors: string[] = [];
     await use(async (kind, options) => {
       const context = await browser.newContext();
       contexts.push(context);
       const page = await context.newPage();
-      page.on('pageerror', (error) => unexpected.push(`${kind}: ${error.stack ?? error.message}`));
-      page.on('crash', () => unexpected.push(`${kind}: the tab crashed`));
+      page.on('pageerror', (error) => errors.push(`${kind}: ${error.stack ?? error.message}`));
+      page.on('crash', () => errors.push(`${kind}: the tab crashed`));
       await page.goto(origin);
       await page.evaluate(([kind, options]) => window.start(kind, options), [kind, options] as const);
       const peer = remote(page);
       return { kind, page, peer, id: await peer.id() };
     });
     for (const context of contexts) await context.close();
-    expect(unexpected).toEqual([]);
+    expect(errors).toEqual([]);
   },
 
   pair: async ({ start, relay, dialler, listener }, use) => {

@@ -8,8 +8,8 @@ import { webSockets } from '@libp2p/websockets';
 import { yamux } from '@libp2p/yamux';
 import { multiaddr } from '@multiformats/multiaddr';
 import { createLibp2p } from 'libp2p';
-import { flaw, pattern } from './pattern.ts';
-import { BY_HAND, ECHO, type Options, type Path, type Peer } from './peer.ts';
+import { findMismatch, pattern } from './pattern.ts';
+import { ECHO, MANUAL, type Options, type Path, type Peer } from './peer.ts';
 
 /** Size of a single write, in bytes. */
 const CHUNK_BYTES = 64 * 1024;
@@ -21,33 +21,33 @@ const CHUNK_BYTES = 64 * 1024;
 const STREAMS_MAX = 1_024;
 
 /** Replaces timeouts of a few seconds in js-libp2p, because the tests may keep the machine busy. */
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 /** An asynchronous first-in, first-out queue. */
 class Queue<T> {
   readonly #values: T[] = [];
-  readonly #waiting: ((value: T) => void)[] = [];
+  readonly #consumers: ((value: T) => void)[] = [];
 
   push(value: T): void {
-    const waiting = this.#waiting.shift();
-    if (waiting) waiting(value);
+    const consumer = this.#consumers.shift();
+    if (consumer) consumer(value);
     else this.#values.push(value);
   }
 
   next(): Promise<T> {
     const value = this.#values.shift();
-    return value === undefined ? new Promise((resolve) => this.#waiting.push(resolve)) : Promise.resolve(value);
+    return value === undefined ? new Promise((resolve) => this.#consumers.push(resolve)) : Promise.resolve(value);
   }
 }
 
 /** Reads a stream from the beginning: js-libp2p resets a stream with 4 MiB of unread data. */
-class Reading {
+class StreamReader {
   readonly ended: Promise<void>;
 
-  constructor(stream: Stream, take: (bytes: Uint8Array) => void) {
+  constructor(stream: Stream, onData: (bytes: Uint8Array) => void) {
     this.ended = new Promise((resolve, reject) => {
       stream.addEventListener('message', ({ data }) => {
-        for (const bytes of data instanceof Uint8Array ? [data] : data) take(bytes);
+        for (const bytes of data instanceof Uint8Array ? [data] : data) onData(bytes);
       });
       // A reset also triggers these events. The status tells the difference.
       const end = () => {
@@ -64,43 +64,43 @@ class Reading {
 }
 
 /** A stream that a test controls. */
-class InHand {
+class ManualStream {
   #received = 0;
-  #flaw: number | undefined;
-  readonly #reading: Reading;
+  #mismatch: number | undefined;
+  readonly #reader: StreamReader;
 
   constructor(readonly stream: Stream) {
-    this.#reading = new Reading(stream, (bytes) => {
-      this.#flaw ??= flaw(this.#received, bytes);
+    this.#reader = new StreamReader(stream, (bytes) => {
+      this.#mismatch ??= findMismatch(this.#received, bytes);
       this.#received += bytes.length;
     });
   }
 
   async readExact(bytes: number): Promise<void> {
-    while (this.#received < bytes) await next(this.stream, 'message');
+    while (this.#received < bytes) await nextEvent(this.stream, 'message');
     this.#checkPattern();
   }
 
   async readToEnd(): Promise<number> {
-    await this.#reading.ended;
+    await this.#reader.ended;
     this.#checkPattern();
     return this.#received;
   }
 
   #checkPattern(): void {
-    if (this.#flaw !== undefined) throw new Error(`byte ${this.#flaw} differs from the one that was sent`);
+    if (this.#mismatch !== undefined) throw new Error(`byte ${this.#mismatch} differs from the one that was sent`);
   }
 }
 
 /** Returns all data of a stream, until its end. */
-async function all(stream: Stream): Promise<Uint8Array> {
+async function readAll(stream: Stream): Promise<Uint8Array> {
   const received: Uint8Array[] = [];
-  await new Reading(stream, (bytes) => received.push(bytes)).ended;
+  await new StreamReader(stream, (bytes) => received.push(bytes)).ended;
   return new Uint8Array(await new Blob(received as BlobPart[]).arrayBuffer());
 }
 
 async function echo(stream: Stream): Promise<void> {
-  stream.send(await all(stream));
+  stream.send(await readAll(stream));
   await stream.close();
 }
 
@@ -110,8 +110,8 @@ function isDirect(connection: Connection): boolean {
 
 class JsPeer implements Peer {
   readonly #node: Libp2p;
-  readonly #streams: InHand[] = [];
-  readonly #accepted = new Queue<number>();
+  readonly #streams: ManualStream[] = [];
+  readonly #incoming = new Queue<number>();
 
   private constructor(node: Libp2p) {
     this.#node = node;
@@ -125,13 +125,13 @@ class JsPeer implements Peer {
       streamMuxers: [yamux()],
       // By default, js-libp2p in a browser refuses to dial addresses of the same machine.
       connectionGater: { denyDialMultiaddr: () => false },
-      connectionManager: { dialTimeout: PATIENCE_MS, inboundUpgradeTimeout: PATIENCE_MS },
-      connectionMonitor: { pingTimeout: { minTimeout: PATIENCE_MS, maxTimeout: PATIENCE_MS } },
+      connectionManager: { dialTimeout: TIMEOUT_MS, inboundUpgradeTimeout: TIMEOUT_MS },
+      connectionMonitor: { pingTimeout: { minTimeout: TIMEOUT_MS, maxTimeout: TIMEOUT_MS } },
       services: { identify: identify() },
     });
     const peer = new JsPeer(node);
     const limits = { maxInboundStreams: STREAMS_MAX, maxOutboundStreams: STREAMS_MAX };
-    await node.handle(BY_HAND, (stream) => peer.#accepted.push(peer.#insert(stream)), limits);
+    await node.handle(MANUAL, (stream) => peer.#incoming.push(peer.#insert(stream)), limits);
     // The requester may have disconnected.
     await node.handle(ECHO, (stream) => echo(stream).catch(() => {}), limits);
     return peer;
@@ -142,12 +142,12 @@ class JsPeer implements Peer {
   }
 
   address(): Promise<string> {
-    const found = () =>
+    const findAddress = () =>
       this.#node
         .getMultiaddrs()
         .map(String)
         .find((address) => address.includes('/p2p-circuit/webrtc/'));
-    return this.#until('self:peer:update', found);
+    return this.#waitFor('self:peer:update', findAddress);
   }
 
   async dial(address: string): Promise<void> {
@@ -159,11 +159,11 @@ class JsPeer implements Peer {
   }
 
   async connected(peer: string): Promise<void> {
-    await this.#until('connection:open', () => this.#connections(peer).some(isDirect) || undefined);
+    await this.#waitFor('connection:open', () => this.#connections(peer).some(isDirect) || undefined);
   }
 
   async disconnected(peer: string): Promise<void> {
-    await this.#until('connection:close', () => !this.#connections(peer).some(isDirect) || undefined);
+    await this.#waitFor('connection:close', () => !this.#connections(peer).some(isDirect) || undefined);
   }
 
   async disconnect(peer: string): Promise<void> {
@@ -171,55 +171,56 @@ class JsPeer implements Peer {
   }
 
   async open(peer: string): Promise<number> {
-    return this.#insert(await this.#open(peer, BY_HAND));
+    return this.#insert(await this.#open(peer, MANUAL));
   }
 
   accept(): Promise<number> {
-    return this.#accepted.next();
+    return this.#incoming.next();
   }
 
   async write(stream: number, bytes: number): Promise<void> {
-    const writing = this.#inHand(stream).stream;
+    const target = this.#manualStream(stream).stream;
     for (let start = 0; start < bytes; start += CHUNK_BYTES) {
-      if (!writing.send(pattern(start, Math.min(CHUNK_BYTES, bytes - start)))) await writing.onDrain();
+      if (!target.send(pattern(start, Math.min(CHUNK_BYTES, bytes - start)))) await target.onDrain();
     }
   }
 
   finish(stream: number): Promise<void> {
-    return this.#inHand(stream).stream.close();
+    return this.#manualStream(stream).stream.close();
   }
 
   readExact(stream: number, bytes: number): Promise<void> {
-    return this.#inHand(stream).readExact(bytes);
+    return this.#manualStream(stream).readExact(bytes);
   }
 
   readToEnd(stream: number): Promise<number> {
-    return this.#inHand(stream).readToEnd();
+    return this.#manualStream(stream).readToEnd();
   }
 
   stopReading(stream: number): Promise<void> {
-    return this.#inHand(stream).stream.closeRead();
+    return this.#manualStream(stream).stream.closeRead();
   }
 
   async reset(stream: number): Promise<void> {
-    this.#inHand(stream).stream.abort(new Error('aborted by the test'));
+    this.#manualStream(stream).stream.abort(new Error('aborted by the test'));
   }
 
-  async echoes(peer: string, count: number, atOnce: number): Promise<number> {
-    let [begun, good] = [0, 0];
-    const ask = async () => {
-      while (begun < count) {
-        const number = begun++;
-        const question = pattern(number, 16 + (number % 100));
+  async countEchoes(peer: string, count: number, concurrency: number): Promise<number> {
+    let started = 0;
+    let correct = 0;
+    const worker = async () => {
+      while (started < count) {
+        const number = started++;
+        const request = pattern(number, 16 + (number % 100));
         const stream = await this.#open(peer, ECHO);
-        const answer = all(stream);
-        stream.send(question);
+        const response = readAll(stream);
+        stream.send(request);
         await stream.close();
-        if (String(await answer) === String(question)) good += 1;
+        if (String(await response) === String(request)) correct += 1;
       }
     };
-    await Promise.all(Array.from({ length: atOnce }, ask));
-    return good;
+    await Promise.all(Array.from({ length: concurrency }, worker));
+    return correct;
   }
 
   #connections(peer: string): Connection[] {
@@ -237,24 +238,24 @@ class JsPeer implements Peer {
   }
 
   #insert(stream: Stream): number {
-    return this.#streams.push(new InHand(stream)) - 1;
+    return this.#streams.push(new ManualStream(stream)) - 1;
   }
 
-  #inHand(stream: number): InHand {
+  #manualStream(stream: number): ManualStream {
     const found = this.#streams[stream];
     if (found === undefined) throw new Error('unknown stream');
     return found;
   }
 
-  /** Waits until `wanted` returns a value. Calls it again after each `event`. */
-  async #until<T>(
+  /** Waits until `condition` returns a value. Calls it again after each `event`. */
+  async #waitFor<T>(
     event: 'self:peer:update' | 'connection:open' | 'connection:close',
-    wanted: () => T | undefined,
+    condition: () => T | undefined,
   ): Promise<T> {
     for (;;) {
-      const found = wanted();
+      const found = condition();
       if (found !== undefined) return found;
-      await next(this.#node, event);
+      await nextEvent(this.#node, event);
     }
   }
 }
@@ -265,6 +266,6 @@ interface Events {
   addEventListener(event: string, listener: () => void, options: { once: true }): void;
 }
 
-function next(target: unknown, event: string): Promise<void> {
+function nextEvent(target: unknown, event: string): Promise<void> {
   return new Promise((resolve) => (target as Events).addEventListener(event, () => resolve(), { once: true }));
 }

@@ -1,13 +1,14 @@
 // Counts the page's data channels and records the states of its peer connections, as the browser
 // reports them. It works the same for both kinds of peer.
 
-export class Census {
+export class Monitor {
   readonly #channels = new Set<RTCDataChannel>();
   readonly #states: RTCPeerConnectionState[] = [];
 
   /** Observes all peer connections that are created from now on. */
   constructor() {
-    const [channels, states] = [this.#channels, this.#states];
+    const channels = this.#channels;
+    const states = this.#states;
     window.RTCPeerConnection = class extends RTCPeerConnection {
       constructor(configuration?: RTCConfiguration) {
         super(configuration);
@@ -27,9 +28,9 @@ export class Census {
    * Returns the number of open streams, and of all streams so far. Each stream is a data channel
    * without a label.
    */
-  streams(): { open: number; ever: number } {
+  streams(): { open: number; total: number } {
     const streams = [...this.#channels].filter(({ label }) => label === '');
-    return { open: streams.filter(({ readyState }) => readyState !== 'closed').length, ever: streams.length };
+    return { open: streams.filter(({ readyState }) => readyState !== 'closed').length, total: streams.length };
   }
 
   /** Returns all states that the connections have entered, in order. */

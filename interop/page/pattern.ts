@@ -4,7 +4,7 @@
 /** Returns `length` bytes of the pattern, from position `start` on. */
 export function pattern(start: number, length: number): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(length);
-  for (let offset = 0; offset < length; offset += 1) bytes[offset] = at(start + offset);
+  for (let offset = 0; offset < length; offset += 1) bytes[offset] = byteAt(start + offset);
   return bytes;
 }
 
@@ -12,15 +12,15 @@ export function pattern(start: number, length: number): Uint8Array<ArrayBuffer> 
  * Compares bytes with the pattern from position `start` on. Returns the position of the first
  * difference.
  */
-export function flaw(start: number, bytes: Uint8Array): number | undefined {
+export function findMismatch(start: number, bytes: Uint8Array): number | undefined {
   for (let offset = 0; offset < bytes.length; offset += 1) {
-    if (bytes[offset] !== at(start + offset)) return start + offset;
+    if (bytes[offset] !== byteAt(start + offset)) return start + offset;
   }
   return undefined;
 }
 
-function at(place: number): number {
+function byteAt(position: number): number {
   // Fibonacci hashing: 2³² divided by the golden ratio. The upper bits of its multiples differ as
   // much as possible.
-  return Math.imul(place, 0x9e3779b1) >>> 24;
+  return Math.imul(position, 0x9e3779b1) >>> 24;
 }

@@ -47,10 +47,10 @@ export interface Peer {
   /** Resets the stream. */
   reset(stream: number): Promise<void>;
   /**
-   * Opens `count` streams that the other side echoes, at most `atOnce` at the same time. Resolves
+   * Opens `count` streams that the other side echoes, at most `concurrency` at a time. Resolves
    * to the number of correct responses.
    */
-  echoes(peer: string, count: number, atOnce: number): Promise<number>;
+  countEchoes(peer: string, count: number, concurrency: number): Promise<number>;
 }
 
 /**
@@ -60,4 +60,4 @@ export interface Peer {
 export const ECHO = '/interop/echo/1';
 
 /** The protocol of the streams that a test controls. */
-export const BY_HAND = '/interop/by-hand/1';
+export const MANUAL = '/interop/manual/1';

@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// Long enough that no idle connection is closed during a test.
-const IDLE_PATIENCE: Duration = Duration::from_secs(3_600);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 #[derive(NetworkBehaviour)]
 pub(crate) struct Behaviour {
@@ -36,15 +36,14 @@ pub(crate) struct Behaviour {
     pub(crate) streams: Streams,
 }
 
-/// The events of the node so far.
+/// The state that the swarm's events have reported.
 #[derive(Default)]
-pub(crate) struct Seen {
+pub(crate) struct State {
     /// The open connections, and whether each is direct.
     pub(crate) connections: Vec<(PeerId, ConnectionId, bool)>,
     /// The address for direct connections to this node.
     pub(crate) address: Option<Multiaddr>,
-    /// The failed dials, with their errors.
-    pub(crate) failures: Vec<(ConnectionId, String)>,
+    pub(crate) dial_errors: Vec<(ConnectionId, String)>,
 }
 
 type Command = Box<dyn FnOnce(&mut Swarm<Behaviour>)>;
@@ -52,7 +51,7 @@ type Command = Box<dyn FnOnce(&mut Swarm<Behaviour>)>;
 /// A node that runs until its page is closed.
 pub(crate) struct Node {
     pub(crate) id: PeerId,
-    pub(crate) seen: Rc<Watched<Seen>>,
+    pub(crate) state: Rc<Watched<State>>,
     commands: mpsc::UnboundedSender<Command>,
 }
 
@@ -60,36 +59,39 @@ impl Node {
     /// Starts a node. It can be reached through `relay`, if there is one. Also returns the receiver
     /// for streams that other peers open.
     pub(crate) fn start(relay: Option<Multiaddr>) -> Result<(Self, mpsc::UnboundedReceiver<Incoming>), Box<dyn Error>> {
-        let (mut swarm, incoming) = swarm()?;
+        let (mut swarm, incoming) = build_swarm()?;
         if let Some(relay) = relay {
             swarm.listen_on(relay.with(Protocol::P2pCircuit))?;
             swarm.listen_on(Protocol::WebRTC.into())?;
         }
-        let (commands, mut received) = mpsc::unbounded::<Command>();
+        let (commands, mut command_receiver) = mpsc::unbounded::<Command>();
         let node = Self {
             id: *swarm.local_peer_id(),
-            seen: Rc::default(),
+            state: Rc::default(),
             commands,
         };
-        let seen = node.seen.clone();
+        let state = node.state.clone();
         spawn_local(async move {
             loop {
                 futures::select! {
-                    command = received.select_next_some() => command(&mut swarm),
-                    event = swarm.select_next_some() => seen.change(|seen| seen.note(event)),
+                    command = command_receiver.select_next_some() => command(&mut swarm),
+                    event = swarm.select_next_some() => state.update(|state| state.on_event(event)),
                 }
             }
         });
         Ok((node, incoming))
     }
 
-    pub(crate) async fn ask<T: 'static>(&self, question: impl FnOnce(&mut Swarm<Behaviour>) -> T + 'static) -> T {
-        let (answer, answered) = futures::channel::oneshot::channel();
-        let command: Command = Box::new(|swarm| drop(answer.send(question(swarm))));
+    pub(crate) async fn with_swarm<T: 'static>(
+        &self,
+        operation: impl FnOnce(&mut Swarm<Behaviour>) -> T + 'static,
+    ) -> T {
+        let (sender, receiver) = futures::channel::oneshot::channel();
+        let command: Command = Box::new(|swarm| drop(sender.send(operation(swarm))));
         self.commands
             .unbounded_send(command)
             .expect("the node runs until its page is closed");
-        answered.await.expect("the node runs until its page is closed")
+        receiver.await.expect("the node runs until its page is closed")
     }
 
     /// Dials a peer, regardless of existing connections. Resolves when the new connection is open.
@@ -99,22 +101,30 @@ impl Node {
             .condition(PeerCondition::Always)
             .build();
         let connection = dial.connection_id();
-        let begun = self.ask(move |swarm| swarm.dial(dial)).await;
-        begun.map_err(|error| format!("{error:?}"))?;
-        self.seen
-            .until(|seen| {
-                if seen.connections.iter().any(|(_, id, _)| *id == connection) {
+        let started = self.with_swarm(move |swarm| swarm.dial(dial)).await;
+        started.map_err(|error| format!("{error:?}"))?;
+        self.state
+            .wait_for(|state| {
+                if state.connections.iter().any(|(_, id, _)| *id == connection) {
                     return Some(Ok(()));
                 }
-                let failure = seen.failures.iter().find(|(id, _)| *id == connection);
-                failure.map(|(_, why)| Err(why.clone()))
+                let failure = state.dial_errors.iter().find(|(id, _)| *id == connection);
+                failure.map(|(_, error)| Err(error.clone()))
             })
             .await
     }
 }
 
-impl Seen {
-    fn note(&mut self, event: SwarmEvent<BehaviourEvent>) {
+impl State {
+    pub(crate) fn direct_connections(&self, peer: PeerId) -> Vec<ConnectionId> {
+        let direct = self
+            .connections
+            .iter()
+            .filter(|(remote, _, is_direct)| *remote == peer && *is_direct);
+        direct.map(|(_, id, _)| *id).collect()
+    }
+
+    fn on_event(&mut self, event: SwarmEvent<BehaviourEvent>) {
         match event {
             SwarmEvent::ConnectionEstablished {
                 peer_id,
@@ -127,7 +137,7 @@ impl Seen {
             }
             SwarmEvent::OutgoingConnectionError {
                 connection_id, error, ..
-            } => self.failures.push((connection_id, format!("{error:?}"))),
+            } => self.dial_errors.push((connection_id, format!("{error:?}"))),
             SwarmEvent::NewListenAddr { address, .. } if address.iter().any(|part| part == Protocol::WebRTC) => {
                 self.address = Some(address);
             }
@@ -136,7 +146,7 @@ impl Seen {
     }
 }
 
-fn swarm() -> Result<(Swarm<Behaviour>, mpsc::UnboundedReceiver<Incoming>), Box<dyn Error>> {
+fn build_swarm() -> Result<(Swarm<Behaviour>, mpsc::UnboundedReceiver<Incoming>), Box<dyn Error>> {
     let keypair = Keypair::generate_ed25519();
     let peer = keypair.public().to_peer_id();
     let (circuits, relay) = relay::client::new(peer);
@@ -160,6 +170,6 @@ fn swarm() -> Result<(Swarm<Behaviour>, mpsc::UnboundedReceiver<Incoming>), Box<
         identify: identify::Behaviour::new(identify::Config::new("/interop/1".into(), keypair.public())),
         streams,
     };
-    let config = swarm::Config::with_wasm_executor().with_idle_connection_timeout(IDLE_PATIENCE);
+    let config = swarm::Config::with_wasm_executor().with_idle_connection_timeout(IDLE_TIMEOUT);
     Ok((Swarm::new(transport, behaviour, peer, config), incoming))
 }

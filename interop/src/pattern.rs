@@ -4,22 +4,22 @@
 /// Fills `buffer` with the pattern, from position `start` on.
 pub(crate) fn fill(start: usize, buffer: &mut [u8]) {
     for (offset, byte) in buffer.iter_mut().enumerate() {
-        *byte = at(start + offset);
+        *byte = byte_at(start + offset);
     }
 }
 
 /// Compares bytes with the pattern from position `start` on. Returns the position of the first
 /// difference.
-pub(crate) fn flaw(start: usize, bytes: &[u8]) -> Option<usize> {
-    let places = start..;
-    places
+pub(crate) fn find_mismatch(start: usize, bytes: &[u8]) -> Option<usize> {
+    let positions = start..;
+    positions
         .zip(bytes)
-        .find(|(place, byte)| at(*place) != **byte)
-        .map(|(place, _)| place)
+        .find(|(position, byte)| byte_at(*position) != **byte)
+        .map(|(position, _)| position)
 }
 
-fn at(place: usize) -> u8 {
+fn byte_at(position: usize) -> u8 {
     // Fibonacci hashing: 2³² divided by the golden ratio. The upper bits of its multiples differ as
     // much as possible.
-    ((place as u32).wrapping_mul(0x9e37_79b1) >> 24) as u8
+    ((position as u32).wrapping_mul(0x9e37_79b1) >> 24) as u8
 }

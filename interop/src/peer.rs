@@ -1,4 +1,4 @@
-//! The methods with which a test controls the node. `peer.ts` documents each of them.
+//! The methods with which a test controls the node. `page/peer.ts` documents each of them.
 
 use std::{
     cell::{Cell, RefCell},
@@ -17,9 +17,9 @@ use wasm_bindgen::{JsError, prelude::wasm_bindgen};
 use wasm_bindgen_futures::spawn_local;
 
 use crate::{
-    node::Node,
+    node::{Node, State},
     pattern,
-    streams::{BY_HAND, ECHO},
+    streams::{ECHO, MANUAL},
     watched::Watched,
 };
 
@@ -30,26 +30,26 @@ const CHUNK_BYTES: usize = 64 * 1024;
 #[wasm_bindgen]
 pub struct RustPeer {
     node: Node,
-    streams: Rc<Streams>,
+    streams: Rc<ManualStreams>,
 }
 
 /// The streams that the test controls, by number.
 #[derive(Default)]
-struct Streams {
-    last: Cell<u32>,
+struct ManualStreams {
+    last_number: Cell<u32>,
     readers: RefCell<HashMap<u32, ReadHalf<Stream>>>,
     writers: RefCell<HashMap<u32, WriteHalf<Stream>>>,
     /// Streams that the other side has opened and the test has not accepted yet.
-    accepted: Watched<VecDeque<u32>>,
+    incoming: Watched<VecDeque<u32>>,
 }
 
-impl Streams {
+impl ManualStreams {
     fn insert(&self, stream: Stream) -> u32 {
-        self.last.set(self.last.get() + 1);
+        self.last_number.set(self.last_number.get() + 1);
         let (reader, writer) = stream.split();
-        self.readers.borrow_mut().insert(self.last.get(), reader);
-        self.writers.borrow_mut().insert(self.last.get(), writer);
-        self.last.get()
+        self.readers.borrow_mut().insert(self.last_number.get(), reader);
+        self.writers.borrow_mut().insert(self.last_number.get(), writer);
+        self.last_number.get()
     }
 }
 
@@ -59,13 +59,13 @@ impl RustPeer {
     pub fn start(relay: Option<String>) -> Result<RustPeer, JsError> {
         let relay = relay.map(|relay| relay.parse()).transpose()?;
         let (node, mut incoming) = Node::start(relay).map_err(|error| JsError::new(&error.to_string()))?;
-        let streams = Rc::<Streams>::default();
-        let inserted = streams.clone();
+        let streams = Rc::<ManualStreams>::default();
+        let manual_streams = streams.clone();
         spawn_local(async move {
             while let Some(incoming) = incoming.next().await {
-                if incoming.by_hand {
-                    let number = inserted.insert(incoming.stream);
-                    inserted.accepted.change(|accepted| accepted.push_back(number));
+                if incoming.is_manual {
+                    let number = manual_streams.insert(incoming.stream);
+                    manual_streams.incoming.update(|incoming| incoming.push_back(number));
                 } else {
                     // The requester may have disconnected.
                     spawn_local(async move { drop(echo(incoming.stream).await) });
@@ -80,7 +80,8 @@ impl RustPeer {
     }
 
     pub async fn address(&self) -> String {
-        self.node.seen.until(|seen| seen.address.clone()).await.to_string()
+        let address = self.node.state.wait_for(|state| state.address.clone());
+        address.await.to_string()
     }
 
     pub async fn dial(&self, address: &str) -> Result<(), JsError> {
@@ -89,14 +90,14 @@ impl RustPeer {
             return Err(JsError::new("the address contains no peer id"));
         };
         let dialled = self.node.dial(peer, address).await;
-        dialled.map_err(|why| JsError::new(&why))
+        dialled.map_err(|error| JsError::new(&error))
     }
 
     pub fn paths(&self, peer: &str) -> Result<Vec<String>, JsError> {
         let peer: PeerId = peer.parse()?;
-        let paths = self.node.seen.look(|seen| {
-            let known = seen.connections.iter().filter(|(of, ..)| *of == peer);
-            known
+        let paths = self.node.state.read(|state| {
+            let connections = state.connections.iter().filter(|(remote, ..)| *remote == peer);
+            connections
                 .map(|(.., direct)| if *direct { "direct" } else { "circuit" })
                 .map(String::from)
                 .collect()
@@ -105,32 +106,29 @@ impl RustPeer {
     }
 
     pub async fn connected(&self, peer: &str) -> Result<(), JsError> {
-        self.until_direct(peer, true).await
+        self.wait_for_direct(peer, true).await
     }
 
     pub async fn disconnected(&self, peer: &str) -> Result<(), JsError> {
-        self.until_direct(peer, false).await
+        self.wait_for_direct(peer, false).await
     }
 
     pub async fn disconnect(&self, peer: &str) -> Result<(), JsError> {
         let peer: PeerId = peer.parse()?;
-        let direct = self.node.seen.look(|seen| {
-            let direct = seen.connections.iter().filter(|(of, _, direct)| *of == peer && *direct);
-            direct.map(|(_, id, _)| *id).collect::<Vec<_>>()
-        });
+        let direct = self.node.state.read(|state| state.direct_connections(peer));
         self.node
-            .ask(move |swarm| direct.into_iter().all(|connection| swarm.close_connection(connection)))
+            .with_swarm(move |swarm| direct.into_iter().all(|connection| swarm.close_connection(connection)))
             .await
             .then_some(())
             .ok_or_else(|| JsError::new("there is no direct connection"))
     }
 
     pub async fn open(&self, peer: &str) -> Result<u32, JsError> {
-        Ok(self.streams.insert(self.open_stream(peer.parse()?, BY_HAND).await?))
+        Ok(self.streams.insert(self.open_stream(peer.parse()?, MANUAL).await?))
     }
 
     pub async fn accept(&self) -> u32 {
-        self.streams.accepted.until(VecDeque::pop_front).await
+        self.streams.incoming.wait_for(VecDeque::pop_front).await
     }
 
     pub async fn write(&self, stream: u32, bytes: usize) -> Result<(), JsError> {
@@ -184,16 +182,17 @@ impl RustPeer {
         self.drop_stream(stream)
     }
 
-    pub async fn echoes(&self, peer: &str, count: usize, at_once: usize) -> Result<usize, JsError> {
+    #[wasm_bindgen(js_name = countEchoes)]
+    pub async fn count_echoes(&self, peer: &str, count: usize, concurrency: usize) -> Result<usize, JsError> {
         let peer: PeerId = peer.parse()?;
-        let mut answers = stream::iter(0..count)
-            .map(|number| self.ask(peer, number))
-            .buffer_unordered(at_once);
-        let mut good = 0;
-        while let Some(answer) = answers.next().await {
-            good += usize::from(answer?);
+        let mut responses = stream::iter(0..count)
+            .map(|number| self.check_echo(peer, number))
+            .buffer_unordered(concurrency);
+        let mut correct = 0;
+        while let Some(response) = responses.next().await {
+            correct += usize::from(response?);
         }
-        Ok(good)
+        Ok(correct)
     }
 }
 
@@ -204,33 +203,31 @@ impl RustPeer {
         Ok(())
     }
 
-    async fn until_direct(&self, peer: &str, wanted: bool) -> Result<(), JsError> {
+    async fn wait_for_direct(&self, peer: &str, connected: bool) -> Result<(), JsError> {
         let peer: PeerId = peer.parse()?;
-        let is_wanted = |stands: bool| (stands == wanted).then_some(());
-        let seen = &self.node.seen;
-        seen.until(|seen| is_wanted(seen.connections.iter().any(|(of, _, direct)| *of == peer && *direct)))
-            .await;
+        let condition = |state: &mut State| (state.direct_connections(peer).is_empty() != connected).then_some(());
+        self.node.state.wait_for(condition).await;
         Ok(())
     }
 
     async fn open_stream(&self, peer: PeerId, protocol: StreamProtocol) -> Result<Stream, JsError> {
         let opened = self
             .node
-            .ask(move |swarm| swarm.behaviour_mut().streams.open(peer, protocol));
+            .with_swarm(move |swarm| swarm.behaviour_mut().streams.open(peer, protocol));
         let opened = opened.await.await;
         Ok(opened.map_err(|_| JsError::new("the connection is closed"))??)
     }
 
     /// Sends some bytes to an echo stream. Returns whether the response is the same.
-    async fn ask(&self, peer: PeerId, number: usize) -> Result<bool, JsError> {
-        let mut question = vec![0; 16 + number % 100];
-        pattern::fill(number, &mut question);
+    async fn check_echo(&self, peer: PeerId, number: usize) -> Result<bool, JsError> {
+        let mut request = vec![0; 16 + number % 100];
+        pattern::fill(number, &mut request);
         let mut stream = self.open_stream(peer, ECHO).await?;
-        stream.write_all(&question).await?;
+        stream.write_all(&request).await?;
         stream.close().await?;
-        let mut answer = Vec::new();
-        stream.read_to_end(&mut answer).await?;
-        Ok(answer == question)
+        let mut response = Vec::new();
+        stream.read_to_end(&mut response).await?;
+        Ok(response == request)
     }
 }
 
@@ -240,10 +237,10 @@ fn take<T>(halves: &RefCell<HashMap<u32, T>>, stream: u32) -> Result<T, JsError>
 }
 
 fn check_pattern(start: usize, bytes: &[u8]) -> Result<(), JsError> {
-    match pattern::flaw(start, bytes) {
+    match pattern::find_mismatch(start, bytes) {
         None => Ok(()),
-        Some(place) => Err(JsError::new(&format!(
-            "byte {place} differs from the one that was sent"
+        Some(position) => Err(JsError::new(&format!(
+            "byte {position} differs from the one that was sent"
         ))),
     }
 }

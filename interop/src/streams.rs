@@ -32,7 +32,7 @@ use libp2p_webrtc_browser::is_circuit;
 pub(crate) const ECHO: StreamProtocol = StreamProtocol::new("/interop/echo/1");
 
 /// The protocol of the streams that a test controls.
-pub(crate) const BY_HAND: StreamProtocol = StreamProtocol::new("/interop/by-hand/1");
+pub(crate) const MANUAL: StreamProtocol = StreamProtocol::new("/interop/manual/1");
 
 /// Returns whether this is a direct WebRTC connection.
 pub(crate) fn is_direct(endpoint: &ConnectedPoint) -> bool {
@@ -45,50 +45,50 @@ pub(crate) fn is_direct(endpoint: &ConnectedPoint) -> bool {
 
 /// A stream that the other side has opened.
 pub(crate) struct Incoming {
-    pub(crate) by_hand: bool,
+    pub(crate) is_manual: bool,
     pub(crate) stream: Stream,
 }
 
-/// A request to open a stream.
 #[derive(Debug)]
-pub(crate) struct Open {
+pub(crate) struct OpenRequest {
     protocol: StreamProtocol,
-    answer: oneshot::Sender<io::Result<Stream>>,
+    reply: oneshot::Sender<io::Result<Stream>>,
 }
 
 /// The behaviour, which tracks the direct connections.
 pub(crate) struct Streams {
     direct: Vec<(PeerId, ConnectionId)>,
     incoming: mpsc::UnboundedSender<Incoming>,
-    requests: VecDeque<(PeerId, ConnectionId, Open)>,
+    requests: VecDeque<(PeerId, ConnectionId, OpenRequest)>,
 }
 
 impl Streams {
     /// Returns the behaviour, and the receiver for streams that other peers open.
     pub(crate) fn new() -> (Self, mpsc::UnboundedReceiver<Incoming>) {
-        let (incoming, received) = mpsc::unbounded();
+        let (incoming, receiver) = mpsc::unbounded();
         let behaviour = Self {
             direct: Vec::new(),
             incoming,
             requests: VecDeque::new(),
         };
-        (behaviour, received)
+        (behaviour, receiver)
     }
 
     /// Opens a stream on the direct connection to `peer`. If there is none, the returned receiver
     /// is cancelled at once.
     pub(crate) fn open(&mut self, peer: PeerId, protocol: StreamProtocol) -> oneshot::Receiver<io::Result<Stream>> {
-        let (answer, answered) = oneshot::channel();
-        if let Some((_, connection)) = self.direct.iter().find(|(of, _)| *of == peer) {
-            self.requests.push_back((peer, *connection, Open { protocol, answer }));
+        let (reply, receiver) = oneshot::channel();
+        if let Some((_, connection)) = self.direct.iter().find(|(remote, _)| *remote == peer) {
+            self.requests
+                .push_back((peer, *connection, OpenRequest { protocol, reply }));
         }
-        answered
+        receiver
     }
 
     fn handler(&self) -> Handler {
         Handler {
             incoming: self.incoming.clone(),
-            wanted: VecDeque::new(),
+            requests: VecDeque::new(),
         }
     }
 }
@@ -148,13 +148,13 @@ impl NetworkBehaviour for Streams {
 /// The handler of a connection.
 pub(crate) struct Handler {
     incoming: mpsc::UnboundedSender<Incoming>,
-    wanted: VecDeque<Open>,
+    requests: VecDeque<OpenRequest>,
 }
 
 type Inbound = SelectUpgrade<ReadyUpgrade<StreamProtocol>, ReadyUpgrade<StreamProtocol>>;
 
 impl ConnectionHandler for Handler {
-    type FromBehaviour = Open;
+    type FromBehaviour = OpenRequest;
     type ToBehaviour = std::convert::Infallible;
     type InboundProtocol = Inbound;
     type OutboundProtocol = ReadyUpgrade<StreamProtocol>;
@@ -163,13 +163,13 @@ impl ConnectionHandler for Handler {
 
     fn listen_protocol(&self) -> SubstreamProtocol<Inbound> {
         SubstreamProtocol::new(
-            SelectUpgrade::new(ReadyUpgrade::new(ECHO), ReadyUpgrade::new(BY_HAND)),
+            SelectUpgrade::new(ReadyUpgrade::new(ECHO), ReadyUpgrade::new(MANUAL)),
             (),
         )
     }
 
-    fn on_behaviour_event(&mut self, open: Open) {
-        self.wanted.push_back(open);
+    fn on_behaviour_event(&mut self, request: OpenRequest) {
+        self.requests.push_back(request);
     }
 
     fn on_connection_event(
@@ -178,12 +178,12 @@ impl ConnectionHandler for Handler {
     ) {
         match event {
             ConnectionEvent::FullyNegotiatedInbound(FullyNegotiatedInbound { protocol, .. }) => {
-                let (by_hand, stream) = match protocol {
+                let (is_manual, stream) = match protocol {
                     Either::Left(stream) => (false, stream),
                     Either::Right(stream) => (true, stream),
                 };
                 // The receiver exists as long as the page, so this cannot fail.
-                let _ = self.incoming.unbounded_send(Incoming { by_hand, stream });
+                let _ = self.incoming.unbounded_send(Incoming { is_manual, stream });
             }
             ConnectionEvent::FullyNegotiatedOutbound(FullyNegotiatedOutbound { protocol, info }) => {
                 let _ = info.send(Ok(protocol));
@@ -199,9 +199,9 @@ impl ConnectionHandler for Handler {
         &mut self,
         _: &mut Context<'_>,
     ) -> Poll<ConnectionHandlerEvent<Self::OutboundProtocol, Self::OutboundOpenInfo, Self::ToBehaviour>> {
-        match self.wanted.pop_front() {
-            Some(Open { protocol, answer }) => Poll::Ready(ConnectionHandlerEvent::OutboundSubstreamRequest {
-                protocol: SubstreamProtocol::new(ReadyUpgrade::new(protocol), answer),
+        match self.requests.pop_front() {
+            Some(OpenRequest { protocol, reply }) => Poll::Ready(ConnectionHandlerEvent::OutboundSubstreamRequest {
+                protocol: SubstreamProtocol::new(ReadyUpgrade::new(protocol), reply),
             }),
             None => Poll::Pending,
         }

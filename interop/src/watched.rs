@@ -10,26 +10,26 @@ use std::{
 #[derive(Default)]
 pub(crate) struct Watched<T> {
     value: RefCell<T>,
-    waiting: RefCell<Vec<Waker>>,
+    wakers: RefCell<Vec<Waker>>,
 }
 
 impl<T> Watched<T> {
-    pub(crate) fn change<R>(&self, change: impl FnOnce(&mut T) -> R) -> R {
-        let result = change(&mut self.value.borrow_mut());
-        self.waiting.take().into_iter().for_each(Waker::wake);
+    pub(crate) fn update<R>(&self, update: impl FnOnce(&mut T) -> R) -> R {
+        let result = update(&mut self.value.borrow_mut());
+        self.wakers.take().into_iter().for_each(Waker::wake);
         result
     }
 
-    pub(crate) fn look<R>(&self, look: impl FnOnce(&T) -> R) -> R {
-        look(&self.value.borrow())
+    pub(crate) fn read<R>(&self, read: impl FnOnce(&T) -> R) -> R {
+        read(&self.value.borrow())
     }
 
-    /// Waits until `wanted` returns a result for the value.
-    pub(crate) async fn until<R>(&self, wanted: impl Fn(&mut T) -> Option<R>) -> R {
-        poll_fn(|cx| match wanted(&mut self.value.borrow_mut()) {
-            Some(found) => Poll::Ready(found),
+    /// Waits until `condition` returns a result for the value.
+    pub(crate) async fn wait_for<R>(&self, condition: impl Fn(&mut T) -> Option<R>) -> R {
+        poll_fn(|cx| match condition(&mut self.value.borrow_mut()) {
+            Some(result) => Poll::Ready(result),
             None => {
-                self.waiting.borrow_mut().push(cx.waker().clone());
+                self.wakers.borrow_mut().push(cx.waker().clone());
                 Poll::Pending
             }
         })

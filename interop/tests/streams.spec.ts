@@ -1,6 +1,6 @@
 // Tests of the streams of a direct connection: data transfer, closing, resets, and left-over data
 // channels.
-import { DIRECTIONS, expect, noStreamIsLeft, type Pair, type Side, stream, test } from '../fixtures.ts';
+import { DIRECTIONS, expect, expectAllStreamsClosed, openStream, type Pair, type Side, test } from '../fixtures.ts';
 
 /** Amount of data for bulk transfers, far more than all buffers of both sides can hold. */
 const BULK_BYTES = 10_000_000;
@@ -25,33 +25,33 @@ for (const direction of DIRECTIONS) {
 
     test('transfers bulk data, also on a half-closed stream', async ({ pair }) => {
       for (const [from, to] of bothWays(pair)) {
-        const [ours, theirs] = await stream(from, to);
-        const question = to.peer.readToEnd(theirs);
+        const [ours, theirs] = await openStream(from, to);
+        const request = to.peer.readToEnd(theirs);
         await from.peer.write(ours, BULK_BYTES);
         await from.peer.finish(ours);
-        expect(await question).toBe(BULK_BYTES);
+        expect(await request).toBe(BULK_BYTES);
 
-        const answer = from.peer.readToEnd(ours);
+        const response = from.peer.readToEnd(ours);
         await to.peer.write(theirs, BULK_BYTES - 1);
         await to.peer.finish(theirs);
-        expect(await answer).toBe(BULK_BYTES - 1);
+        expect(await response).toBe(BULK_BYTES - 1);
       }
-      await noStreamIsLeft(2, pair.dialler, pair.listener);
+      await expectAllStreamsClosed(2, pair.dialler, pair.listener);
     });
 
     test('transfers bulk data in both directions at once', async ({ pair: { dialler, listener } }) => {
-      const [ours, theirs] = await stream(dialler, listener);
+      const [ours, theirs] = await openStream(dialler, listener);
       const received = Promise.all([dialler.peer.readToEnd(ours), listener.peer.readToEnd(theirs)]);
       await Promise.all([dialler.peer.write(ours, BULK_BYTES), listener.peer.write(theirs, BULK_BYTES - 1)]);
       await Promise.all([dialler.peer.finish(ours), listener.peer.finish(theirs)]);
       expect(await received).toEqual([BULK_BYTES - 1, BULK_BYTES]);
-      await noStreamIsLeft(1, dialler, listener);
+      await expectAllStreamsClosed(1, dialler, listener);
     });
 
     test('delivers a write while the stream stays open', async ({ pair }) => {
       for (const bytes of WRITE_SIZES) {
         for (const [from, to] of bothWays(pair)) {
-          const [ours, theirs] = await stream(from, to);
+          const [ours, theirs] = await openStream(from, to);
           await from.peer.write(ours, bytes);
           await expect(to.peer.readExact(theirs, bytes)).resolves.toBe(undefined);
         }
@@ -59,19 +59,19 @@ for (const direction of DIRECTIONS) {
     });
 
     test('opens 500 streams in a row from each side', async ({ pair }) => {
-      for (const [from, to] of bothWays(pair)) expect(await from.peer.echoes(to.id, 500, 1)).toBe(500);
-      await noStreamIsLeft(1_000, pair.dialler, pair.listener);
+      for (const [from, to] of bothWays(pair)) expect(await from.peer.countEchoes(to.id, 500, 1)).toBe(500);
+      await expectAllStreamsClosed(1_000, pair.dialler, pair.listener);
     });
 
     test('opens 100 streams at once from each side', async ({ pair }) => {
-      const echoes = bothWays(pair).map(([from, to]) => from.peer.echoes(to.id, 100, 100));
+      const echoes = bothWays(pair).map(([from, to]) => from.peer.countEchoes(to.id, 100, 100));
       expect(await Promise.all(echoes)).toEqual([100, 100]);
-      await noStreamIsLeft(200, pair.dialler, pair.listener);
+      await expectAllStreamsClosed(200, pair.dialler, pair.listener);
     });
 
     test('one side can stop reading without an error on close', async ({ pair }) => {
       for (const [from, to] of bothWays(pair)) {
-        const [ours, theirs] = await stream(from, to);
+        const [ours, theirs] = await openStream(from, to);
         await from.peer.finish(ours);
         expect(await to.peer.readToEnd(theirs)).toBe(0);
         await from.peer.stopReading(ours);
@@ -81,23 +81,25 @@ for (const direction of DIRECTIONS) {
         if (to.kind === 'rust') await written.rejects.toThrow('the other side has stopped reading');
         else await written.resolves.toBe(undefined);
         await to.peer.finish(theirs);
-        await noStreamIsLeft(1, from, to);
+        await expectAllStreamsClosed(1, from, to);
       }
     });
 
-    for (const resets of ['the opener', 'the acceptor'] as const) {
-      test(`a reset by ${resets} resets the stream on both sides`, async ({ pair }) => {
+    for (const resetter of ['the opener', 'the acceptor'] as const) {
+      test(`a reset by ${resetter} resets the stream on both sides`, async ({ pair }) => {
         for (const [from, to] of bothWays(pair)) {
-          const [ours, theirs] = await stream(from, to);
-          const [resetting, its, waiting, number] =
-            resets === 'the opener' ? [from, ours, to, theirs] : [to, theirs, from, ours];
-          await resetting.peer.write(its, 1_000);
-          const ended = expect(waiting.peer.readToEnd(number)).rejects.toThrow('the other side reset the stream');
-          await resetting.peer.reset(its);
+          const [ours, theirs] = await openStream(from, to);
+          const [resetting, resettingStream, waiting, waitingStream] =
+            resetter === 'the opener' ? [from, ours, to, theirs] : [to, theirs, from, ours];
+          await resetting.peer.write(resettingStream, 1_000);
+          const ended = expect(waiting.peer.readToEnd(waitingStream)).rejects.toThrow(
+            'the other side reset the stream',
+          );
+          await resetting.peer.reset(resettingStream);
           await ended;
-          await expect(waiting.peer.write(number, 1)).rejects.toThrow();
-          await noStreamIsLeft(1, from, to);
-          expect(await from.peer.echoes(to.id, 1, 1)).toBe(1);
+          await expect(waiting.peer.write(waitingStream, 1)).rejects.toThrow();
+          await expectAllStreamsClosed(1, from, to);
+          expect(await from.peer.countEchoes(to.id, 1, 1)).toBe(1);
         }
       });
     }
