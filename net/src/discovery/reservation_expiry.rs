@@ -38,6 +38,9 @@ const HELD_FOR_MIN: u64 = 2 * 60;
 /// (multistream-select 1.0).
 const AGREED: &[u8] = b"\x13/multistream/1.0.0\n\x20/libp2p/circuit/relay/0.2.0/hop\n";
 
+/// The length of the first line of [`AGREED`]. libp2p also accepts the second line alone.
+const HEADER_BYTES: usize = 20;
+
 /// The longest answer in bytes. libp2p's client reads no longer ones.
 const ANSWER_BYTES_MAX: usize = 4 * 1024;
 
@@ -130,9 +133,14 @@ impl<S: AsyncRead + Unpin> AsyncRead for Stream<S> {
                 State::Passing => return Pin::new(inner).poll_read(cx, buffer),
                 State::Agreeing { matched, relay } => {
                     // Read no byte of the answer yet, so that all of it ends up in one buffer.
-                    let expected = &AGREED[*matched..];
-                    let most = buffer.len().min(expected.len());
+                    let most = buffer
+                        .len()
+                        .min(if *matched == 0 { 1 } else { AGREED.len() - *matched });
                     let count = ready!(Pin::new(inner).poll_read(cx, &mut buffer[..most]))?;
+                    if *matched == 0 && buffer[..count] == [AGREED[HEADER_BYTES]] {
+                        *matched = HEADER_BYTES;
+                    }
+                    let expected = &AGREED[*matched..];
                     if buffer[..count] != expected[..count] || count == 0 {
                         *state = State::Passing;
                     } else if count == expected.len() {
@@ -214,7 +222,8 @@ fn rewritten(bytes: &[u8], (peer, relays): &Relay) -> Option<Vec<u8>> {
     // The relay's time now is the date of expiry minus the usual duration.
     let time = Timestamp(expire.saturating_sub(HELD_FOR).saturating_mul(1_000));
     relays.note(peer, time, Instant::now());
-    relays.set_services(peer, answer.services.unwrap_or_default());
+    let extensions = Extensions::decode_length_delimited(bytes).unwrap_or_default();
+    relays.set_services(peer, extensions.services.unwrap_or_default());
     let now = clock::wall().0 / 1_000;
     let left = expire.saturating_sub(now);
     let held_for = if (HELD_FOR_MIN..HELD_FOR).contains(&left) {
@@ -239,6 +248,12 @@ struct Answer {
     limit: Option<Vec<u8>>,
     #[prost(int32, optional, tag = "5")]
     status: Option<i32>,
+}
+
+/// Our own field of `HopMessage`. It is decoded separately: libp2p skips it, so a malformed one
+/// must not keep the date from being rewritten.
+#[derive(Clone, PartialEq, prost::Message)]
+struct Extensions {
     #[prost(message, optional, tag = "1000")]
     services: Option<Services>,
 }
@@ -290,7 +305,6 @@ mod tests {
             }),
             limit: Some(vec![8, 60]),
             status: Some(100),
-            services: None,
             ..Answer::default()
         }
     }
@@ -333,6 +347,24 @@ mod tests {
         let (bytes, _) = read(&said(&answer(Some(now + 600))), 64);
         let seen = Answer::decode_length_delimited(&bytes[AGREED.len()..]).unwrap();
         assert!(seen.reservation.unwrap().expire.unwrap() <= now + 660);
+    }
+
+    #[test]
+    fn bounds_the_date_in_every_form_that_libp2p_accepts() {
+        let message = answer(Some(u64::MAX)).encode_to_vec();
+        // Field 1000 as a number instead of a message.
+        let malformed_services = &[0xc0, 0x3e, 1][..];
+        for (prefix, suffix) in [(&AGREED[HEADER_BYTES..], &[][..]), (AGREED, malformed_services)] {
+            let mut input = prefix.to_vec();
+            prost::encode_length_delimiter(message.len() + suffix.len(), &mut input).unwrap();
+            input.extend(message.iter().chain(suffix));
+            for buffer_size in [1, 4_096] {
+                let (output, _) = read(&input, buffer_size);
+                let rewritten = Answer::decode_length_delimited(&output[prefix.len()..]).unwrap();
+                let expire = rewritten.reservation.unwrap().expire.unwrap();
+                assert!(expire <= clock::wall().0 / 1_000 + HELD_FOR, "{expire}");
+            }
+        }
     }
 
     #[test]
