@@ -102,7 +102,7 @@ impl Membership {
         // Collect the relays one by one instead of reserving memory for the count: each takes
         // bytes, so the end of the record limits them.
         let count = reader.length("relays", usize::MAX)?;
-        let relays: Result<_, _> = (0..count).map(|_| Ok(reader.text(usize::MAX)?.into())).collect();
+        let relays: Result<_, _> = (0..count).map(|_| reader.text(usize::MAX).map(Into::into)).collect();
         let relays = relays?;
         reader.finish()?;
         Ok(Self {

@@ -232,7 +232,7 @@ pub fn read_leaves<E: From<WireError>>(
     while !reader.is_empty() {
         let author = authors.read(&mut reader)?;
         let next = previous.filter(|(previous, _)| *previous == author);
-        let skipped = reader.varint()?;
+        let skipped = reader.varint().map_err(WireError::from)?;
         let block = checked_block(next.map_or(0, |(_, next)| next), skipped)?;
         let (bits, more) = read_bits(&mut reader)?;
         if bits == Bits::default() {

@@ -126,7 +126,7 @@ impl Registrations {
             return false;
         };
         // The relay demands a longer registration. Let it choose the duration.
-        if refusal == Refusal::INVALID_TTL && registration.seconds.take().is_some() {
+        if refusal == Refusal::InvalidTtl && registration.seconds.take().is_some() {
             registration.register_at = Some(now);
             return false;
         }
@@ -253,7 +253,7 @@ mod tests {
 
         fn on_register_failed(&mut self) -> bool {
             self.registrations
-                .on_register_failed(&self.relay, Refusal::INVALID_TTL, self.now, &mut self.rng)
+                .on_register_failed(&self.relay, Refusal::InvalidTtl, self.now, &mut self.rng)
         }
 
         fn on_discover_failed(&mut self, is_cookie_stale: bool) {

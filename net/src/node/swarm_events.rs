@@ -185,11 +185,12 @@ impl Node {
                 self.registrations.on_registered(&relay, seconds, now, &mut self.rng);
                 self.relays.set_error(&relay, None);
             }
-            Answer::Registered(Err(refusal @ Refusal(status))) => {
+            Answer::Registered(Err(refusal)) => {
                 if self
                     .registrations
                     .on_register_failed(&relay, refusal, now, &mut self.rng)
                 {
+                    let status = i32::from(refusal);
                     let message =
                         format!("it relays connections but does not support finding members (status {status})");
                     self.relays.set_error(&relay, Some(message));
@@ -203,7 +204,7 @@ impl Node {
                 }
             }
             Answer::Discovered(Err(refusal)) => {
-                let is_cookie_stale = self.namespaces.clear_cookies(&relay) && refusal == Refusal::INVALID_COOKIE;
+                let is_cookie_stale = self.namespaces.clear_cookies(&relay) && refusal == Refusal::InvalidCookie;
                 self.registrations
                     .on_discover_failed(&relay, is_cookie_stale, now, &mut self.rng);
             }
