@@ -27,7 +27,7 @@ impl Shell {
         let relay = Relay::start(options).await.unwrap();
         let invitation = Invitation {
             name: "list".into(),
-            secret: Secret::of_name(&relay.peer_id().to_string()),
+            secret: Secret::from_name(&relay.peer_id().to_string()),
             relays: vec![relay.addresses()[0].to_string()],
             expires: None,
         };
@@ -124,7 +124,7 @@ async fn failures_name_the_reason() {
         ("export backup", "no backup was written"),
         ("import missing", "cannot read missing"),
     ] {
-        let said = shell.run(line, 2).await;
-        assert!(said.contains(reason), "{said}");
+        let output = shell.run(line, 2).await;
+        assert!(output.contains(reason), "{output}");
     }
 }

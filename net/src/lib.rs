@@ -26,14 +26,14 @@
 //! see each other's gossip and exchange sessions. Two browsers also try a direct WebRTC connection,
 //! which then replaces the circuit.
 //!
-//! Architecture invariant: only `transport`, `node::swarm` and `runtime::yield_now` depend on the
-//! platform.
-//! Architecture invariant: no state machine here reads a clock or draws random numbers; `node`
-//! passes both in.
+//! Architecture invariant: only `transport`, `storage`, `node::swarm`, `runtime::yield_now` and the
+//! HTTP client of `mailbox` depend on the platform.
+//! Architecture invariant: the state machines of `discovery`, `gossip`, `link::multipath`,
+//! `link::liveness`, `link::rate_limit` and `mailbox::schedule` read no clock and draw no random
+//! numbers; their callers pass both in.
 //! Architecture invariant: being offline is no error. Only an `OpenError` keeps a replica from
 //! working.
 
-mod checked;
 mod discovery;
 mod error;
 mod gossip;
@@ -43,7 +43,7 @@ mod link;
 pub mod mailbox;
 mod membership;
 #[cfg(test)]
-mod memory;
+mod memory_swarm;
 mod node;
 mod open;
 mod options;
@@ -53,11 +53,12 @@ mod runtime;
 mod status;
 pub mod storage;
 mod transport;
+mod validated_options;
 
 pub use error::{ImportError, OpenError, StoreError};
 pub use gossipstore_core::{
     membership::{Invitation, InvitationError, Secret},
-    replica::{LeftOut, Rescued},
+    replica::{Rescued, SkippedPart},
 };
 pub use handle::Handle;
 pub use node::Node;

@@ -24,9 +24,9 @@ const DIVISOR: usize = if cfg!(debug_assertions) { 50 } else { 1 };
 const IDLE: usize = 5_000 / DIVISOR;
 const CIRCUITS: usize = 200 / DIVISOR;
 const WRITE_BYTES: usize = 4_000;
-const WRITE_EVERY: Duration = Duration::from_millis(200);
+const WRITE_INTERVAL: Duration = Duration::from_millis(200);
 const NEWCOMERS: usize = 600 / DIVISOR;
-const NEWCOMER_EVERY: Duration = Duration::from_millis(100);
+const NEWCOMER_INTERVAL: Duration = Duration::from_millis(100);
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 struct Relay {
@@ -108,15 +108,15 @@ impl Drop for Relay {
 /// Opens a member, and waits for its reservation at the first relay.
 async fn member(store: String, relays: &[&Relay]) -> Handle {
     let urls = relays.iter().map(|relay| format!("ws://{}", relay.host));
-    let (node, store) = open(Options::new(&store).secret(Secret::of_name(&store)).relays(urls)).unwrap();
+    let (node, store) = open(Options::new(&store).secret(Secret::from_name(&store)).relays(urls)).unwrap();
     tokio::spawn(node.run());
     until(&store, |status| status.relays[0].state == RelayState::Connected).await;
     store
 }
 
-async fn until(store: &Handle, is_so: impl Fn(&Status) -> bool) {
+async fn until(store: &Handle, condition: impl Fn(&Status) -> bool) {
     let mut events = store.events();
-    while !is_so(&store.status()) {
+    while !condition(&store.status()) {
         tokio::time::timeout(TIMEOUT, events.next()).await.unwrap();
     }
 }
@@ -138,7 +138,7 @@ async fn circuit(number: usize, relay: &Relay) -> Handle {
     let reader = member(format!("pair {number}"), &[relay]).await;
     until(&reader, |status| !status.peers.is_empty()).await;
     tokio::spawn(async move {
-        let mut next = tokio::time::interval(WRITE_EVERY);
+        let mut next = tokio::time::interval(WRITE_INTERVAL);
         for byte in (0..=u8::MAX).cycle() {
             next.tick().await;
             put(&writer, "key", vec![byte; WRITE_BYTES]).await;
@@ -158,7 +158,7 @@ async fn drain() -> Duration {
         pairs.push((writer, reader));
     }
     assert!(stopping.metric("circuits") > 0);
-    let began = Instant::now();
+    let start = Instant::now();
     Command::new("kill")
         .arg(stopping.process.id().to_string())
         .status()
@@ -168,14 +168,14 @@ async fn drain() -> Duration {
         put(writer, "key", vec![1]).await;
         until(reader, |status| status.storage.used_bytes > 0).await;
     }
-    let took = began.elapsed();
+    let elapsed = start.elapsed();
     futures::future::join_all(
         pairs
             .iter()
             .flat_map(|(writer, reader)| [writer.close(), reader.close()]),
     )
     .await;
-    took
+    elapsed
 }
 
 /// Returns how long newcomers take to connect, and then to get a reservation. They have their own
@@ -184,7 +184,7 @@ async fn drain() -> Duration {
 async fn time_newcomers(relay: &Relay) -> (Vec<Duration>, Vec<Duration>) {
     let mut times = Vec::new();
     for _ in 0..NEWCOMERS {
-        tokio::time::sleep(NEWCOMER_EVERY).await;
+        tokio::time::sleep(NEWCOMER_INTERVAL).await;
         let mut newcomer = client::Client::new(&relay.address);
         let dialled = Instant::now();
         newcomer.connect().await;
@@ -227,9 +227,9 @@ async fn main() {
     };
     let bytes = received();
     let ticks = relay.ticks();
-    let began = Instant::now();
+    let start = Instant::now();
     let (connecting, reserving) = std::thread::scope(|scope| scope.spawn(|| time_newcomers(&relay)).join().unwrap());
-    let seconds = began.elapsed().as_secs_f64();
+    let seconds = start.elapsed().as_secs_f64();
     let rate = (received() - bytes) / seconds / CIRCUITS as f64 / 1_000.0;
     let figures = json!({
         "drainSeconds": drain_time.as_secs_f64(),

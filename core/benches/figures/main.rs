@@ -16,9 +16,9 @@ use serde_json::json;
 fn main() {
     let figures = json!({
         "sessions": together::sessions(),
-        "history": history::worn(),
+        "history": history::churned(),
         "authors": support::authors::COUNTS.map(authors::many),
-        "together": together::both_wrote(),
+        "together": together::concurrent_writes(),
         "steps": steps::all(support::scaled(1_000_000)),
     });
     println!("{figures}");

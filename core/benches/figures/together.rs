@@ -11,7 +11,7 @@ use crate::{
     median,
     support::{
         case::{Case, Kind, Order, Ring},
-        node::{Node, meet},
+        node::{Node, sync},
         scaled,
         workload::{key, put, value},
     },
@@ -22,7 +22,7 @@ const KEYS: [usize; 2] = [10_000, scaled(100_000)];
 const CHANGES: [usize; 4] = [10, 100, 1_000, 10_000];
 
 /// How many keys both replicas write.
-const BOTH_WROTE: usize = scaled(100_000);
+const CONCURRENT_KEYS: usize = scaled(100_000);
 
 fn cases() -> impl Iterator<Item = Case> {
     KEYS.into_iter().flat_map(|keys| {
@@ -44,17 +44,17 @@ pub(crate) fn sessions() -> Vec<Value> {
 
 /// Measures how long two replicas take to synchronise after each wrote the same keys with different
 /// values.
-pub(crate) fn both_wrote() -> Value {
+pub(crate) fn concurrent_writes() -> Value {
     let rounds = (0..3).map(|_| {
         let (mut a, mut b) = (Node::new(1), Node::new(2));
-        a.fill(BOTH_WROTE);
-        b.fill_with(BOTH_WROTE, BOTH_WROTE);
+        a.fill(CONCURRENT_KEYS);
+        b.fill_with(CONCURRENT_KEYS, CONCURRENT_KEYS);
         let start = ThreadTime::now();
-        let cost = meet(&mut a, &mut b);
+        let cost = sync(&mut a, &mut b);
         (cost.bytes, start.elapsed().as_secs_f64() * 1e3)
     });
     let (bytes, times): (Vec<_>, Vec<_>) = rounds.unzip();
-    json!({ "keys": BOTH_WROTE, "bytes": bytes[0], "millis": median(times) })
+    json!({ "keys": CONCURRENT_KEYS, "bytes": bytes[0], "millis": median(times) })
 }
 
 /// Writes the workload for other stores: the initial entries for each number of keys, and the
@@ -71,7 +71,10 @@ pub(crate) fn write_workload(folder: &Path) {
         let rows = case.writes().map(|write| row(&write)).collect();
         save(format!("changes-{}-{}.json", case.keys, case.changes), rows);
     }
-    save(format!("again-{BOTH_WROTE}.json"), filled(BOTH_WROTE, BOTH_WROTE));
+    save(
+        format!("again-{CONCURRENT_KEYS}.json"),
+        filled(CONCURRENT_KEYS, CONCURRENT_KEYS),
+    );
 }
 
 /// Returns a write as JSON: the key with its value in hexadecimal digits, with `null` for a delete,

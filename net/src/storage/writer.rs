@@ -12,7 +12,7 @@ use std::{
 use futures::{FutureExt as _, TryFutureExt as _};
 use futures_timer::Delay;
 use gossipstore_core::{
-    disk::{Fate, Maintenance, StoragePlanner, Transaction},
+    disk::{Maintenance, Outcome, StoragePlanner, Transaction},
     id::Dot,
     replica::{BatchId, ValueRef},
     store::{Batch, Store},
@@ -30,12 +30,12 @@ const IDLE_AFTER: Duration = Duration::from_secs(2);
 
 /// The backoff of retries: the first delay, and the longest. The longest is short because a person
 /// who has freed disk space should not have to wait for long.
-const RETRY_AFTER: Duration = Duration::from_millis(500);
-const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
 
 /// Returns the delay before the next retry, after `failures` earlier ones.
-fn retry_after(failures: u32) -> Duration {
-    RETRY_AFTER.saturating_mul(1 << failures.min(8)).min(RETRY_AFTER_MAX)
+fn retry_delay(failures: u32) -> Duration {
+    RETRY_DELAY.saturating_mul(1 << failures.min(8)).min(RETRY_DELAY_MAX)
 }
 
 /// Writes a replica's batches to the storage. [`Self::plan`] decides what to write, and
@@ -67,7 +67,7 @@ struct CurrentTransaction {
 enum Step {
     /// It starts at the next poll.
     Planned,
-    Running(Pending<Result<Fate, StorageError>>),
+    Running(Pending<Result<Outcome, StorageError>>),
     /// It is retried at this time. `None` if a retry cannot succeed.
     Failed(Option<Timestamp>),
 }
@@ -115,7 +115,7 @@ impl StorageWriter {
     }
 
     /// Replaces the planner by one that knows the records that were loaded.
-    pub(crate) fn continue_with(&mut self, planner: StoragePlanner) {
+    pub(crate) fn set_planner(&mut self, planner: StoragePlanner) {
         self.planner = planner;
     }
 
@@ -137,7 +137,7 @@ impl StorageWriter {
     /// Returns `false` if the batches are so long that encoding them takes another turn.
     pub(crate) fn plan(&mut self, batches: Vec<(BatchId, Batch)>, store: &Store, now: Timestamp) -> bool {
         for (id, batch) in batches {
-            self.planner.take(id, batch);
+            self.planner.push(id, batch);
         }
         if !self.planner.prepare() {
             return false;
@@ -146,7 +146,7 @@ impl StorageWriter {
             None => {
                 let is_idle = self.written_at + IDLE_AFTER <= now;
                 let maintenance = if is_idle { Maintenance::Full } else { Maintenance::None };
-                if let Some((last, transaction)) = self.planner.next(store, maintenance) {
+                if let Some((last, transaction)) = self.planner.next_transaction(store, maintenance) {
                     if last.is_some() {
                         self.written_at = now;
                     }
@@ -157,25 +157,25 @@ impl StorageWriter {
                 // Add later changes: if they delete data, there may be enough space for both. But a
                 // transaction that may have been applied stays as it is.
                 if !current.is_in_doubt
-                    && let Some((last, more)) = self.planner.next(store, Maintenance::OnRetry)
+                    && let Some((last, more)) = self.planner.next_transaction(store, Maintenance::OnRetry)
                 {
                     current.last = last.or(current.last);
-                    Arc::make_mut(&mut current.transaction).join(more);
+                    Arc::make_mut(&mut current.transaction).merge(more);
                 }
                 current.step = Step::Planned;
             }
             Some(_) => {}
         }
-        let wanted = self.planner.wants();
-        if !wanted.is_empty() {
-            self.reading = Some(Box::pin(read(self.storage.reader().into(), wanted)));
+        let needed = self.planner.take_loads();
+        if !needed.is_empty() {
+            self.reading = Some(Box::pin(read(self.storage.reader().into(), needed)));
         }
         true
     }
 
     /// Returns when [`Self::plan`] has to be called next if no batch comes before: to retry a
     /// transaction, or to write a checkpoint.
-    pub(crate) fn timeout(&self) -> Option<Timestamp> {
+    pub(crate) fn poll_timeout(&self) -> Option<Timestamp> {
         match &self.current {
             None => self.planner.needs_checkpoint().then(|| self.written_at + IDLE_AFTER),
             Some(current) => current.retry_at(),
@@ -206,7 +206,7 @@ impl StorageWriter {
         {
             self.reading = None;
             let missing = read.iter().filter(|(_, value)| value.is_none());
-            let missing = missing.map(|(absent, _)| absent.dot).collect();
+            let missing = missing.map(|(value_ref, _)| value_ref.dot).collect();
             self.planner.supply(read);
             return Poll::Ready(StorageEvent::Read { missing });
         }
@@ -223,18 +223,18 @@ impl StorageWriter {
                 Step::Failed(_) => return Poll::Pending,
             };
             let error = match result {
-                Ok(Fate::Done) => {
+                Ok(Outcome::Committed) => {
                     let last = current.last;
                     self.current = None;
-                    let values = self.planner.done();
+                    let values = self.planner.on_committed();
                     return Poll::Ready(StorageEvent::Written { last, values });
                 }
-                Ok(Fate::Undone) => {
+                Ok(Outcome::NotCommitted) => {
                     current.is_in_doubt = false;
                     current.step = Step::Planned;
                     continue;
                 }
-                Ok(Fate::Superseded) => StorageError::Superseded,
+                Ok(Outcome::Fenced) => StorageError::Superseded,
                 // Usually it is enough to connect again.
                 Err(StorageError::Disconnected { .. }) if current.failures == 0 => {
                     current.failures = 1;
@@ -261,21 +261,21 @@ impl CurrentTransaction {
     }
 
     /// Writes the transaction. If it may have been applied already, this only reads whether it was.
-    fn start(&self, storage: &mut dyn Storage) -> Pending<Result<Fate, StorageError>> {
+    fn start(&self, storage: &mut dyn Storage) -> Pending<Result<Outcome, StorageError>> {
         let transaction = Arc::clone(&self.transaction);
         if !self.is_in_doubt {
-            return Box::pin(storage.write(transaction).map_ok(|()| Fate::Done));
+            return Box::pin(storage.write(transaction).map_ok(|()| Outcome::Committed));
         }
         let reader = storage.reader();
         Box::pin(async move {
-            let last = reader.last(&Transaction::last_commit()).await?;
-            Ok(transaction.fate(last.as_ref().map(|(key, record)| (&key[..], &record[..]))))
+            let last = reader.last(&Transaction::last_commit_key()).await?;
+            Ok(transaction.outcome(last.as_ref().map(|(key, record)| (&key[..], &record[..]))))
         })
     }
 
     fn fail(&mut self, error: StorageError, now: Timestamp) -> StorageEvent {
-        let is_lasting = matches!(error, StorageError::Gone { .. } | StorageError::Superseded);
-        self.step = Step::Failed((!is_lasting).then(|| now + retry_after(self.failures)));
+        let is_permanent = matches!(error, StorageError::Gone { .. } | StorageError::Superseded);
+        self.step = Step::Failed((!is_permanent).then(|| now + retry_delay(self.failures)));
         self.failures += 1;
         self.is_in_doubt |= matches!(error, StorageError::Disconnected { .. });
         StorageEvent::Failed(error)
@@ -291,14 +291,14 @@ impl CurrentTransaction {
 
 /// Reads the values that a checkpoint needs. Tries again until it succeeds; the journal grows until
 /// then.
-async fn read(reader: Arc<dyn StorageReader>, wanted: Vec<ValueRef>) -> Vec<Loaded> {
+async fn read(reader: Arc<dyn StorageReader>, needed: Vec<ValueRef>) -> Vec<Loaded> {
     let mut failures = 0;
     loop {
-        match reads::load(Some(Arc::clone(&reader)), wanted.clone()).await {
+        match reads::load(Some(Arc::clone(&reader)), needed.clone()).await {
             Ok(loaded) => return loaded,
             Err(error) => tracing::warn!(%error, "values for a checkpoint could not be read"),
         }
-        Delay::new(retry_after(failures)).await;
+        Delay::new(retry_delay(failures)).await;
         failures += 1;
     }
 }

@@ -3,8 +3,8 @@
 use std::{net::SocketAddr, path::PathBuf};
 
 use clap::{ArgAction, Parser, ValueEnum, builder::RangedU64ValueParser};
-use gossipstore_core::membership::relay_url;
 use gossipstore_relay::{AddressRange, Limits, MailboxOptions};
+use gossipstore_relay_protocol::relay_url;
 use libp2p::{Multiaddr, multiaddr::Protocol};
 use rustls_acme::acme::LETS_ENCRYPT_PRODUCTION_DIRECTORY;
 
@@ -254,7 +254,7 @@ pub(crate) struct Arguments {
     #[arg(
         long,
         value_name = "DAYS",
-        default_value_t = (mailboxes().kept.as_secs() / (24 * 60 * 60)) as u32,
+        default_value_t = (mailboxes().retention.as_secs() / (24 * 60 * 60)) as u32,
         value_parser = clap::value_parser!(u32).range(2..=36_500),
         help_heading = "Mailboxes"
     )]

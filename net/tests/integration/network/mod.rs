@@ -1,19 +1,19 @@
 //! Tests with real sockets on 127.0.0.1. All nodes and relays run in one process.
 //!
 //! Each test has its own relay and store name. No test sleeps: it waits for a condition, which it
-//! checks at each event of a node. If the condition is not met within [`support::PATIENCE`], the
+//! checks at each event of a node. If the condition is not met within [`support::TIMEOUT`], the
 //! test fails and prints the node's status.
 
-#[cfg(target_os = "linux")]
-mod alone;
-mod apart;
-mod catching_up;
+mod catch_up;
+mod discovery;
 mod hostile;
 mod hostile_peer;
 mod large_group;
 mod local;
 mod mailbox;
-mod meeting;
+#[cfg(target_os = "linux")]
+mod member_process;
+mod partition;
 mod presence;
 mod relays;
 mod support;

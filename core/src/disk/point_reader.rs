@@ -1,0 +1,96 @@
+//! Reading single keys while the rest of a disk is still being read.
+
+use alloc::vec::Vec;
+
+use super::{
+    DiskError, page,
+    record::{Key as RecordKey, unseal},
+};
+use crate::{
+    cache::Limits,
+    causality::{Entry, Key, Value, ValueRef},
+    id::Dot,
+    mutation::Mutated,
+    ordered::{OrderedMap, OrderedSet},
+    store::{BLOCK_DOTS_MAX, Origin, Store},
+};
+
+/// Reads single keys: holds the changes of the journal, by key. Together with the page of a key,
+/// they give its value.
+#[derive(Clone, Debug)]
+pub struct PointReader {
+    added: OrderedMap<Key, Vec<Entry>>,
+    removed: OrderedSet<Dot>,
+}
+
+/// The result of reading a key.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum PointRead {
+    /// The value, or `None` if the key has none.
+    Value(Option<Value>),
+    /// The value has a record of its own, or is lost.
+    Evicted(ValueRef),
+}
+
+impl PointReader {
+    pub(super) fn new<'a>(added: impl Iterator<Item = &'a Entry>, removed: OrderedSet<Dot>) -> Self {
+        let mut by_key: OrderedMap<Key, Vec<Entry>> = OrderedMap::new();
+        for entry in added {
+            by_key.entry(entry.key.clone()).or_default().push(entry.clone());
+        }
+        Self { added: by_key, removed }
+    }
+
+    /// Returns the key under which to look for the page of `key`. The page is the last record at or
+    /// before it, if that record is a page.
+    pub fn page_key(key: &str) -> Vec<u8> {
+        RecordKey::Page(key).bytes()
+    }
+
+    /// Returns the value of a key, given the record that was found for [`Self::page_key`].
+    ///
+    /// # Errors
+    /// If the record is damaged, or the page of the key is missing.
+    pub fn read(&self, key: &str, found: Option<(&[u8], &[u8])>) -> Result<PointRead, DiskError> {
+        let mut entries = match found {
+            Some((record_key, record)) => self.page_entries(key, record_key, record)?,
+            None => Vec::new(),
+        };
+        // Add the entries of the journal. If an entry is in both, its value may have arrived after
+        // the page was written.
+        for entry in self.added.get(key).into_iter().flatten() {
+            match entries.iter_mut().find(|other| other.dot == entry.dot) {
+                None => entries.push(entry.clone()),
+                Some(on_page) if !entry.deferred => *on_page = entry.clone(),
+                Some(_) => {}
+            }
+        }
+        // Choose the winner, or add up the counters, as a store does.
+        let mut store = Store::new(0, BLOCK_DOTS_MAX, usize::MAX, 0, Limits::NONE, Mutated::default());
+        let mut edit = store.edit();
+        entries.into_iter().for_each(|entry| edit.put(entry));
+        edit.finish(Origin::Remote);
+        Ok(match store.winner(key) {
+            None => PointRead::Value(None),
+            Some((dot, value)) => match ValueRef::of(dot, &Key::from(key), value) {
+                Some(evicted) => PointRead::Evicted(evicted),
+                None => PointRead::Value(value.loaded().cloned()),
+            },
+        })
+    }
+
+    /// Returns the entries of a key in its page, without those that the journal removed.
+    fn page_entries(&self, key: &str, record_key: &[u8], record: &[u8]) -> Result<Vec<Entry>, DiskError> {
+        let RecordKey::Page(first) = RecordKey::parse(record_key)? else {
+            return Ok(Vec::new());
+        };
+        let page_key = RecordKey::Page(first);
+        let payload = unseal(record_key, record, page_key.name())?;
+        let (next, mut entries) = page::decode(payload).map_err(|error| page_key.damaged(error))?;
+        if let Some(next) = next.filter(|next| next.as_str() <= key) {
+            return Err(DiskError::PageMissing(next));
+        }
+        entries.retain(|entry| entry.key == *key && !self.removed.contains(&entry.dot));
+        Ok(entries)
+    }
+}

@@ -1,0 +1,434 @@
+//! Reading the records of a disk when a store is opened.
+
+use alloc::{collections::VecDeque, vec::Vec};
+use core::mem;
+
+use super::{
+    DiskError, PointReader, Sizes, StoragePlanner, commit, page,
+    planner::Layout,
+    record::{FIRST_COMMIT, Key as RecordKey, Transaction, unseal},
+    ring,
+    state::State,
+};
+use crate::{
+    causality::{Dots, Entry, Equivocation, Frontier, Key, Value, VersionVector},
+    id::{Dot, StoreId},
+    ordered::{OrderedMap, OrderedSet},
+    store::{IdempotencyLog, OwnAuthors, Totals},
+};
+
+/// Reads the records of a disk in the order of their keys, and collects the parts of the replica.
+/// Once all commits are read, the entries can be taken as they arrive. Collecting all of them first
+/// would take twice the memory of the store.
+#[derive(Debug)]
+pub struct DiskReader {
+    store: StoreId,
+    sizes: Sizes,
+    /// The state record, without the parts that the journal continues: version vector, frontier,
+    /// equivocations, own authors and the idempotency log. Those are in fields of their own.
+    state: Option<State>,
+    layout: Layout,
+    vector: VersionVector,
+    frontier: Frontier,
+    forks: Vec<Equivocation>,
+    own_authors: OwnAuthors,
+    idempotency_log: IdempotencyLog,
+    /// The events that the journal removed.
+    removed: OrderedSet<Dot>,
+    /// The entries that the journal added and did not remove again. If an entry is in a page as
+    /// well, it is taken from there.
+    added: OrderedMap<Dot, Entry>,
+    /// The size of the store, if the version that wrote last recorded it.
+    totals: Option<Totals>,
+    /// Records of removals that the caller has not taken yet, the oldest first.
+    records: VecDeque<(Dot, Dots)>,
+    /// Entries that the caller has not taken yet.
+    entries: VecDeque<DiskEntry>,
+    /// Large values that the caller has not taken yet.
+    bodies: Vec<(Dot, Value)>,
+    /// The last page, with its first key. Its entries wait here until the first key of the next
+    /// page is known.
+    page: Option<(Key, Vec<Entry>)>,
+    /// The first key of the next page, as the last page names it; `Some(None)` if that was the last
+    /// one. `None` before the first page.
+    next_page: Option<Option<Key>>,
+    /// Whether all commits are read.
+    past_commits: bool,
+    /// Whether all pages are read.
+    past_pages: bool,
+    /// The errors that were skipped, when rescuing a damaged disk. `None` if an error ends the
+    /// reading.
+    skipped: Option<Vec<DiskError>>,
+}
+
+/// An entry as it was read from a disk. A large value is not loaded with it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct DiskEntry {
+    /// The entry.
+    pub entry: Entry,
+    /// Whether its value can be read from the disk again: it is in a page or has a record of its
+    /// own, and is not in the journal alone.
+    pub persisted: bool,
+}
+
+/// The parts of a replica, as they were read from a disk.
+#[derive(Debug)]
+pub struct DiskContents {
+    /// The version vector: per author, the highest event applied.
+    pub vector: VersionVector,
+    /// The frontier: the applied transactions that no other applied transaction depends on.
+    pub frontier: Frontier,
+    /// The known equivocations.
+    pub forks: Vec<Equivocation>,
+    /// The authors under which the replica has written.
+    pub own_authors: OwnAuthors,
+    /// The idempotency log.
+    pub idempotency_log: IdempotencyLog,
+    /// The entries that were not taken before.
+    pub entries: Vec<DiskEntry>,
+    /// Records of removals: the dots that recently dead events had removed, the oldest first.
+    pub records: Vec<(Dot, Dots)>,
+    /// The errors that were skipped on a damaged disk and not taken yet.
+    pub skipped: Vec<DiskError>,
+    /// The planner of the next transactions.
+    pub planner: StoragePlanner,
+}
+
+impl DiskReader {
+    /// Creates a reader for the disk of a store.
+    pub fn new(store: StoreId, sizes: Sizes) -> Self {
+        Self {
+            store,
+            sizes,
+            state: None,
+            layout: Layout::default(),
+            vector: VersionVector::new(),
+            frontier: Frontier::default(),
+            forks: Vec::new(),
+            own_authors: OwnAuthors::default(),
+            idempotency_log: IdempotencyLog::default(),
+            removed: OrderedSet::new(),
+            added: OrderedMap::new(),
+            totals: None,
+            records: VecDeque::new(),
+            entries: VecDeque::new(),
+            bodies: Vec::new(),
+            page: None,
+            next_page: None,
+            past_commits: false,
+            past_pages: false,
+            skipped: None,
+        }
+    }
+
+    /// Creates a reader that rescues the readable records of a damaged disk: [`Self::push`] skips
+    /// the others. The result must not be treated as the complete contents of the store.
+    pub fn lenient(store: StoreId) -> Self {
+        Self {
+            skipped: Some(Vec::new()),
+            ..Self::new(store, Sizes::default())
+        }
+    }
+
+    /// Returns the errors that were skipped since the last call.
+    pub fn take_skipped(&mut self) -> Vec<DiskError> {
+        self.skipped.as_mut().map(mem::take).unwrap_or_default()
+    }
+
+    /// Handles a damaged or missing record: skips it when rescuing a damaged disk, and fails
+    /// otherwise.
+    fn skip_or_fail(&mut self, error: DiskError) -> Result<(), DiskError> {
+        match &mut self.skipped {
+            Some(skipped) => {
+                skipped.push(error);
+                Ok(())
+            }
+            None => Err(error),
+        }
+    }
+
+    /// Reads the next record.
+    ///
+    /// # Errors
+    /// If the record is damaged or one before it is missing. The disk then holds no valid replica.
+    pub fn push(&mut self, key: &[u8], record: &[u8]) -> Result<(), DiskError> {
+        let parsed = match RecordKey::parse(key) {
+            Ok(parsed) => parsed,
+            Err(error) => return self.skip_or_fail(error),
+        };
+        let is_first = matches!(parsed, RecordKey::State | RecordKey::Membership);
+        if !is_first && self.state.is_none() {
+            self.skip_or_fail(DiskError::StateMissing)?;
+            self.state = Some(State::empty(self.store));
+        }
+        self.past_commits = !is_first && !matches!(parsed, RecordKey::Commit(_));
+        let result = unseal(key, record, parsed.name()).and_then(|payload| self.push_payload(parsed, payload));
+        result.or_else(|error| {
+            match parsed {
+                // The first key of the damaged page still tells where the page before it ends.
+                RecordKey::Page(first) => {
+                    self.close_page(Some(&Key::from(first)));
+                    self.next_page = Some(None);
+                }
+                RecordKey::Commit(number) => self.layout.journal.push((number, 0, Vec::new())),
+                _ => {}
+            }
+            self.skip_or_fail(error)
+        })
+    }
+
+    fn push_payload(&mut self, parsed: RecordKey<'_>, payload: &[u8]) -> Result<(), DiskError> {
+        let damaged = |error| parsed.damaged(error);
+        match parsed {
+            RecordKey::State => self.read_state(payload)?,
+            // The membership record is read separately, before the others.
+            RecordKey::Membership => {}
+            RecordKey::Commit(number) => self.read_commit(number, payload)?,
+            RecordKey::Ring(number) => {
+                self.layout.segments.push(number);
+                let records = &mut self.records;
+                ring::decode(payload, |dot, removes| records.push_back((dot, removes))).map_err(damaged)?;
+            }
+            RecordKey::Page(first) => {
+                let first = Key::from(first);
+                self.close_page(Some(&first));
+                self.expect_page(Some(&first))?;
+                let (next, entries) = page::decode(payload).map_err(damaged)?;
+                self.next_page = Some(next);
+                self.page = Some((first, entries));
+            }
+            RecordKey::Body(dot) => {
+                self.end_pages()?;
+                self.bodies.push((dot, Value::from(payload)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the version vector, once all commits are read.
+    pub fn vector(&self) -> &VersionVector {
+        &self.vector
+    }
+
+    /// Returns the size of the store, once all commits are read, or `None` if the version that
+    /// wrote last did not record it.
+    pub fn totals(&self) -> Option<Totals> {
+        self.totals
+    }
+
+    /// Returns a reader for single keys. Call this once all commits are read, and before anything
+    /// else is taken.
+    pub fn point_reader(&self) -> PointReader {
+        PointReader::new(self.added.values(), self.removed.clone())
+    }
+
+    /// Returns the next entry that was read.
+    pub fn next_entry(&mut self) -> Option<DiskEntry> {
+        self.entries.pop_front()
+    }
+
+    /// Returns the next record of removals, the oldest first. Call this after [`Self::end_pages`].
+    pub fn next_record(&mut self) -> Option<(Dot, Dots)> {
+        self.records.pop_front()
+    }
+
+    /// Returns the large values that were read since the last call.
+    pub fn take_bodies(&mut self) -> Vec<(Dot, Value)> {
+        mem::take(&mut self.bodies)
+    }
+
+    /// Returns whether everything is read except large values. Those can be read later, on demand.
+    pub fn is_past_pages(&self) -> bool {
+        self.past_pages
+    }
+
+    /// Returns whether all commits are read. This is known once a record that follows them is read.
+    pub fn is_past_commits(&self) -> bool {
+        self.past_commits
+    }
+
+    /// Returns the transaction that takes the disk over from any other process: a fence, that is,
+    /// an empty commit under the number of the next commit. Call this once all commits are read.
+    ///
+    /// If the guard rejects the transaction, another process has written meanwhile, and all records
+    /// have to be read again. They have to be read again after success, too, because those read
+    /// before may be outdated.
+    pub fn fencing_transaction(&self) -> Transaction {
+        let number = self.next_commit().unwrap_or(FIRST_COMMIT);
+        let mut transaction = Transaction::default();
+        if self.state.is_none() {
+            transaction.put(RecordKey::State, State::empty(self.store).encode());
+        }
+        transaction.guard = Some(RecordKey::Commit(number).bytes());
+        transaction.put(RecordKey::Commit(number), Vec::new());
+        transaction
+    }
+
+    fn next_commit(&self) -> Option<u64> {
+        let first = self.state.as_ref()?.first_commit;
+        Some(self.layout.journal.last().map_or(first, |(number, ..)| number + 1))
+    }
+
+    /// Ends the pages, after which the entries that are only in the journal can be taken. Call this
+    /// after the last record. More calls have no effect.
+    ///
+    /// # Errors
+    /// If a commit or page is missing.
+    pub fn end_pages(&mut self) -> Result<(), DiskError> {
+        if self.past_pages {
+            return Ok(());
+        }
+        let next_commit = self.state.as_ref().map(|state| state.next_commit);
+        if let Some(missing) = self.next_commit().filter(|next| Some(*next) < next_commit) {
+            self.skip_or_fail(DiskError::CommitMissing(missing))?;
+        }
+        self.expect_page(None)?;
+        self.past_pages = true;
+        self.close_page(None);
+        for entry in mem::take(&mut self.added).into_values() {
+            self.add(entry, false);
+        }
+        Ok(())
+    }
+
+    /// Completes the reading after the last record. Returns `None` if there were no records.
+    ///
+    /// # Errors
+    /// If records are missing.
+    pub fn finish(mut self) -> Result<Option<DiskContents>, DiskError> {
+        self.end_pages()?;
+        let Some(next_commit) = self.next_commit() else {
+            return Ok(None);
+        };
+        self.layout.next_commit = next_commit;
+        Ok(Some(DiskContents {
+            vector: self.vector,
+            frontier: self.frontier,
+            forks: self.forks,
+            own_authors: self.own_authors,
+            idempotency_log: self.idempotency_log,
+            entries: self.entries.into(),
+            records: self.records.into(),
+            skipped: self.skipped.unwrap_or_default(),
+            planner: StoragePlanner::restore(self.store, self.sizes, self.layout),
+        }))
+    }
+
+    fn read_state(&mut self, payload: &[u8]) -> Result<(), DiskError> {
+        let mut state = State::decode(payload)?;
+        if state.store != self.store {
+            return Err(DiskError::Store(state.store));
+        }
+        self.vector = mem::take(&mut state.vector);
+        self.frontier = mem::take(&mut state.frontier);
+        self.forks = mem::take(&mut state.forks);
+        self.own_authors = mem::take(&mut state.own_authors);
+        self.idempotency_log = mem::take(&mut state.idempotency_log);
+        self.totals = Some(state.totals);
+        self.state = Some(state);
+        Ok(())
+    }
+
+    fn read_commit(&mut self, number: u64, payload: &[u8]) -> Result<(), DiskError> {
+        let key = RecordKey::Commit(number);
+        let expected = self.next_commit().unwrap_or(FIRST_COMMIT);
+        // An empty commit before the beginning of the journal is a fence.
+        if payload.is_empty() && number < expected && self.layout.journal.is_empty() {
+            self.layout.fences.push_back(number);
+            return Ok(());
+        }
+        if number != expected {
+            self.skip_or_fail(DiskError::CommitMissing(expected))?;
+        }
+        let mut keys = Vec::new();
+        commit::decode(payload, |batch| {
+            self.vector.advance_all(&batch.vector);
+            self.frontier = batch.frontier;
+            self.forks.extend(batch.forks);
+            self.own_authors.extend(batch.own_authors);
+            self.totals = batch.totals.or(self.totals);
+            if let Some(request) = batch.request {
+                self.idempotency_log.insert(request);
+            }
+            for entry in batch.entries {
+                keys.push(entry.key.clone());
+                self.added.insert(entry.dot, entry);
+            }
+            self.records.extend(batch.records);
+            for dot in &batch.removed {
+                if let Some(entry) = self.added.remove(dot) {
+                    record_removal(entry, &mut self.records, &mut self.layout.dead_bodies);
+                }
+            }
+            self.removed.extend(batch.removed);
+        })
+        .map_err(|error| key.damaged(error))?;
+        self.layout.journal.push((number, payload.len(), keys));
+        Ok(())
+    }
+
+    /// Takes the entries of the last page up to the first key of the next one. Entries with later
+    /// keys are outdated.
+    fn close_page(&mut self, next: Option<&Key>) {
+        let Some((first, entries)) = self.page.take() else {
+            return;
+        };
+        for entry in entries {
+            if next.is_some_and(|next| entry.key >= *next) {
+                continue;
+            }
+            let in_journal = self.added.remove(&entry.dot);
+            if self.removed.contains(&entry.dot) {
+                // The commit that removed it is unknown, but the page is certainly outdated.
+                self.layout.outdated.push(entry.key.clone());
+                record_removal(entry, &mut self.records, &mut self.layout.dead_bodies);
+            } else if let Some(restored) = in_journal.filter(|restored| entry.deferred && !restored.deferred) {
+                // The value arrived after the page was written.
+                self.add(restored, false);
+            } else {
+                self.add(entry, true);
+            }
+        }
+        self.layout.pages.push(first);
+    }
+
+    /// Checks that no page is missing before the page `layout`, or before the end if that is
+    /// `None`.
+    fn expect_page(&mut self, found: Option<&Key>) -> Result<(), DiskError> {
+        let expected = match &self.next_page {
+            Some(next) => next.clone(),
+            // As long as the journal has never been cut, it has all entries, and pages may be
+            // missing from the first one on. Afterwards the first page must exist.
+            None if self
+                .state
+                .as_ref()
+                .is_none_or(|state| state.first_commit == FIRST_COMMIT) =>
+            {
+                None
+            }
+            None => Some(Key::new()),
+        };
+        match expected {
+            Some(expected) if found.is_none_or(|found| *found > expected) => {
+                self.skip_or_fail(DiskError::PageMissing(expected))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn add(&mut self, entry: Entry, in_page: bool) {
+        self.entries.push_back(DiskEntry {
+            persisted: !entry.deferred && (in_page || entry.value.loaded().is_none()),
+            entry,
+        });
+    }
+}
+
+/// Handles the removal of an entry: keeps the dots that its event had removed, and notes that the
+/// record of its large value must be deleted.
+fn record_removal(entry: Entry, records: &mut VecDeque<(Dot, Dots)>, dead_bodies: &mut Vec<Dot>) {
+    records.push_back((entry.dot, entry.removes));
+    if entry.value.loaded().is_none() {
+        dead_bodies.push(entry.dot);
+    }
+}

@@ -1,0 +1,74 @@
+//! The reasons why a visit to a mailbox fails. The next visit tries again.
+
+use std::fmt;
+
+use gossipstore_core::{mailbox::STATUS_OUTDATED, wire::WireError};
+
+use super::HttpError;
+use crate::{error::StoreError, storage::StorageError};
+
+#[derive(Debug)]
+pub(super) enum SyncError {
+    HttpClient(HttpError),
+    /// The relay has sent something else than a list or a pack.
+    Invalid(WireError),
+    /// The answer cannot be the requested part of a pack.
+    WrongLength,
+    /// No linked member has some values that the next pack needs.
+    ValuesMissing,
+    /// The replica did not accept a pack.
+    Refused,
+    /// A member is sending the data that this visit needs. The status shows no error for that.
+    Postponed,
+    /// The vector of the store is too long for a mailbox.
+    TooManyAuthors,
+    /// The disk has lost a value, which a pack to be replaced may still have.
+    ValueLost,
+    Storage(StorageError),
+    Store(StoreError),
+    NoRandomness,
+}
+
+impl SyncError {
+    /// Returns whether another member has changed the list of packs in the meantime.
+    pub(super) fn is_conflict(&self) -> bool {
+        matches!(self, Self::HttpClient(error) if error.status == Some(STATUS_OUTDATED))
+    }
+}
+
+impl fmt::Display for SyncError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::HttpClient(_) if self.is_conflict() => f.write_str("the list of packs keeps changing"),
+            Self::HttpClient(error) => error.fmt(f),
+            Self::Invalid(error) => write!(f, "the relay has sent invalid data: {error}"),
+            Self::WrongLength => f.write_str("the answer has the wrong length; a proxy may have replaced it"),
+            Self::ValuesMissing => f.write_str("some values have yet to arrive from another member"),
+            Self::Refused => f.write_str("the copy cannot be merged at present"),
+            Self::Postponed => f.write_str("a member is sending the same data"),
+            Self::TooManyAuthors => f.write_str("the store has too many authors for a copy"),
+            Self::ValueLost => f.write_str("the storage has lost a value"),
+            Self::Storage(error) => error.fmt(f),
+            Self::Store(error) => error.fmt(f),
+            Self::NoRandomness => f.write_str("the system provides no random bytes"),
+        }
+    }
+}
+
+impl From<HttpError> for SyncError {
+    fn from(error: HttpError) -> Self {
+        Self::HttpClient(error)
+    }
+}
+
+impl From<WireError> for SyncError {
+    fn from(error: WireError) -> Self {
+        Self::Invalid(error)
+    }
+}
+
+impl From<StoreError> for SyncError {
+    fn from(error: StoreError) -> Self {
+        Self::Store(error)
+    }
+}

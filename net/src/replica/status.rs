@@ -1,0 +1,142 @@
+//! The status that callers see: links, relays, storage and refusals.
+
+use std::time::Duration;
+
+use gossipstore_core::{id::Peer, replica::Event, wire::WireError};
+use libp2p::PeerId;
+
+use super::{SharedReplica, State};
+use crate::{
+    replica::events::NodeEvent,
+    status,
+    status::{Path, PeerStatus, Refusals, RelayStatus, Role, Status, StorageKind, StorageStatus},
+};
+
+/// The facts about the path to a peer.
+#[derive(PartialEq, Eq, Debug)]
+pub(crate) struct PathReport {
+    pub(crate) path: Path,
+    pub(crate) relayed_because: Option<String>,
+    pub(crate) rtt: Option<Duration>,
+    pub(crate) is_unresponsive: bool,
+}
+
+impl PathReport {
+    /// The path to a peer on this device.
+    pub(crate) const LOCAL: Self = Self {
+        path: Path::Direct,
+        relayed_because: None,
+        rtt: None,
+        is_unresponsive: false,
+    };
+}
+
+/// A linked peer, with the details that the status shows.
+#[derive(Debug)]
+pub(crate) struct LinkedPeer {
+    pub(super) id: PeerId,
+    report: PathReport,
+    pub(crate) bytes_in: u64,
+    pub(crate) bytes_out: u64,
+}
+
+impl LinkedPeer {
+    pub(crate) fn new(id: PeerId, report: PathReport) -> Self {
+        Self {
+            id,
+            report,
+            bytes_in: 0,
+            bytes_out: 0,
+        }
+    }
+}
+
+impl SharedReplica {
+    /// Updates the status of a peer without an event.
+    pub(crate) fn update_peer(&self, peer: Peer, update: impl FnOnce(&mut LinkedPeer)) {
+        if let Some(linked) = self.lock().peers.get_mut(&peer) {
+            update(linked);
+        }
+    }
+
+    pub(crate) fn count_refusals(&self, update: impl FnOnce(&mut Refusals)) {
+        let mut state = self.lock();
+        let before = state.refused;
+        update(&mut state.refused);
+        if state.refused != before {
+            state.subscribers.notify(&NodeEvent::StatusChanged);
+        }
+    }
+
+    /// Counts an invalid gossip message, and notifies subscribers.
+    pub(crate) fn count_invalid_gossip(&self, peer: Peer, error: WireError) {
+        let error = error.into();
+        self.lock().emit(Event::GossipRefused { peer, error });
+    }
+
+    pub(crate) fn set_relay_status(&self, relays: Vec<RelayStatus>) {
+        let mut state = self.lock();
+        if state.relays != relays {
+            state.relays = relays;
+            state.subscribers.notify(&NodeEvent::StatusChanged);
+        }
+    }
+
+    pub(crate) fn set_path(&self, peer: Peer, report: PathReport) {
+        let mut state = self.lock();
+        if let Some(linked) = state.peers.get_mut(&peer)
+            && linked.report != report
+        {
+            linked.report = report;
+            state.subscribers.notify(&NodeEvent::StatusChanged);
+        }
+    }
+}
+
+impl State {
+    pub(super) fn status(&self) -> Status {
+        let responsive = self.peers.values().filter(|linked| !linked.report.is_unresponsive);
+        Status {
+            role: Role::Leader,
+            network: status::network(responsive.map(|linked| linked.report.path), &self.relays),
+            peers: self
+                .peers
+                .iter()
+                .map(|(peer, linked)| PeerStatus {
+                    id: linked.id.to_string(),
+                    path: linked.report.path,
+                    relayed_because: linked.report.relayed_because.clone(),
+                    // One decimal: browsers measure no more precisely than 0.1 ms.
+                    rtt_ms: linked
+                        .report
+                        .rtt
+                        .map(|rtt| (rtt.as_secs_f64() * 10_000.0).round() / 10.0),
+                    unresponsive: linked.report.is_unresponsive,
+                    in_sync: self.replica.in_sync(*peer) == Some(true),
+                    bytes_in: linked.bytes_in,
+                    bytes_out: linked.bytes_out,
+                })
+                .collect(),
+            storage: StorageStatus {
+                kind: self
+                    .storage
+                    .as_ref()
+                    .map_or(StorageKind::Memory, |storage| storage.kind),
+                persisted: false,
+                used_bytes: self.replica.store().totals().bytes,
+                missing: self.replica.store().deferred_count(),
+                unsaved: self.replica.pending(),
+                quota_bytes: None,
+                problem: self.storage_problem.as_ref().map(|failure| failure.reason.to_string()),
+            },
+            relays: self.relays.clone(),
+            mailboxes: self.mailbox_status(),
+            pending: self.replica.pending().max(self.not_uploaded_count()),
+            refused: Refusals {
+                transactions: self.replica.dropped_txns(),
+                presences: self.replica.presences().rejected(),
+                ..self.refused
+            },
+        }
+    }
+}

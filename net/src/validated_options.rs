@@ -1,0 +1,80 @@
+//! The options after validation.
+
+use gossipstore_core::{
+    cache::Limits,
+    disk::Membership,
+    id::{ReplicaId, StoreId},
+    membership::Invitation,
+    replica::Config,
+};
+
+use crate::{
+    error::{OpenError, system_error},
+    options::{IceServer, Options},
+    runtime::random::random_bytes,
+    status::{RelayState, RelayStatus},
+    transport::{address, address::RelayAddress},
+};
+
+/// Valid options, with the random seed for the replica.
+pub(crate) struct ValidatedOptions {
+    /// The invitation that others join the store with.
+    pub(crate) invitation: Invitation,
+    pub(crate) relays: Vec<RelayAddress>,
+    pub(crate) ice: Option<Vec<IceServer>>,
+    /// The id written into the stored data, so that it is not mistaken for another store's.
+    pub(crate) disk_id: StoreId,
+    pub(crate) replica: ReplicaId,
+    pub(crate) cache: Limits,
+    seed: [u8; 32],
+}
+
+/// The least number of bytes of values that one session may bring, however small the cache is. With
+/// a lower limit a catch-up would take very many sessions.
+const SESSION_VALUE_BYTES_MIN: usize = 1024 * 1024;
+
+impl ValidatedOptions {
+    pub(crate) fn new(options: Options, membership: Membership) -> Result<Self, OpenError> {
+        let relays = address::parse(&membership.relays)?;
+        Ok(Self {
+            disk_id: StoreId::from_name(&options.name),
+            replica: membership.replica,
+            invitation: Invitation {
+                name: options.name,
+                secret: membership.secret,
+                relays: membership.relays,
+                expires: None,
+            },
+            relays,
+            ice: options.ice,
+            cache: options.cache,
+            seed: random_bytes().map_err(|error| system_error(&error))?,
+        })
+    }
+
+    pub(crate) fn config(&self) -> Config {
+        let config = Config::new(self.invitation.secret.store(), self.seed);
+        // The values that a session brings are in memory in addition to the cache.
+        let cache_bytes = usize::try_from(self.cache.max_bytes()).unwrap_or(usize::MAX);
+        Config {
+            replica: self.replica,
+            values: self.cache,
+            value_bytes_max: cache_bytes.clamp(SESSION_VALUE_BYTES_MIN, config.value_bytes_max),
+            ..config
+        }
+    }
+
+    /// The status of the relays before any was reached.
+    pub(crate) fn initial_relay_status(&self) -> Vec<RelayStatus> {
+        let status = |address: &RelayAddress| RelayStatus {
+            address: address.text.clone(),
+            state: RelayState::Connecting,
+            error: None,
+            unresponsive: false,
+            clock_ahead_ms: None,
+            peer: address.peer,
+            services: None,
+        };
+        self.relays.iter().map(status).collect()
+    }
+}

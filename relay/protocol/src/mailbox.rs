@@ -1,0 +1,408 @@
+//! The messages between members and the mailboxes of a relay.
+//!
+//! A member sends each request as the body of an HTTP POST, without headers of its own. So browsers
+//! send no preflight request, and can send one more request while a tab closes.
+//! `core/PROTOCOL.md`, section 7, defines the bytes.
+
+use alloc::vec::Vec;
+use core::fmt;
+
+use zeroize::{Zeroize, ZeroizeOnDrop};
+
+use crate::bytes::{DecodeError, Reader, Writer as _};
+
+const VERSION: u8 = 1;
+
+const LIST: u8 = 1;
+const GET: u8 = 2;
+const PUT: u8 = 3;
+const ERASE: u8 = 4;
+const LOCATE: u8 = 5;
+
+/// The HTTP status of a request that relies on an outdated list: "Reset Content". That is usual
+/// when several members write, and browsers would log each "409 Conflict" as an error.
+pub const STATUS_OUTDATED: u16 = 205;
+
+/// The most packs that a mailbox lists. Members merge packs as they add new ones, so an honest
+/// mailbox has about as many as its size has digits in base 2.
+pub const PACKS_MAX: usize = 256;
+
+/// The most bytes of a pack in one request or response.
+pub const PART_BYTES_MAX: usize = 1024 * 1024;
+
+/// The most bytes of a summary: about 50,000 authors.
+pub const SUMMARY_BYTES_MAX: usize = 1024 * 1024;
+
+/// The most bytes of a request: a part, a summary and their headers.
+pub const REQUEST_BYTES_MAX: usize = PART_BYTES_MAX + SUMMARY_BYTES_MAX + 16 * 1024;
+
+/// The key that opens the mailbox of one store at one relay. Only members can derive it, and it is
+/// different at each relay.
+#[derive(Clone, PartialEq, Eq, Zeroize, ZeroizeOnDrop)]
+pub struct AccessKey(pub [u8; 32]);
+
+impl fmt::Debug for AccessKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("AccessKey(..)")
+    }
+}
+
+/// The name of a store in a cluster of relays. It gives no access to a mailbox.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Locator(pub [u8; 32]);
+
+/// The identifier of a pack: 16 random bytes, not all of them 0.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct PackId(pub [u8; 16]);
+
+impl PackId {
+    /// Stands for the missing parent of a snapshot.
+    const NONE: Self = Self([0; 16]);
+
+    fn read(reader: &mut Reader<'_>) -> Result<Option<Self>, DecodeError> {
+        Ok(Some(Self(reader.array()?)).filter(|id| *id != Self::NONE))
+    }
+
+    fn read_required(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        Self::read(reader)?.ok_or(DecodeError::OutOfRange("pack id"))
+    }
+}
+
+impl fmt::Display for PackId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+    }
+}
+
+impl fmt::Debug for PackId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+/// A request to a mailbox.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Request<'a> {
+    /// Selects the mailbox, and proves the right to use it.
+    pub access: AccessKey,
+    /// The requested action.
+    pub action: Action<'a>,
+}
+
+/// An action on a mailbox.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Action<'a> {
+    /// Returns the packs, oldest first.
+    List,
+    /// Returns up to [`PART_BYTES_MAX`] bytes of a pack.
+    Get {
+        /// The pack.
+        id: PackId,
+        /// The first byte to return.
+        offset: u64,
+    },
+    /// Stores a part of a new pack.
+    Put(Part<'a>),
+    /// Deletes the mailbox.
+    Erase,
+    /// Announces to the relay's cluster that this relay serves the store. Returns the
+    /// multiaddresses of the other relays that the member shall use, one in each line.
+    Locate(Locator),
+}
+
+/// A part of a new pack.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Part<'a> {
+    /// The new pack.
+    pub id: PackId,
+    /// The position of the first byte in the pack.
+    pub offset: u64,
+    /// Set with the last part: adds the pack to the list.
+    pub listing: Option<Listing<'a>>,
+    /// Bytes of the pack, which may be none.
+    pub bytes: &'a [u8],
+}
+
+/// Adds a complete pack to the list and removes others, in one step.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Listing<'a> {
+    /// The pack that this one builds on. `None` for a snapshot.
+    pub parent: Option<PackId>,
+    /// The packs whose contents this one includes.
+    pub replaces: Vec<PackId>,
+    /// Members read this before they request the pack.
+    pub summary: &'a [u8],
+}
+
+/// A pack in the response to [`Action::List`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Listed<'a> {
+    /// The pack.
+    pub id: PackId,
+    /// The pack that it builds on. `None` for a snapshot.
+    pub parent: Option<PackId>,
+    /// The length of the pack in bytes, without the summary.
+    pub length: u64,
+    /// The summary from its [`Listing`].
+    pub summary: &'a [u8],
+    /// The pack itself, if it is short.
+    pub pack: Option<&'a [u8]>,
+}
+
+/// Why bytes are not a valid request.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum RequestError {
+    /// The member uses another version of the mailbox protocol.
+    Version(u8),
+    /// This version has no action with this number.
+    UnknownAction(u8),
+    /// A field is malformed.
+    Decode(DecodeError),
+}
+
+impl From<DecodeError> for RequestError {
+    fn from(error: DecodeError) -> Self {
+        Self::Decode(error)
+    }
+}
+
+impl fmt::Display for RequestError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Version(version) => write!(
+                f,
+                "the member uses protocol version {version}, this relay uses version {VERSION}"
+            ),
+            Self::UnknownAction(action) => write!(f, "action {action} is unknown"),
+            Self::Decode(error) => error.fmt(f),
+        }
+    }
+}
+
+impl core::error::Error for RequestError {}
+
+impl<'a> Request<'a> {
+    /// Encodes the request.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        out.byte(VERSION);
+        out.put(&self.access.0);
+        match &self.action {
+            Action::List => out.byte(LIST),
+            Action::Get { id, offset } => {
+                out.byte(GET);
+                out.put(&id.0);
+                out.varint(*offset);
+            }
+            Action::Put(part) => {
+                out.byte(PUT);
+                out.put(&part.id.0);
+                out.varint(part.offset);
+                out.byte(part.listing.is_some().into());
+                if let Some(listing) = &part.listing {
+                    out.put(&listing.parent.unwrap_or(PackId::NONE).0);
+                    out.varint(listing.replaces.len() as u64);
+                    listing.replaces.iter().for_each(|id| out.put(&id.0));
+                    out.varint(listing.summary.len() as u64);
+                    out.put(listing.summary);
+                }
+                out.put(part.bytes);
+            }
+            Action::Erase => out.byte(ERASE),
+            Action::Locate(locator) => {
+                out.byte(LOCATE);
+                out.put(&locator.0);
+            }
+        }
+        out
+    }
+
+    /// Decodes a request.
+    ///
+    /// # Errors
+    /// If the bytes are not a valid request.
+    pub fn decode(bytes: &'a [u8]) -> Result<Self, RequestError> {
+        let mut reader = Reader::new(bytes);
+        match reader.byte()? {
+            VERSION => {}
+            other => return Err(RequestError::Version(other)),
+        }
+        let access = AccessKey(reader.array()?);
+        let action = match reader.byte()? {
+            LIST => Action::List,
+            GET => Action::Get {
+                id: PackId::read_required(&mut reader)?,
+                offset: reader.varint()?,
+            },
+            PUT => {
+                let id = PackId::read_required(&mut reader)?;
+                let offset = reader.varint()?;
+                let listing = match reader.byte()? {
+                    0 => None,
+                    1 => Some(Listing::read(&mut reader)?),
+                    _ => return Err(DecodeError::OutOfRange("last part").into()),
+                };
+                let bytes = reader.rest();
+                if bytes.len() > PART_BYTES_MAX {
+                    return Err(DecodeError::TooLong {
+                        field: "part of a pack",
+                        length: bytes.len() as u64,
+                        max: PART_BYTES_MAX as u64,
+                    }
+                    .into());
+                }
+                let action = Action::Put(Part {
+                    id,
+                    offset,
+                    listing,
+                    bytes,
+                });
+                return Ok(Self { access, action });
+            }
+            ERASE => Action::Erase,
+            LOCATE => Action::Locate(Locator(reader.array()?)),
+            other => return Err(RequestError::UnknownAction(other)),
+        };
+        reader.finish()?;
+        Ok(Self { access, action })
+    }
+}
+
+impl<'a> Listing<'a> {
+    fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
+        let parent = PackId::read(reader)?;
+        let count = reader.length("replaced packs", PACKS_MAX)?;
+        let replaces = (0..count)
+            .map(|_| PackId::read_required(reader))
+            .collect::<Result<_, _>>()?;
+        let length = reader.length("summary", SUMMARY_BYTES_MAX)?;
+        let summary = reader.take(length)?;
+        Ok(Self {
+            parent,
+            replaces,
+            summary,
+        })
+    }
+}
+
+impl Listed<'_> {
+    /// Appends the pack to the response to [`Action::List`].
+    pub fn write(&self, out: &mut Vec<u8>) {
+        out.put(&self.id.0);
+        out.put(&self.parent.unwrap_or(PackId::NONE).0);
+        out.varint(self.length);
+        out.varint(self.summary.len() as u64);
+        out.put(self.summary);
+        out.byte(self.pack.is_some().into());
+        if let Some(pack) = self.pack {
+            out.put(pack);
+        }
+    }
+}
+
+/// Decodes the response to [`Action::List`].
+///
+/// # Errors
+/// If the bytes are not a valid list.
+pub fn read_list(bytes: &[u8]) -> Result<Vec<Listed<'_>>, DecodeError> {
+    let mut reader = Reader::new(bytes);
+    let mut packs = Vec::new();
+    while !reader.is_empty() {
+        if packs.len() == PACKS_MAX {
+            return Err(DecodeError::OutOfRange("number of packs"));
+        }
+        let id = PackId::read_required(&mut reader)?;
+        let parent = PackId::read(&mut reader)?;
+        let length = reader.varint()?;
+        let summary_length = reader.length("summary", SUMMARY_BYTES_MAX)?;
+        let summary = reader.take(summary_length)?;
+        let pack = match reader.byte()? {
+            0 => None,
+            1 => Some(reader.take(usize::try_from(length).unwrap_or(usize::MAX))?),
+            _ => return Err(DecodeError::OutOfRange("included pack")),
+        };
+        packs.push(Listed {
+            id,
+            parent,
+            length,
+            summary,
+            pack,
+        });
+    }
+    Ok(packs)
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec;
+
+    use super::*;
+
+    const ACCESS: AccessKey = AccessKey([7; 32]);
+
+    #[test]
+    fn requests_round_trip() {
+        let id = PackId([1; 16]);
+        let part = |listing| {
+            Action::Put(Part {
+                id,
+                offset: 300,
+                listing,
+                bytes: b"sealed",
+            })
+        };
+        let listing = Listing {
+            parent: Some(PackId([2; 16])),
+            replaces: vec![PackId([3; 16]), PackId([4; 16])],
+            summary: b"summary",
+        };
+        let snapshot = Listing {
+            parent: None,
+            ..listing.clone()
+        };
+        for action in [
+            Action::List,
+            Action::Get { id, offset: 70_000 },
+            part(None),
+            part(Some(listing)),
+            part(Some(snapshot)),
+            Action::Erase,
+        ] {
+            let request = Request { access: ACCESS, action };
+            let encoded = request.encode();
+            assert_eq!(Request::decode(&encoded), Ok(request));
+            for length in 0..encoded.len().min(51) {
+                assert!(Request::decode(&encoded[..length]).is_err() || encoded[33] == PUT && length > 50);
+            }
+        }
+    }
+
+    #[test]
+    fn lists_round_trip() {
+        let short = Listed {
+            id: PackId([1; 16]),
+            parent: None,
+            length: 4,
+            summary: b"a",
+            pack: Some(b"pack"),
+        };
+        let long = Listed {
+            id: PackId([2; 16]),
+            parent: Some(short.id),
+            length: u64::MAX,
+            summary: b"",
+            pack: None,
+        };
+        let mut bytes = Vec::new();
+        short.write(&mut bytes);
+        let first = bytes.len();
+        long.write(&mut bytes);
+        assert_eq!(read_list(&bytes), Ok(vec![short, long]));
+        assert!((1..bytes.len()).all(|length| length == first || read_list(&bytes[..length]).is_err()));
+    }
+
+    #[test]
+    fn debug_output_does_not_reveal_the_access_key() {
+        assert_eq!(alloc::format!("{ACCESS:?}"), "AccessKey(..)");
+    }
+}

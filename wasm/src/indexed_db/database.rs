@@ -1,0 +1,265 @@
+//! The connection to a database, which the browser may close at any time.
+//!
+//! It does so when the process that manages its databases ends; on iOS that happens now and then to
+//! a page in the background. The data still exists then. So the next read reopens the database, and
+//! continues if it is the same one: each database has an identity, the name of an object store that
+//! is chosen at random when it is created. A database that was deleted is not created again.
+
+use std::{
+    cell::RefCell,
+    fmt,
+    pin::pin,
+    rc::{Rc, Weak},
+};
+
+use futures::{
+    FutureExt as _,
+    channel::oneshot,
+    future::{Either, LocalBoxFuture, Shared, select},
+};
+use gossipstore_net::storage::{Pending, StorageError};
+use wasm_bindgen::{JsCast as _, JsValue, closure::Closure};
+use web_sys::{IdbDatabase, IdbObjectStore};
+
+use super::{RawTransaction, begin_transaction, durability, opening, storage_error};
+
+const CLOSED: &str = "the browser has closed the database";
+
+/// A database that is reopened when its connection is lost. It is closed when its last user is
+/// dropped, because a value may still be read while its store is closed.
+pub(super) struct Database {
+    name: String,
+    identity: String,
+    state: RefCell<State>,
+    /// Notifies the storage when a connection is lost.
+    loss_sender: RefCell<Option<oneshot::Sender<()>>>,
+    /// The object stores and options of every transaction.
+    stores: JsValue,
+    strict_durability: JsValue,
+}
+
+enum State {
+    Open(Rc<Connection>),
+    Lost,
+    /// All users wait for the same attempt to reopen it.
+    Opening(Shared<LocalBoxFuture<'static, Result<Rc<Connection>, StorageError>>>),
+    Gone(String),
+}
+
+/// An open connection.
+#[derive(Debug)]
+pub(super) struct Connection {
+    database: IdbDatabase,
+    close_sender: RefCell<Option<oneshot::Sender<()>>>,
+    lost: Shared<oneshot::Receiver<()>>,
+    /// Handles that the browser has closed the connection, or that another tab wants to delete the
+    /// database and waits for it to be closed.
+    _on_close: Closure<dyn FnMut()>,
+}
+
+impl Connection {
+    fn new(database: IdbDatabase, owner: Weak<Database>) -> Rc<Self> {
+        Rc::new_cyclic(|this: &Weak<Self>| {
+            let this = Weak::clone(this);
+            let on_close = Closure::<dyn FnMut()>::new(move || {
+                if let (Some(owner), Some(this)) = (owner.upgrade(), this.upgrade()) {
+                    owner.close_connection(&this);
+                }
+            });
+            database.set_onclose(Some(on_close.as_ref().unchecked_ref()));
+            database.set_onversionchange(Some(on_close.as_ref().unchecked_ref()));
+            let (close_sender, lost) = oneshot::channel();
+            Self {
+                database,
+                close_sender: RefCell::new(Some(close_sender)),
+                lost: lost.shared(),
+                _on_close: on_close,
+            }
+        })
+    }
+
+    /// Waits for the result of a request. Fails if the connection is lost meanwhile, because some
+    /// browsers never answer then.
+    pub(super) async fn wait_for<T>(
+        &self,
+        request: Result<impl Future<Output = Result<T, StorageError>>, StorageError>,
+    ) -> Result<T, StorageError> {
+        match select(pin!(request?), self.lost.clone()).await {
+            Either::Left((result, _)) => result,
+            Either::Right(_) => Err(StorageError::Failed { reason: CLOSED.into() }),
+        }
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.database.set_onclose(None);
+        self.database.set_onversionchange(None);
+        self.database.close();
+    }
+}
+
+impl Database {
+    pub(super) fn new(name: String, store: &str, database: IdbDatabase) -> Rc<Self> {
+        Rc::new_cyclic(|this| Self {
+            name,
+            identity: opening::identity(&database),
+            state: RefCell::new(State::Open(Connection::new(database, Weak::clone(this)))),
+            loss_sender: RefCell::default(),
+            stores: store.into(),
+            strict_durability: durability("strict"),
+        })
+    }
+
+    /// Begins a transaction.
+    pub(super) fn begin(
+        &self,
+        connection: &Connection,
+        mode: &JsValue,
+    ) -> Result<(RawTransaction, IdbObjectStore), StorageError> {
+        begin_transaction(&connection.database, &self.stores, mode, &self.strict_durability)
+    }
+
+    /// Returns the connection, if it is open.
+    pub(super) fn connected(&self) -> Result<Rc<Connection>, StorageError> {
+        match &*self.state.borrow() {
+            State::Open(connection) => Ok(Rc::clone(connection)),
+            State::Lost | State::Opening(_) => Err(StorageError::Disconnected { reason: CLOSED.into() }),
+            State::Gone(reason) => Err(StorageError::Gone { reason: reason.clone() }),
+        }
+    }
+
+    /// Returns the connection. Reopens the database if necessary.
+    async fn connect(self: &Rc<Self>) -> Result<Rc<Connection>, StorageError> {
+        let opening = match &mut *self.state.borrow_mut() {
+            State::Open(connection) => return Ok(Rc::clone(connection)),
+            State::Gone(reason) => return Err(StorageError::Gone { reason: reason.clone() }),
+            State::Opening(opening) => opening.clone(),
+            lost @ State::Lost => {
+                let (name, identity) = (self.name.clone(), self.identity.clone());
+                let opening = reopen(name, identity, Rc::downgrade(self));
+                let opening = opening.boxed_local().shared();
+                *lost = State::Opening(opening.clone());
+                opening
+            }
+        };
+        let opened = opening.await;
+        let state = &mut *self.state.borrow_mut();
+        if let State::Opening(_) = state {
+            *state = match &opened {
+                Ok(connection) => State::Open(Rc::clone(connection)),
+                Err(StorageError::Gone { reason }) => State::Gone(reason.clone()),
+                Err(_) => State::Lost,
+            };
+        }
+        opened
+    }
+
+    /// Closes a connection that is unusable.
+    fn close_connection(&self, lost: &Rc<Connection>) {
+        lost.database.close();
+        // Dropping the sender notifies the users that wait in `wait_for`.
+        drop(lost.close_sender.take());
+        let state = &mut *self.state.borrow_mut();
+        if matches!(state, State::Open(connection) if Rc::ptr_eq(connection, lost)) {
+            *state = State::Lost;
+            if let Some(loss_sender) = self.loss_sender.take() {
+                // Fails only if the receiver was dropped.
+                let _ = loss_sender.send(());
+            }
+        }
+    }
+
+    /// Handles a failed request. Browsers report a lost connection by many different errors, and a
+    /// new connection is cheap, so every failure closes it.
+    pub(super) fn on_request_failed(&self, connection: &Rc<Connection>, error: StorageError) -> StorageError {
+        match error {
+            StorageError::Failed { reason } => {
+                self.close_connection(connection);
+                StorageError::Disconnected { reason }
+            }
+            other => other,
+        }
+    }
+
+    /// Reads from the database, and tries once more if the connection is lost. If it is open,
+    /// `make_request` makes its request at once, even if the future is polled later.
+    pub(super) fn read<T: 'static, F: Future<Output = Result<T, StorageError>> + 'static>(
+        self: &Rc<Self>,
+        mode: &JsValue,
+        make_request: impl Fn(&IdbObjectStore) -> Result<F, JsValue> + 'static,
+    ) -> Pending<Result<T, StorageError>> {
+        let mode = mode.clone();
+        let make_request = move |database: &Self, connection: &Connection| -> Result<F, StorageError> {
+            let (raw, records) = database.begin(connection, &mode)?;
+            let request = make_request(&records).map_err(|error| storage_error(&error))?;
+            raw.end();
+            Ok(request)
+        };
+        let request = self
+            .connected()
+            .map(|connection| (make_request(self, &connection), connection));
+        // Keeps the database open until the result has arrived.
+        let database = Rc::clone(self);
+        Box::pin(async move {
+            if let Ok((request, connection)) = request {
+                match connection.wait_for(request).await {
+                    Err(error @ StorageError::Failed { .. }) => _ = database.on_request_failed(&connection, error),
+                    result => return result,
+                }
+            }
+            let connection = database.connect().await?;
+            let request = make_request(&database, &connection);
+            let result = connection.wait_for(request).await;
+            result.map_err(|error| database.on_request_failed(&connection, error))
+        })
+    }
+
+    /// Resolves when the connection is lost and cannot be restored.
+    pub(super) fn lost(self: &Rc<Self>) -> Pending<StorageError> {
+        let (loss_sender, mut loss_receiver) = oneshot::channel();
+        *self.loss_sender.borrow_mut() = Some(loss_sender);
+        let database = Rc::downgrade(self);
+        Box::pin(async move {
+            while loss_receiver.await.is_ok()
+                && let Some(database) = database.upgrade()
+            {
+                let next;
+                (next, loss_receiver) = oneshot::channel();
+                *database.loss_sender.borrow_mut() = Some(next);
+                if let Err(error) = database.connect().await {
+                    return error;
+                }
+            }
+            // The storage was dropped, or a later call of `lost` has replaced this one.
+            std::future::pending().await
+        })
+    }
+}
+
+async fn reopen(name: String, identity: String, owner: Weak<Database>) -> Result<Rc<Connection>, StorageError> {
+    let gone = || StorageError::Gone {
+        reason: "the database was deleted by the browser or the user".into(),
+    };
+    match opening::open_existing(&name).await {
+        Ok(Some(database)) => {
+            let is_same = opening::identity(&database) == identity;
+            // The connection is closed when it is dropped.
+            let connection = Connection::new(database, owner);
+            if is_same { Ok(connection) } else { Err(gone()) }
+        }
+        Ok(None) => Err(gone()),
+        Err(full @ StorageError::Full { .. }) => Err(full),
+        Err(error) => Err(StorageError::Disconnected {
+            reason: format!(
+                "the browser cannot reopen the database ({error}); reload the page: all stored data is still there"
+            ),
+        }),
+    }
+}
+
+impl fmt::Debug for Database {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Link").field("name", &self.name).finish_non_exhaustive()
+    }
+}
