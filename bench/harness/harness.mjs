@@ -7,7 +7,7 @@ import { setTimeout } from 'node:timers/promises';
 import { chromium } from '@playwright/test';
 import * as esbuild from 'esbuild';
 import { CHROMIUM_FLAGS } from '../../scripts/chromium.mjs';
-import { ask, dim, Failure, run } from '../../scripts/console.mjs';
+import { dim, Failure, run } from '../../scripts/console.mjs';
 import { findChromium, PACKAGE_DIST, ROOT, relayBinary } from '../../scripts/paths.mjs';
 import { freePort, startRelay } from '../../scripts/relay.mjs';
 import { serve } from '../../scripts/serve.mjs';
@@ -164,7 +164,7 @@ export class Harness {
     const target = ['--locked', '--profile', this.#profile, '-p', `gossipstore-${crate}`, '--bench', bench];
     const env = { CRITERION_HOME: join(this.folder, 'criterion') };
     const { output } = await run(bench, 'cargo', ['bench', ...target, '--', ...args], { env });
-    this.versions.add(await ask('rustc', ['--version']));
+    this.versions.add((await run('version of Rust', 'rustc', ['--version'])).output.trim());
     return (output.match(/^\{.*\}$/gm) ?? []).map((line) => JSON.parse(line));
   }
 }
