@@ -2,11 +2,23 @@ import { defineConfig } from '@playwright/test';
 import { isLong } from '../scripts/form.mjs';
 import type { Settings } from './world.ts';
 
-/**
- * The page and the package are the same in all browsers, so the short form tests all behaviour in
- * Chromium only. Tests with the tag `@browsers` depend on the browser and run in each.
+/*
+ * Tags of tests:
+ * - `@alone`: measures time or memory, so no other test may run beside it.
+ * - `@long`: runs only in `npm run test:long`.
+ * - `@browsers`: runs in Firefox in the short form, too. The long form runs all tests there.
+ * - `@published`: also runs on the published engine, in every CI run.
  */
 const inOtherBrowsers = isLong() ? {} : { grep: /@browsers/ };
+const LONG = isLong() ? [] : [/@long/];
+const IN_NAMESPACES = ['deploy.spec.ts', 'routers.spec.ts'];
+
+// No screenshots in Firefox: Playwright would insert a style for them, and the page's Content
+// Security Policy reports that as an error.
+const chromium: Settings & { screenshot: 'only-on-failure' } = {
+  browsers: ['chromium'],
+  screenshot: 'only-on-failure',
+};
 
 export default defineConfig<object, Settings>({
   testDir: 'tests',
@@ -17,18 +29,18 @@ export default defineConfig<object, Settings>({
   expect: { timeout: 20_000 },
   // A test that passes only on a retry has found a bug.
   retries: 0,
-  // Each test may run three browsers, and some tests measure times.
-  workers: 1,
+  workers: 3,
+  fullyParallel: true,
   forbidOnly: Boolean(process.env.CI),
   reporter: [['list']],
   projects: [
-    // No screenshots in Firefox: Playwright would insert a style for them, and the page's Content
-    // Security Policy reports that as an error.
-    { name: 'chromium', use: { browsers: ['chromium'], screenshot: 'only-on-failure' } },
+    { name: 'chromium', use: chromium, testIgnore: IN_NAMESPACES, grepInvert: [/@alone/, ...LONG] },
+    { name: 'chromium-alone', use: chromium, testIgnore: IN_NAMESPACES, grep: /@alone/, grepInvert: LONG, workers: 1 },
+    { name: 'netlab', use: chromium, testMatch: IN_NAMESPACES, grepInvert: LONG, workers: 1 },
     {
       name: 'firefox',
       use: { browsers: ['firefox'] },
-      testIgnore: ['deploy.spec.ts', 'routers.spec.ts', 'sleep.spec.ts'],
+      testIgnore: [...IN_NAMESPACES, 'sleep.spec.ts'],
       ...inOtherBrowsers,
     },
     // Projects with two browsers test that they are compatible. The person who joins later starts

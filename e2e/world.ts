@@ -6,11 +6,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { GossipStore, Status } from '@gossipstore/core';
 import { type Browser, type BrowserContext, test as base, expect, type Locator, type Page } from '@playwright/test';
-import { invitation, newSecret } from '../scripts/invitation.mjs';
 import { DEMO_DIST, relayBinary } from '../scripts/paths.mjs';
 import { freePort, startRelay } from '../scripts/relay.mjs';
 import { serve } from '../scripts/serve.mjs';
 import { type BrowserName, launch, PERMISSIONS } from './browsers.ts';
+import { invitationToList, newSecret } from './invitation.mjs';
 import { Line } from './line.ts';
 import { status } from './store.ts';
 
@@ -234,7 +234,7 @@ export interface Arrangement {
   /** Opens the test's list as a new person. People find each other through the relay. */
   join: (name: string, options?: JoinOptions) => Promise<Person>;
   /** Returns the fragment of an invitation to the test's list, with these relays. */
-  invite: (...relays: string[]) => string;
+  invite: (...relays: string[]) => Promise<string>;
   relay: Relay;
   /** Whether the relay keeps mailboxes. Tests of the paths between members turn them off. */
   mailboxes: boolean;
@@ -294,7 +294,7 @@ export const test = base.extend<Arrangement, Settings & Standing>({
   // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's needs from its pattern.
   invite: async ({}, use) => {
     const secret = newSecret();
-    await use((...relays) => `#join=${invitation({ name: 'shopping', secret, relays })}`);
+    await use(async (...relays) => `#join=${await invitationToList(secret, relays)}`);
   },
 
   join: async ({ browsers, invite, launched, origin, relay }, use) => {
@@ -311,7 +311,7 @@ export const test = base.extend<Arrangement, Settings & Standing>({
       person.expectedErrors.push(...expectedErrors);
       people.push(person);
       await arrange?.(person.page, origin);
-      await person.page.goto(`${origin}/${fragment ?? invite(relay.address(line.port))}`);
+      await person.page.goto(`${origin}/${fragment ?? (await invite(relay.address(line.port)))}`);
       await person.page.waitForFunction(() => window.gossipstore !== undefined);
       return person;
     });

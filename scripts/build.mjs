@@ -1,142 +1,87 @@
-// Builds the parts of a release: the npm package (`wasm/dist`), the relay (`target/release`) and
-// the demo (`web-demo/dist`). `--dev` builds all three without optimising for size: seconds instead
-// of minutes after a change, and the same behaviour.
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
+// Builds a release: the npm package (`wasm/dist`), the relay and the command line
+// (`target/release`) and the demo (`web-demo/dist`). `--dev` builds what `npm start` and `npm test`
+// use: the same behaviour without optimisation, in seconds instead of minutes after a change.
+// `npm run build -- package` builds only that part.
 import { join, relative } from 'node:path';
-import { brotliCompressSync, constants } from 'node:zlib';
-import { dim, duration, green, heading, isMain, kilobytes, main, run } from './console.mjs';
-import {
-  DEMO_DIST,
-  INTEROP_DIST,
-  LICENCES,
-  PACKAGE_DIST,
-  ROOT,
-  relayBinary,
-  TARGET,
-  TOOLS_BIN,
-  VITE,
-} from './paths.mjs';
+import { bindgen } from '../wasm/scripts/engine.mjs';
+import { buildPackage, isPackageBuilt } from '../wasm/scripts/package.mjs';
+import { dim, duration, Failure, heading, isMain, main, run } from './console.mjs';
+import { DEMO_DIST, INTEROP_DIST, PACKAGE_DIST, programNames, programsFolder, ROOT, TARGET, VITE } from './paths.mjs';
 import { setup } from './setup.mjs';
-import { fingerprint, unlessBuilt } from './stamp.mjs';
+import { fingerprint, lastBuilt, unlessBuilt } from './stamp.mjs';
+import { WASM32 } from './versions.mjs';
 
-const RUST_SOURCES = ['Cargo.toml', 'Cargo.lock', 'core', 'net', 'webrtc'];
+/** Cargo's arguments for all tests of wasm. Built together, they share one set of features. */
+export const WASM_TESTS = [
+  ...['gossipstore-wasm', 'libp2p-webrtc-browser', 'gossipstore-interop'].flatMap((name) => ['-p', name]),
+  ...['--target', WASM32, '--test', '*'],
+];
 
-const PACKAGE_SCRIPTS = ['similarity', 'versions', 'wasm-file'].map((name) => `scripts/${name}.mjs`);
-
-const PROFILES = ['release', 'dev'];
-
-/** The arguments with which Cargo builds the relay. */
-const RELAY_BUILDS = {
-  release: ['build', '--release', '-p', 'gossipstore-relay'],
-  // Fast enough for a demo, and compiled in half the time.
-  demo: ['build', '-p', 'gossipstore-relay'],
-  // The whole workspace, as its tests need it. The relay alone has fewer features, so its
-  // dependencies would be compiled again.
-  dev: ['test', '--workspace', '--no-run'],
+/** The parts that can be built, each after those that it needs. Cargo skips unchanged crates. */
+const PARTS = {
+  package: buildPackage,
+  relay: (profile) => cargoBuild('relay', profile, '-p', 'gossipstore-relay'),
+  programs: (profile) =>
+    cargoBuild('relay and command line', profile, '-p', 'gossipstore-relay', '-p', 'gossipstore-cli'),
+  // The same programs with the features of the Rust tests, so that no crate is compiled twice.
+  testPrograms: () => run('relay and command line', 'cargo', ['test', '--locked', '--workspace', '--no-run']),
+  demo: buildDemo,
+  interop: buildInterop,
 };
 
 /**
- * Builds everything that was not built from the current sources already.
- * @param {{ profile?: 'release' | 'dev', either?: boolean, package?: boolean, demo?: boolean,
- * relay?: false | keyof typeof RELAY_BUILDS, interop?: boolean }} [options] `either`: accept an
- * existing package of the other profile, because its types are the same. The demo, the type checks
- * of `lint` and most tests need the package. `interop`: build the peers for js-libp2p's tests
+ * Builds the parts that were not built from the current sources already.
+ * @param {{ profile: 'dev' | 'release', parts: (keyof typeof PARTS)[] }} options
  */
-export async function build({
-  profile = 'release',
-  either = false,
-  package: wanted = true,
-  demo = true,
-  relay = profile,
-  interop = false,
-} = {}) {
-  heading(profile === 'dev' ? 'Building (not optimised for size)' : 'Building');
-  const prints = [profile, ...(either ? PROFILES : [])].map((name) =>
-    fingerprint([...RUST_SOURCES, ...LICENCES, 'wasm', 'package-lock.json', ...PACKAGE_SCRIPTS], name),
-  );
-  const unchanged = (label) => console.log(`  ${green('✓')} ${label} ${dim('unchanged')}`);
-
-  if (wanted) {
-    const packageBuilt = await unlessBuilt('package', prints, PACKAGE_DIST, () =>
-      run(profile === 'dev' ? 'npm package' : 'npm package (the first time 5 to 10 minutes)', process.execPath, [
-        join('wasm', 'build.mjs'),
-        ...(profile === 'dev' ? ['--dev'] : []),
-      ]),
-    );
-    if (!packageBuilt) unchanged('npm package');
-  }
-
-  if (relay !== false) {
-    // Cargo decides itself whether there is something to do.
-    await run('relay', 'cargo', [...RELAY_BUILDS[relay], '--locked']);
-  }
-
-  if (demo) {
-    const print = fingerprint(['web-demo', 'tsconfig.base.json', 'package-lock.json'], prints[0]);
-    const demoBuilt = await unlessBuilt('demo', [print], DEMO_DIST, () =>
-      run('demo', VITE, ['build', '--logLevel', 'warn'], { cwd: join(ROOT, 'web-demo') }),
-    );
-    if (!demoBuilt) unchanged('demo');
-  }
-
-  if (interop) {
-    const print = fingerprint([...RUST_SOURCES, 'interop', 'tsconfig.base.json', 'package-lock.json']);
-    if (!(await unlessBuilt('interop', [print], INTEROP_DIST, buildInterop))) unchanged('peers for interop');
-  }
+export async function build({ profile, parts }) {
+  for (const [name, buildPart] of Object.entries(PARTS)) if (parts.includes(name)) await buildPart(profile);
 }
 
 /**
- * Builds both interoperability peers into one page. The Rust peer is compiled like the browser
- * tests, so that they share compiled dependencies.
+ * Builds the package for development, unless `npm run build` has built it from the same sources. An
+ * application may have installed that one by its path.
  */
-async function buildInterop() {
-  const crate = ['--package', 'gossipstore-interop', '--target', 'wasm32-unknown-unknown'];
-  await run('peer in Rust', 'cargo', ['build', '--locked', ...crate]);
-  // Vite must run first, because it empties the folder.
-  await run('page of the peers', VITE, ['build', '--logLevel', 'warn'], { cwd: join(ROOT, 'interop') });
-  await run('bindings of the peer', join(TOOLS_BIN, 'wasm-bindgen'), [
-    join(TARGET, 'wasm32-unknown-unknown', 'debug', 'gossipstore_interop.wasm'),
-    ...['--out-dir', join(INTEROP_DIST, 'rust'), '--out-name', 'interop', '--target', 'web', '--no-typescript'],
-  ]);
+export async function buildAnyPackage() {
+  if (!isPackageBuilt('release')) await buildPackage('dev');
 }
 
-/** Returns all files below a folder, with their sizes in bytes. */
-function files(folder) {
-  if (!existsSync(folder)) return [];
-  return readdirSync(folder, { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile())
-    .map((entry) => join(entry.parentPath ?? entry.path, entry.name))
-    .map((path) => ({ path, bytes: statSync(path).size }));
+function cargoBuild(label, profile, ...packages) {
+  return run(label, 'cargo', ['build', '--locked', '--profile', profile, ...packages]);
 }
 
-/**
- * Prints what was built and its size. For the wasm, also its compressed size as visitors download
- * it.
- */
-function summary(profile) {
-  heading('Built');
-  const line = (name, path, size) => console.log(`  ${name.padEnd(12)} ${relative(ROOT, path).padEnd(36)} ${size}`);
-  const total = (folder) => kilobytes(files(folder).reduce((sum, file) => sum + file.bytes, 0));
-  line('npm package', PACKAGE_DIST, total(PACKAGE_DIST));
-  for (const { path, bytes } of files(PACKAGE_DIST).filter((file) => file.path.endsWith('.wasm'))) {
-    const raw = readFileSync(path);
-    const brotli = brotliCompressSync(raw, {
-      params: { [constants.BROTLI_PARAM_QUALITY]: constants.BROTLI_MAX_QUALITY },
-    });
-    line('  wasm', path, `${kilobytes(bytes)} raw, ${kilobytes(brotli.length)} brotli`);
-  }
-  const relay = relayBinary(profile);
-  if (existsSync(relay)) line('relay', relay, kilobytes(statSync(relay).size));
-  line('demo', DEMO_DIST, total(DEMO_DIST));
+function buildDemo() {
+  const sources = fingerprint(['web-demo', 'tsconfig.base.json'], lastBuilt('package'));
+  return unlessBuilt('demo', sources, DEMO_DIST, () => vite('demo', 'web-demo'));
+}
+
+/** Builds the peers for the tests with js-libp2p into one page. */
+function buildInterop() {
+  const sources = fingerprint(['Cargo.toml', 'Cargo.lock', 'package-lock.json', 'webrtc/src', 'interop']);
+  return unlessBuilt('interop', sources, INTEROP_DIST, async () => {
+    await cargoBuild('peer in Rust', 'dev', '--lib', ...WASM_TESTS);
+    // Vite must run first, because it empties the folder.
+    await vite('page of the peers', 'interop');
+    await bindgen(join(TARGET, WASM32, 'debug', 'gossipstore_interop.wasm'), join(INTEROP_DIST, 'rust'), 'interop');
+  });
+}
+
+function vite(label, folder) {
+  return run(label, VITE, ['build', '--logLevel', 'warn'], { cwd: join(ROOT, folder) });
 }
 
 if (isMain(import.meta.url)) {
   await main(async (args) => {
     const began = Date.now();
     const profile = args.includes('--dev') ? 'dev' : 'release';
-    await setup({ tests: false });
-    await build({ profile });
-    summary(profile);
-    console.log(dim(`\n${duration(Date.now() - began)}`));
+    const chosen = args.filter((arg) => arg !== '--dev');
+    const unknown = chosen.find((name) => !Object.hasOwn(PARTS, name));
+    if (unknown) throw new Failure(`there is no part '${unknown}'`, 'choose from: package, programs, demo');
+    await setup(profile === 'release' ? ['release'] : []);
+    heading(profile === 'dev' ? 'Building for development' : 'Building a release (the first time about 15 minutes)');
+    await build({ profile, parts: chosen.length > 0 ? chosen : ['package', 'programs', 'demo'] });
+    heading(`Built ${dim(duration(Date.now() - began))}`);
+    if (chosen.length > 0) return;
+    const programs = programNames(process.platform).map((name) => join(programsFolder(profile), name));
+    for (const path of [PACKAGE_DIST, ...programs, DEMO_DIST]) console.log(`  ${relative(ROOT, path)}`);
   });
 }

@@ -10,7 +10,7 @@ const HEARTBEAT_MS = 30_000;
 /** How often the line of a running step is redrawn in a terminal. */
 const REDRAW_MS = 200;
 /** How long a program may take to end after SIGTERM. Then it is killed. */
-const END_PATIENCE_MS = 5_000;
+const TERMINATION_TIMEOUT_MS = 5_000;
 /** How many lines of a quiet program's output are kept, to be shown if it fails. */
 const TAIL_LINES_MAX = 60;
 
@@ -78,13 +78,13 @@ function signal(child, name) {
  * Ends a child process, by force if it does not react. After that, does not wait for processes that
  * still hold its output open.
  */
-function end(child) {
+function terminate(child) {
   signal(child, 'SIGTERM');
   const timer = setTimeout(() => {
     signal(child, 'SIGKILL');
     child.stdout?.destroy();
     child.stderr?.destroy();
-  }, END_PATIENCE_MS);
+  }, TERMINATION_TIMEOUT_MS);
   child.once('close', () => clearTimeout(timer));
 }
 
@@ -134,19 +134,21 @@ export async function run(label, command, args, options = {}) {
       ? undefined
       : setTimeout(() => {
           timedOut = true;
-          end(child);
+          terminate(child);
         }, limitMs);
 
   const draw = () => {
+    // Steps that run side by side share one line, which shows the oldest.
+    if (children.values().next().value !== child) return;
     const width = (process.stdout.columns || 100) - 1;
     const text = `  … ${label} ${duration(Date.now() - began)}  ${last}`.slice(0, width);
     process.stdout.write(`\r\x1b[2K${dim(text)}`);
   };
-  const beat = () => console.log(dim(`  … ${label}: ${duration(Date.now() - began)}  ${last}`));
+  const heartbeat = () => console.log(dim(`  … ${label}: ${duration(Date.now() - began)}  ${last}`));
   if (show) console.log(dim(`$ ${[command, ...args].join(' ')}`));
-  const timer = show ? undefined : setInterval(tty ? draw : beat, tty ? REDRAW_MS : HEARTBEAT_MS);
+  const timer = show ? undefined : setInterval(tty ? draw : heartbeat, tty ? REDRAW_MS : HEARTBEAT_MS);
 
-  const take = (stream, out) => {
+  const capture = (stream, out) => {
     let rest = '';
     stream.setEncoding('utf8');
     stream.on('data', (chunk) => {
@@ -162,8 +164,8 @@ export async function run(label, command, args, options = {}) {
       }
     });
   };
-  take(child.stdout, process.stdout);
-  take(child.stderr, process.stderr);
+  capture(child.stdout, process.stdout);
+  capture(child.stderr, process.stderr);
 
   const code = await new Promise((resolve, reject) => {
     child.once('error', (error) => {
@@ -191,7 +193,7 @@ export async function run(label, command, args, options = {}) {
  * Returns the output of a program, or `undefined` if it is missing or fails. For short queries such
  * as `--version`.
  */
-export async function ask(command, args) {
+export async function outputOf(command, args) {
   return new Promise((resolve) => {
     const child = start(command, args, { stdio: ['ignore', 'pipe', 'ignore'] });
     let output = '';

@@ -5,7 +5,7 @@ import { setup } from './setup.mjs';
 
 if (isMain(import.meta.url)) {
   await main(async () => {
-    await setup({ tests: false });
+    await setup(['format']);
     heading('Formatting');
     await run('rustfmt', 'cargo', ['fmt', '--all']);
     await run('rustfmt of fuzz', 'cargo', ['fmt', '--manifest-path', 'fuzz/Cargo.toml']);

@@ -9,9 +9,9 @@
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ask, Failure, heading, isMain, main, red, run } from './console.mjs';
-import { sum } from './counts.mjs';
+import { Failure, heading, isMain, main, outputOf, run } from './console.mjs';
 import { ROOT, TARGET } from './paths.mjs';
+import { failed, passed, sum } from './results.mjs';
 
 const FUZZ = join(ROOT, 'fuzz');
 const MANIFEST = join(FUZZ, 'Cargo.toml');
@@ -63,7 +63,7 @@ export const FUZZ_TARGETS = Object.keys(SHORT_RUNS);
 
 /** Builds the fuzz targets and returns the folder that contains them. */
 async function build() {
-  const host = /^host: (.*)$/m.exec((await ask('rustc', ['-vV'])) ?? '')?.[1];
+  const host = /^host: (.*)$/m.exec((await outputOf('rustc', ['-vV'])) ?? '')?.[1];
   if (host === undefined)
     throw new Failure('rustc was not found', 'install Rust with the command at https://rustup.rs');
   // With an explicit target, the flags do not apply to build scripts and procedural macros.
@@ -92,7 +92,7 @@ async function fuzz(binaries, target, folders, args, options) {
  * fixed seed.
  */
 export async function fuzzBriefly() {
-  const counts = [];
+  const results = [];
   const binaries = await build();
   for (const target of FUZZ_TARGETS) {
     const found = mkdtempSync(join(tmpdir(), 'gossipstore-'));
@@ -101,17 +101,13 @@ export async function fuzzBriefly() {
       const { code, output } = await fuzz(binaries, target, folders, [...SAME_RUNS, `-runs=${SHORT_RUNS[target]}`], {
         limitMs: LIMIT_MS,
       });
-      if (code === 0) {
-        counts.push({ passed: 1, failed: 0 });
-      } else {
-        console.error(`${output}\n${red('✗')} fuzz ${target}\n${remedy(target)}`);
-        counts.push({ passed: 0, failed: 1 });
-      }
+      if (code !== 0) console.error(output);
+      results.push(code === 0 ? passed() : failed(`${target}\n${remedy(target)}`));
     } finally {
       rmSync(found, { recursive: true, force: true });
     }
   }
-  return sum(counts);
+  return sum(results);
 }
 
 function remedy(target) {
@@ -152,13 +148,13 @@ if (isMain(import.meta.url)) {
     heading('Fuzzing');
     const binaries = await build();
     if (corpus) return renewCorpus(binaries, targets);
-    const failed = [];
+    const failing = [];
     for (const target of targets) {
       const folders = [folder('found', target), join(FUZZ, 'corpus', target), join(FUZZ, 'crashers', target)];
       const args = [`-max_total_time=${seconds}`, '-print_final_stats=1', '-use_value_profile=1'];
       const { code } = await fuzz(binaries, target, folders, args, { show: true });
-      if (code !== 0) failed.push(target);
+      if (code !== 0) failing.push(target);
     }
-    if (failed.length > 0) throw new Failure(`failed: ${failed.join(', ')}`, failed.map(remedy).join('\n'));
+    if (failing.length > 0) throw new Failure(`failed: ${failing.join(', ')}`, failing.map(remedy).join('\n'));
   });
 }

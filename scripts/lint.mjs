@@ -1,13 +1,13 @@
 // Runs all static checks. A failed check does not stop the others, so that one run reports all
 // problems.
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { build } from './build.mjs';
-import { dim, Failure, green, heading, isMain, kilobytes, main, red, run } from './console.mjs';
+import { buildAnyPackage } from './build.mjs';
+import { dim, Failure, heading, isMain, main, red, run } from './console.mjs';
 import { FUZZ_TARGET } from './fuzz.mjs';
 import { npmBin, PACKAGE_DIST, ROOT, TOOLS_BIN } from './paths.mjs';
 import { setup } from './setup.mjs';
-import { crateSizes } from './wasm-file.mjs';
+import { WASM32 } from './versions.mjs';
 
 const DENY = ['--', '-D', 'warnings'];
 const FUZZ = ['--manifest-path', 'fuzz/Cargo.toml'];
@@ -16,7 +16,7 @@ const RUSTDOC = [
   '--config',
   'build.rustdocflags=["-Drustdoc::broken_intra_doc_links", "-Arustdoc::private_intra_doc_links"]',
 ];
-const WASM32 = ['--target', 'wasm32-unknown-unknown'];
+const packages = (...names) => names.flatMap((name) => ['-p', name]);
 
 const CHECKS = [
   ['rustfmt', 'cargo', ['fmt', '--all', '--check'], 'npm run format'],
@@ -29,43 +29,35 @@ const CHECKS = [
     'clippy for wasm32',
     'cargo',
     [
-      ...['clippy', '--locked', '-p', 'gossipstore-net', '-p', 'gossipstore-wasm', '-p', 'gossipstore-interop'],
-      ...[...WASM32, ...DENY],
+      ...['clippy', '--locked', '--target', WASM32, '--lib', '--examples', '--test', 'browser'],
+      ...[...packages('gossipstore-net', 'gossipstore-wasm', 'gossipstore-interop', 'libp2p-webrtc-browser'), ...DENY],
     ],
   ],
   [
     'rustdoc',
     'cargo',
-    [
-      ...RUSTDOC,
-      'doc',
-      '--locked',
-      '--no-deps',
-      '--document-private-items',
-      '-p',
-      'gossipstore-core',
-      '-p',
-      'gossipstore-net',
-      '-p',
-      'gossipstore-relay',
-    ],
-  ],
-  [
-    'clippy of webrtc for wasm32',
-    'cargo',
-    ['clippy', '--locked', '-p', 'libp2p-webrtc-browser', '--all-targets', ...WASM32, ...DENY],
+    [...RUSTDOC, 'doc', '--locked', '--workspace', '--lib', '--no-deps', '--document-private-items'],
   ],
   [
     'licences and origins of crates',
     join(TOOLS_BIN, 'cargo-deny'),
     ['--locked', 'check', 'bans', 'licenses', 'sources'],
   ],
+  ['no circular imports in Rust', process.execPath, [join('scripts', 'modules.mjs')]],
   ['npm package', npmBin('publint'), ['run', PACKAGE_DIST, '--strict', '--pack', 'npm']],
-  // `require` is not supported. The wasm file has no types.
+  // `require` is not supported. The wasm files have no types.
   [
     'types of the npm package',
     npmBin('attw'),
-    ['--pack', PACKAGE_DIST, '--profile', 'esm-only', '--exclude-entrypoints', 'gossipstore_bg.wasm'],
+    [
+      '--pack',
+      PACKAGE_DIST,
+      '--profile',
+      'esm-only',
+      '--exclude-entrypoints',
+      'gossipstore_bg.wasm',
+      'gossipstore_debug.wasm',
+    ],
   ],
   ...['wasm', 'web-demo', 'web-demo/worker', 'examples', 'bench', 'e2e', 'interop']
     .filter((folder) => existsSync(join(ROOT, folder, 'tsconfig.json')))
@@ -76,37 +68,14 @@ const CHECKS = [
  * Looks for known vulnerabilities in the dependencies. If the advisory databases cannot be reached,
  * the script reports that and does not fail.
  */
-const WEAKNESSES = [
+const AUDITS = [
   ['advisories on crates', join(TOOLS_BIN, 'cargo-deny'), ['check', 'advisories'], /failed to fetch advisory database/],
   ['advisories on npm packages', 'npm', ['audit', '--audit-level=high'], /audit endpoint returned an error/],
 ];
 
-/**
- * The longest engine that is allowed, in bytes: a service worker of `vite-plugin-pwa` caches no
- * longer file, unless it is configured.
- */
-const WASM_BYTES_MAX = 2 * 1024 * 1024;
-/** The budget for the wasm and the JavaScript of a store, in bytes of brotli. */
-const DOWNLOAD_BYTES_MAX = 480_000;
-
-/** Checks the size of the download, unless it is a development build, which has names. */
-async function checkSize() {
-  if (crateSizes(readFileSync(join(PACKAGE_DIST, 'gossipstore_bg.wasm'))).length > 1) return [];
-  // It needs an npm package, which is missing before the setup.
-  const { measureDownload } = await import('../wasm/scripts/download.mjs');
-  const { raw, store } = await measureDownload(PACKAGE_DIST);
-  const sizes = `${kilobytes(store)} of ${kilobytes(DOWNLOAD_BYTES_MAX)}; the raw wasm has ${kilobytes(raw)} of ${kilobytes(WASM_BYTES_MAX)}`;
-  if (raw <= WASM_BYTES_MAX && store <= DOWNLOAD_BYTES_MAX) {
-    console.log(`  ${green('✓')} size of the download: ${sizes}`);
-    return [];
-  }
-  console.error(`  ${red('✗')} the download is too large: ${sizes}; \`npm run build\` lists its parts`);
-  return ['size of the download'];
-}
-
-async function lookForWeaknesses() {
+async function audit() {
   const failed = [];
-  for (const [label, command, args, unreachable] of WEAKNESSES) {
+  for (const [label, command, args, unreachable] of AUDITS) {
     const { code, output, timedOut } = await run(label, command, args, { mayFail: true, limitMs: 120_000 });
     if (code === 0) continue;
     if (timedOut || unreachable.test(output)) {
@@ -119,11 +88,12 @@ async function lookForWeaknesses() {
   return failed;
 }
 
-async function lint(args) {
-  await setup({ tests: false, fuzz: true, lint: true });
+async function lint() {
+  await setup(['fuzz', 'lint']);
+  heading('Building');
   // The demo and the end-to-end tests are checked against the types of the built package, like any
   // project that uses it.
-  await build({ profile: args.includes('--dev') ? 'dev' : 'release', either: true, demo: false, relay: false });
+  await buildAnyPackage();
   heading('Linting');
   const failed = [];
   for (const [label, command, commandArgs, remedy] of CHECKS) {
@@ -136,7 +106,7 @@ async function lint(args) {
       failed.push(label);
     }
   }
-  failed.push(...(await checkSize()), ...(await lookForWeaknesses()));
+  failed.push(...(await audit()));
   if (failed.length > 0) throw new Failure(`lint failed: ${failed.join(', ')}`);
 }
 

@@ -6,6 +6,8 @@ import { fileURLToPath } from 'node:url';
 
 export const ROOT = fileURLToPath(new URL('..', import.meta.url)).replace(/[\\/]$/, '');
 
+export const CARGO_HOME = process.env.CARGO_HOME || join(homedir(), '.cargo');
+
 const CACHE = join(process.env.XDG_CACHE_HOME || join(homedir(), '.cache'), 'gossipstore');
 
 /**
@@ -40,12 +42,19 @@ export function programNames(os) {
 }
 
 /**
+ * Returns the folder of the relay and the command line.
+ * @param {'dev' | 'release'} profile
+ */
+export function programsFolder(profile) {
+  return join(TARGET, profile === 'dev' ? 'debug' : 'release');
+}
+
+/**
  * Returns the path of the relay's binary.
  * @param {'dev' | 'release'} profile
  */
 export function relayBinary(profile) {
-  const [name] = programNames(process.platform);
-  return join(TARGET, profile === 'dev' ? 'debug' : 'release', name);
+  return join(programsFolder(profile), programNames(process.platform)[0]);
 }
 
 /** Returns the path of a command-line tool that `npm ci` installed. */
@@ -61,8 +70,7 @@ export const VITE = join(ROOT, 'node_modules', 'vite', 'bin', 'vite.js');
  * folder is added, because a new shell may lack it.
  */
 export function childEnv(extra = {}) {
-  const cargoBin = join(process.env.CARGO_HOME || join(homedir(), '.cargo'), 'bin');
-  const path = [TOOLS_BIN, process.env.PATH, cargoBin].filter(Boolean).join(delimiter);
+  const path = [TOOLS_BIN, process.env.PATH, join(CARGO_HOME, 'bin')].filter(Boolean).join(delimiter);
   // An absolute path, because not every program runs in the root of the checkout.
   const target = process.env.CARGO_TARGET_DIR ? { CARGO_TARGET_DIR: TARGET } : {};
   return { ...process.env, ...target, PATH: path, ...extra };

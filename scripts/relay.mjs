@@ -1,11 +1,12 @@
 // Runs the relay as a child process: starts it, waits for its address, and stops it.
+import { randomInt } from 'node:crypto';
 import { createServer } from 'node:net';
 import { Failure, start } from './console.mjs';
 
 /** How long a relay may take to print its address. It only has to read a key and open a port. */
-const START_PATIENCE_MS = 20_000;
+const START_TIMEOUT_MS = 20_000;
 /** How long a relay may take to end after SIGTERM. Then it is killed. */
-const STOP_PATIENCE_MS = 5_000;
+const STOP_TIMEOUT_MS = 5_000;
 /**
  * How many characters of the relay's log are kept. It may run for weeks, and only the end of the
  * log matters.
@@ -32,16 +33,15 @@ export function portIsFree(port) {
   });
 }
 
-/** Returns a free port, chosen by the system. */
-export function freePort() {
-  return new Promise((resolve, reject) => {
-    const probe = createServer();
-    probe.once('error', reject);
-    probe.listen(0, '127.0.0.1', () => {
-      const { port } = probe.address();
-      probe.close(() => resolve(port));
-    });
-  });
+/**
+ * Returns a free port. It lies below the ports that the system hands out by itself, so the sockets
+ * of other tests cannot take it before the caller listens, or while a relay is restarted.
+ */
+export async function freePort() {
+  for (;;) {
+    const port = randomInt(12_000, 32_000);
+    if (await portIsFree(port)) return port;
+  }
 }
 
 /**
@@ -59,7 +59,7 @@ export function freePort() {
 export function startRelay({ binary, port, identity, options = [], env }) {
   const child = start(binary, ['--listen-ws', `127.0.0.1:${port}`, '--identity', identity, ...options], { env });
   let output = '';
-  let reached = false;
+  let hasAddress = false;
   let ended = false;
   const exited = new Promise((resolve) => {
     child.once('error', () => resolve(null));
@@ -71,30 +71,30 @@ export function startRelay({ binary, port, identity, options = [], env }) {
   const stop = async () => {
     if (ended) return;
     child.kill('SIGTERM');
-    const timer = setTimeout(() => child.kill('SIGKILL'), STOP_PATIENCE_MS);
+    const timer = setTimeout(() => child.kill('SIGKILL'), STOP_TIMEOUT_MS);
     await exited;
     clearTimeout(timer);
   };
   return new Promise((resolve, reject) => {
     const fail = (message, remedy) => {
       clearTimeout(timer);
-      reject(new Failure(`${message}${output ? `; it said:\n${output.trim()}` : ''}`, remedy));
+      reject(new Failure(`${message}${output ? `; its output:\n${output.trim()}` : ''}`, remedy));
     };
     const timer = setTimeout(() => {
       child.kill('SIGKILL');
-      fail(`the relay did not print its address within ${START_PATIENCE_MS / 1000} s`);
-    }, START_PATIENCE_MS);
-    const listen = (chunk) => {
+      fail(`the relay did not print its address within ${START_TIMEOUT_MS / 1000} s`);
+    }, START_TIMEOUT_MS);
+    const onOutput = (chunk) => {
       output = (output + chunk).slice(-LOG_CHARS_MAX);
-      if (reached) return;
+      if (hasAddress) return;
       const address = ADDRESS.exec(output)?.[0];
       if (address === undefined) return;
-      reached = true;
+      hasAddress = true;
       clearTimeout(timer);
       resolve({ address, exited, stop, log: () => output });
     };
-    child.stdout.setEncoding('utf8').on('data', listen);
-    child.stderr.setEncoding('utf8').on('data', listen);
+    child.stdout.setEncoding('utf8').on('data', onOutput);
+    child.stderr.setEncoding('utf8').on('data', onOutput);
     child.once('error', (error) => fail(`the relay could not be started: ${error.message}`, 'run `npm run build`'));
     exited.then((code) =>
       fail(

@@ -7,7 +7,7 @@ import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { packDebian } from '../relay/deploy/debian.mjs';
 import { packRelay } from '../relay/npm/build.mjs';
-import { ask, Failure, heading, main, run } from './console.mjs';
+import { Failure, heading, main, outputOf, run } from './console.mjs';
 import { LICENCES, programNames, ROOT, TARGET } from './paths.mjs';
 
 const DIST = join(ROOT, 'relay', 'dist');
@@ -37,7 +37,7 @@ await main(async (args) => {
   const platforms = args.length > 0 ? args : possible;
   const other = platforms.find((platform) => !possible.includes(platform));
   if (other) throw new Failure(`this machine cannot build for ${other}`, `choose from: ${possible.join(', ')}`);
-  if (!platforms.every(isApple) && (await ask('cargo-zigbuild', ['--version'])) === undefined) {
+  if (!platforms.every(isApple) && (await outputOf('cargo-zigbuild', ['--version'])) === undefined) {
     throw new Failure('cargo-zigbuild was not found', 'install it with `pip install cargo-zigbuild ziglang`');
   }
   heading('Building the programs');

@@ -1,40 +1,9 @@
-// A small web server for a built page, for the demo on this machine and for the tests. A
-// development server would not show how the built page behaves.
-import { createReadStream } from 'node:fs';
-import { stat } from 'node:fs/promises';
+// Serves a built page, for the demo on this machine and for the tests. A development server would
+// not show how the built page behaves.
+import { once } from 'node:events';
 import { createServer } from 'node:http';
-import { extname, join, normalize, sep } from 'node:path';
-import { pipeline } from 'node:stream/promises';
-
-/**
- * Content types by file extension. Browsers compile wasm while it downloads only if it has the
- * right type.
- */
-const TYPES = {
-  '.html': 'text/html; charset=utf-8',
-  '.js': 'text/javascript; charset=utf-8',
-  '.mjs': 'text/javascript; charset=utf-8',
-  '.css': 'text/css; charset=utf-8',
-  '.json': 'application/json; charset=utf-8',
-  '.map': 'application/json; charset=utf-8',
-  '.svg': 'image/svg+xml',
-  '.wasm': 'application/wasm',
-  '.webmanifest': 'application/manifest+json; charset=utf-8',
-};
-
-/** Returns the file for a request, or `undefined` if the path points outside `folder`. */
-export function resolveRequest(folder, url) {
-  let path;
-  try {
-    path = decodeURIComponent(new URL(url, 'http://localhost').pathname);
-  } catch {
-    return undefined;
-  }
-  if (path.includes('\0')) return undefined;
-  const root = normalize(folder + sep);
-  const file = normalize(join(root, path.endsWith('/') ? `${path}index.html` : path));
-  return file.startsWith(root) ? file : undefined;
-}
+import { sep } from 'node:path';
+import serveStatic from 'serve-static';
 
 /**
  * Serves `folder` on this machine only.
@@ -43,42 +12,32 @@ export function resolveRequest(folder, url) {
  * @returns {Promise<{ port: number, origin: string, close(): Promise<void> }>} rejects with
  * `EADDRINUSE` if the port is taken
  */
-export function serve(folder, port = 0) {
-  const server = createServer(async (request, response) => {
-    const refuse = (status) => response.writeHead(status, { 'content-type': 'text/plain' }).end(`${status}\n`);
-    if (request.method !== 'GET' && request.method !== 'HEAD') return refuse(405);
-    const file = resolveRequest(folder, request.url ?? '/');
-    const found = file === undefined ? undefined : await stat(file).catch(() => undefined);
-    if (!found?.isFile()) return refuse(404);
-    response.writeHead(200, {
-      'content-type': TYPES[extname(file)] ?? 'application/octet-stream',
-      'content-length': found.size,
-      // File names in `assets/` contain a hash, so they can be cached forever. The page and its
-      // service worker have fixed names and are revalidated each time: a stale worker would hide
-      // every new version.
-      'cache-control': file.includes(`${sep}assets${sep}`) ? 'max-age=31536000, immutable' : 'no-cache',
-      'x-content-type-options': 'nosniff',
-      // Prevents clickjacking: no other page may show this one in a frame. A policy in a `<meta>`
-      // element cannot do that.
-      'content-security-policy': "frame-ancestors 'none'",
-    });
-    if (request.method === 'HEAD') return response.end();
-    // `pipeline` closes the file however the response ends. An aborted download is not an error.
-    pipeline(createReadStream(file), response).catch(() => {});
-  });
-  return new Promise((resolve, reject) => {
-    server.once('error', reject);
-    server.listen(port, '127.0.0.1', () => {
-      const { port: taken } = server.address();
-      resolve({
-        port: taken,
-        origin: `http://127.0.0.1:${taken}`,
-        close: () =>
-          new Promise((done) => {
-            server.close(() => done());
-            server.closeAllConnections();
-          }),
-      });
-    });
-  });
+export async function serve(folder, port = 0) {
+  const files = serveStatic(folder, { setHeaders, fallthrough: false, redirect: false });
+  const server = createServer((request, response) =>
+    files(request, response, (error) => {
+      if (!response.headersSent) response.writeHead(error?.status ?? 500);
+      response.end();
+    }),
+  );
+  await once(server.listen(port, '127.0.0.1'), 'listening');
+  const address = server.address();
+  return {
+    port: address.port,
+    origin: `http://127.0.0.1:${address.port}`,
+    close: () =>
+      new Promise((resolve) => {
+        server.close(() => resolve());
+        server.closeAllConnections();
+      }),
+  };
+}
+
+function setHeaders(response, file) {
+  // File names in `assets/` contain a hash, so they can be cached forever. The page and its service
+  // worker have fixed names and are revalidated each time: a stale worker would hide new versions.
+  response.setHeader('cache-control', file.includes(`${sep}assets${sep}`) ? 'max-age=31536000, immutable' : 'no-cache');
+  response.setHeader('x-content-type-options', 'nosniff');
+  // Prevents clickjacking. A policy in a `<meta>` element cannot do that.
+  response.setHeader('content-security-policy', "frame-ancestors 'none'");
 }

@@ -4,18 +4,10 @@
 // `paths.mjs`).
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { ask, dim, duration, Failure, green, heading, isMain, main, run } from './console.mjs';
+import { dim, duration, Failure, green, heading, isMain, main, outputOf, run } from './console.mjs';
 import { isLong } from './form.mjs';
 import { findChromedriver, findChromium, findFirefox, ROOT, SERVERS, TOOLS, TOOLS_BIN } from './paths.mjs';
-import {
-  CARGO_DENY,
-  GECKODRIVER,
-  RUST_COMPONENTS,
-  RUST_FOR_NPM,
-  RUST_TARGETS,
-  WASM_BINDGEN,
-  WASM_PACK,
-} from './versions.mjs';
+import { BARE_TARGET, CARGO_TOOLS, RUST_FOR_NPM, WASM32 } from './versions.mjs';
 
 const NODE_MIN = [20, 19];
 
@@ -26,37 +18,63 @@ const NODE_MIN = [20, 19];
 const RETRY = 'check the network and run the same command again; it continues where it stopped';
 
 /**
- * Installs what is missing for the caller.
- * @param {{ tests?: boolean, fuzz?: boolean, lint?: boolean }} [options] `tests`: install browsers,
- * their drivers and wasm-pack, which only tests need. `fuzz`: install the compiler for the fuzz
- * targets. `lint`: install the tools of the static checks
+ * Debian's packages for each tool, and how to see that they are installed. rustc links with the
+ * system's C compiler, and libFuzzer is written in C++.
  */
-export async function setup({ tests = true, fuzz = tests, lint = false } = {}) {
+const SYSTEM_PACKAGES = {
+  compiler: { packages: ['gcc', 'libc6-dev'], isInstalled: () => allRun('cc --version') },
+  fuzz: { packages: ['g++'], isInstalled: () => allRun('c++ --version') },
+  chromium: {
+    packages: ['chromium', 'chromium-driver', 'fonts-liberation'],
+    isInstalled: () => findChromium() && findChromedriver(),
+    variables: 'GOSSIPSTORE_CHROMIUM and CHROMEDRIVER',
+  },
+  firefox: { packages: ['firefox-esr'], isInstalled: findFirefox, variables: 'GOSSIPSTORE_FIREFOX' },
+  // Safari's engine and its driver, the GTK bindings for the tests' own browser, and a screen.
+  webkit: {
+    packages: ['webkit2gtk-driver', 'gir1.2-webkit2-4.1', 'python3-gi', 'xvfb', 'xauth'],
+    isInstalled: async () =>
+      (await allRun('WebKitWebDriver --help', 'xvfb-run --help')) &&
+      (await outputOf('/usr/bin/python3', ['-c', "import gi; gi.require_version('WebKit2', '4.1')"])) !== undefined,
+  },
+  netlab: {
+    packages: ['iproute2', 'nftables', 'openssl', 'curl', 'python3'],
+    isInstalled: () => !canMakeNamespaces() || allRun('ip -V', 'nft -v', 'openssl version', 'curl -V', 'python3 -V'),
+  },
+};
+
+/**
+ * Installs what every build needs, and the given tools.
+ * @param {(keyof typeof SYSTEM_PACKAGES | 'bare' | 'wasmTests' | 'format' | 'lint' | 'release')[]}
+ * [tools]
+ */
+export async function setup(tools = []) {
   const began = Date.now();
   heading('Setting up');
-  await needNode();
-  needMatchingPins();
-  // Check first what the user may have to install by hand, so that nobody waits for a compiler
-  // before being told.
-  await needLinker();
-  if (fuzz) await needCpp();
-  if (tests) await needBrowsers();
-  if (tests && process.platform === 'linux') await needWebKit();
-  if (tests && process.platform === 'linux' && process.getuid() === 0) await needLaboratory();
-  await needRust();
-  await needRustForNpm();
-  await needCargoTool('wasm-bindgen', 'wasm-bindgen-cli', WASM_BINDGEN);
-  if (tests) {
-    // These tools only start other programs, so optimising them would save no time.
-    await needCargoTool('wasm-pack', 'wasm-pack', WASM_PACK, { optimised: false });
-    if (isLong()) await needCargoTool('geckodriver', 'geckodriver', GECKODRIVER, { optimised: false });
-  }
-  if (lint) await needCargoTool('cargo-deny', 'cargo-deny', CARGO_DENY, { optimised: false });
-  await needNpmPackages();
+  needNode();
+  await needSystemPackages(['compiler']);
+  // apt and npm mostly wait for the network and the disk, so they run beside the compiler.
+  await Promise.all([needSystemTools(tools), needNpmPackages(), needRustTools(tools)]);
   console.log(`  ${green('✓')} ready ${dim(duration(Date.now() - began))}`);
 }
 
-async function needNode() {
+async function needSystemTools(tools) {
+  await needSystemPackages([...tools, ...(isLong() && tools.includes('wasmTests') ? ['firefox'] : [])]);
+  if (tools.includes('netlab') && canMakeNamespaces()) await needServers();
+}
+
+async function needRustTools(tools) {
+  const targets = [WASM32, ...(tools.includes('bare') ? [BARE_TARGET] : [])];
+  await needRust(targets, tools.includes('lint') || tools.includes('format') ? ['clippy', 'rustfmt'] : []);
+  if (tools.includes('release')) await needRustForNpm();
+  const crates = [
+    ...(tools.includes('wasmTests') ? ['wasm-bindgen-cli', ...(isLong() ? ['wasm-pack', 'geckodriver'] : [])] : []),
+    ...(tools.includes('lint') ? ['cargo-deny', 'crawk'] : []),
+  ];
+  for (const crate of crates) await needCargoTool(crate);
+}
+
+function needNode() {
   const [major, minor] = process.versions.node.split('.').map(Number);
   if (major > NODE_MIN[0] || (major === NODE_MIN[0] && minor >= NODE_MIN[1])) return;
   throw new Failure(
@@ -65,64 +83,34 @@ async function needNode() {
   );
 }
 
-/**
- * Checks that the tool and the crate `wasm-bindgen` have the same version. Otherwise a build would
- * fail with an error that is hard to understand.
- */
-function needMatchingPins() {
-  const lock = readFileSync(join(ROOT, 'Cargo.lock'), 'utf8');
-  const crate = /name = "wasm-bindgen"\r?\nversion = "([^"]+)"/.exec(lock)?.[1];
-  if (crate !== undefined && crate !== WASM_BINDGEN) {
-    throw new Failure(
-      `Cargo.lock holds wasm-bindgen ${crate}, scripts/versions.mjs holds ${WASM_BINDGEN}`,
-      'make both the same',
-    );
-  }
-}
-
-/**
- * rustc links with the system's C compiler, and two crates contain C and assembly. rustup does not
- * install a C compiler.
- */
-async function needLinker() {
-  if ((await ask('cc', ['--version'])) !== undefined) return;
-  await aptInstall('a C compiler and linker', ['gcc', 'libc6-dev']);
-}
-
-/** libFuzzer is written in C++. */
-async function needCpp() {
-  if ((await ask('c++', ['--version'])) !== undefined) return;
-  await aptInstall('a C++ compiler', ['g++']);
-}
-
-async function needRust() {
-  if ((await ask('rustup', ['--version'])) === undefined) {
+async function needRust(wantedTargets, wantedComponents) {
+  if ((await outputOf('rustup', ['--version'])) === undefined) {
     throw new Failure('rustup was not found', 'install Rust with the command at https://rustup.rs');
   }
-  if ((await ask('cargo', ['--version'])) === undefined) {
+  if ((await outputOf('cargo', ['--version'])) === undefined) {
     await run('the Rust toolchain', 'rustup', ['default', 'stable'], { remedy: RETRY });
   }
   const [targets, components] = await Promise.all([
-    ask('rustup', ['target', 'list', '--installed']),
-    ask('rustup', ['component', 'list', '--installed']),
+    outputOf('rustup', ['target', 'list', '--installed']),
+    outputOf('rustup', ['component', 'list', '--installed']),
   ]);
-  const lacking = (wanted, installed) => {
+  const missing = (wanted, installed) => {
     const have = (installed ?? '').split('\n');
     return wanted.filter((name) => !have.some((line) => line === name || line.startsWith(`${name}-`)));
   };
-  const lackingTargets = lacking(RUST_TARGETS, targets);
-  if (lackingTargets.length > 0) {
-    await run('Rust targets', 'rustup', ['target', 'add', ...lackingTargets], { remedy: RETRY });
+  const missingTargets = missing(wantedTargets, targets);
+  if (missingTargets.length > 0) {
+    await run('Rust targets', 'rustup', ['target', 'add', ...missingTargets], { remedy: RETRY });
   }
-  const lackingComponents = lacking(RUST_COMPONENTS, components);
-  if (lackingComponents.length > 0) {
-    await run('Rust components', 'rustup', ['component', 'add', ...lackingComponents], { remedy: RETRY });
+  const missingComponents = missing(wantedComponents, components);
+  if (missingComponents.length > 0) {
+    await run('Rust components', 'rustup', ['component', 'add', ...missingComponents], { remedy: RETRY });
   }
 }
 
 /** Installs the pinned toolchain with the source of its standard library, which is recompiled. */
 async function needRustForNpm() {
-  const components = await ask('rustup', ['component', 'list', '--installed', '--toolchain', RUST_FOR_NPM]);
+  const components = await outputOf('rustup', ['component', 'list', '--installed', '--toolchain', RUST_FOR_NPM]);
   if (components?.split('\n').includes('rust-src')) return;
   const args =
     components === undefined
@@ -131,47 +119,20 @@ async function needRustForNpm() {
   await run(`Rust ${RUST_FOR_NPM} for the npm package`, 'rustup', args, { remedy: RETRY });
 }
 
-/**
- * Installs a command-line tool from crates.io in exactly this version.
- * @param {string} binary the name of the installed program
- * @param {string} crate the name on crates.io
- * @param {string} version
- * @param {{ optimised?: boolean }} [options] `optimised`: whether to optimise the tool a little.
- * Optimising it fully would take longer than it would save
- */
-async function needCargoTool(binary, crate, version, { optimised = true } = {}) {
-  const installed = (await ask(join(TOOLS_BIN, binary), ['--version']))?.split(/\s+/)[1];
-  if (installed === version) return;
-  // Outside the checkout and its target folder, so that any checkout can continue an interrupted
-  // build.
-  const buildDirectory = join(TOOLS, 'build');
-  const from = installed === undefined ? '' : `, replacing ${installed}`;
-  const profile = optimised ? [] : ['--debug'];
-  await run(
-    `${crate} ${version}${from} (2 to 10 minutes, once for all checkouts)`,
-    'cargo',
-    [
-      'install',
-      '--locked',
-      '--force',
-      ...profile,
-      '--root',
-      TOOLS,
-      '--target-dir',
-      buildDirectory,
-      `${crate}@${version}`,
-    ],
-    {
-      env: {
-        CARGO_PROFILE_DEV_DEBUG: 'false',
-        CARGO_PROFILE_RELEASE_OPT_LEVEL: '1',
-        CARGO_PROFILE_RELEASE_LTO: 'off',
-        CARGO_PROFILE_RELEASE_CODEGEN_UNITS: '16',
-      },
-      remedy: RETRY,
-    },
-  );
-  rmSync(buildDirectory, { recursive: true, force: true });
+/** Installs a command-line tool from crates.io in exactly its pinned version. */
+async function needCargoTool(crate) {
+  const { version, program = crate, optimised = [] } = CARGO_TOOLS[crate];
+  if ((await outputOf(join(TOOLS_BIN, program), ['--version']))?.split(/\s+/)[1] === version) return;
+  // Outside the checkout, so that any checkout can continue an interrupted build.
+  const buildFolder = join(TOOLS, 'build');
+  const settings = ['profile.dev.debug=false', ...optimised.map((name) => `profile.dev.package.${name}.opt-level=1`)];
+  const args = [
+    ...['install', '--locked', '--force', '--debug', '--root', TOOLS, '--target-dir', buildFolder],
+    ...settings.flatMap((setting) => ['--config', setting]),
+    `${crate}@${version}`,
+  ];
+  await run(`${crate} ${version} (some minutes, once for all checkouts)`, 'cargo', args, { remedy: RETRY });
+  rmSync(buildFolder, { recursive: true, force: true });
 }
 
 /**
@@ -202,54 +163,41 @@ async function needNpmPackages() {
   });
 }
 
-async function needBrowsers() {
-  const missing = () => [
-    ...(findChromium() && findChromedriver() ? [] : ['chromium', 'chromium-driver', 'fonts-liberation']),
-    ...(findFirefox() ? [] : ['firefox-esr']),
-  ];
-  const packages = missing();
-  if (packages.length === 0) return;
-  await aptInstall('browsers for the tests', packages);
-  const lacking = missing();
-  if (lacking.length > 0) {
-    throw new Failure(
-      `${lacking.join(', ')}: installed but not found`,
-      'set their paths in the variables GOSSIPSTORE_CHROMIUM, CHROMEDRIVER and GOSSIPSTORE_FIREFOX',
-    );
+async function needSystemPackages(tools) {
+  const missing = [];
+  for (const [tool, entry] of Object.entries(SYSTEM_PACKAGES)) {
+    if (tools.includes(tool) && !(await entry.isInstalled())) missing.push({ tool, ...entry });
+  }
+  if (missing.length === 0) return;
+  await aptInstall(
+    missing.map(({ tool }) => tool).join(', '),
+    missing.flatMap(({ packages }) => packages),
+  );
+  for (const { tool, isInstalled, variables } of missing) {
+    if (await isInstalled()) continue;
+    throw new Failure(`${tool}: installed but not found`, variables && `set the path in ${variables}`);
   }
 }
 
-/**
- * Installs Safari's engine and its driver, Python with the GTK bindings for the tests' own browser,
- * and a virtual screen.
- */
-async function needWebKit() {
-  const found = await Promise.all([
-    ask('WebKitWebDriver', ['--help']),
-    ask('xvfb-run', ['--help']),
-    ask('/usr/bin/python3', ['-c', "import gi; gi.require_version('WebKit2', '4.1')"]),
-  ]);
-  if (!found.includes(undefined)) return;
-  await aptInstall('WebKit for the tests', ['webkit2gtk-driver', 'gir1.2-webkit2-4.1', 'python3-gi', 'xvfb', 'xauth']);
+/** Returns whether all these commands succeed. */
+async function allRun(...commands) {
+  const outputs = commands.map((command) => command.split(' ')).map(([program, ...args]) => outputOf(program, args));
+  return !(await Promise.all(outputs)).includes(undefined);
+}
+
+/** Only root can make network namespaces. Their tests are skipped for other users. */
+function canMakeNamespaces() {
+  return process.platform === 'linux' && process.getuid() === 0;
 }
 
 /**
- * Installs the tools for network namespaces, which only root can make, and the servers that run in
- * them. The servers are only unpacked, because an installation would start them on this machine.
+ * Provides the servers that run in the network namespaces. They are only unpacked, because an
+ * installation would start them on this machine.
  */
-async function needLaboratory() {
-  const found = await Promise.all([
-    ask('ip', ['-V']),
-    ask('nft', ['-v']),
-    ask('openssl', ['version']),
-    ask('curl', ['-V']),
-    ask('python3', ['-V']),
-    ask(join(SERVERS, 'usr', 'bin', 'turnserver'), ['--version']),
-  ]);
-  if (!found.includes(undefined)) return;
-  await aptInstall('tools for network namespaces', ['iproute2', 'nftables', 'openssl', 'curl', 'python3']);
+async function needServers() {
+  if ((await outputOf(join(SERVERS, 'usr', 'bin', 'turnserver'), ['--version'])) !== undefined) return;
   // The names of these packages differ between the versions of Debian.
-  const dependencies = (await ask('apt-cache', ['depends', '--important', 'coturn'])) ?? '';
+  const dependencies = (await outputOf('apt-cache', ['depends', '--important', 'coturn'])) ?? '';
   await aptInstall('libraries of coturn', dependencies.match(/(?<=: )lib\S+/g) ?? []);
   const cwd = `${SERVERS}.new`;
   mkdirSync(cwd, { recursive: true });
@@ -270,7 +218,7 @@ async function needLaboratory() {
  */
 async function aptInstall(what, packages) {
   const byHand = `apt-get update && apt-get install -y ${packages.join(' ')}`;
-  const hasApt = (await ask('apt-get', ['--version'])) !== undefined;
+  const hasApt = (await outputOf('apt-get', ['--version'])) !== undefined;
   if (!hasApt) {
     throw new Failure(`${what} not found`, `install it with your system's package manager (Debian: ${byHand})`);
   }
@@ -279,7 +227,10 @@ async function aptInstall(what, packages) {
   }
   const env = { DEBIAN_FRONTEND: 'noninteractive' };
   await run('package lists', 'apt-get', ['update'], { env, remedy: RETRY });
-  await run(what, 'apt-get', ['install', '-y', '--no-install-recommends', ...packages], { env, remedy: RETRY });
+  await run(what, 'apt-get', ['install', '-y', '--no-install-recommends', '--no-upgrade', ...packages], {
+    env,
+    remedy: RETRY,
+  });
 }
 
-if (isMain(import.meta.url)) await main(() => setup());
+if (isMain(import.meta.url)) await main(() => setup([...Object.keys(SYSTEM_PACKAGES), 'bare', 'wasmTests']));

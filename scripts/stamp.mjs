@@ -3,10 +3,11 @@
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { dim, green } from './console.mjs';
 import { ROOT, STATE } from './paths.mjs';
 
-/** Folders with build output or installed packages, which are never sources. */
-const NOT_SOURCES = new Set(['node_modules', 'dist', 'modules', 'pkg', 'target', 'test-results', '.git']);
+/** Build output and installed packages, which are never sources. */
+const NOT_SOURCES = new Set(['node_modules', 'dist', 'generated', 'modules', 'pkg', 'target', 'test-results', '.git']);
 
 /**
  * Returns a hash over `salt` and over the names and contents of all files below `paths`, which are
@@ -27,22 +28,32 @@ export function fingerprint(paths, salt = '') {
   return hash.digest('hex');
 }
 
+/** Returns the fingerprint from which `name` was last built, or '' if that build has failed. */
+export function lastBuilt(name) {
+  return existsSync(stampOf(name)) ? readFileSync(stampOf(name), 'utf8') : '';
+}
+
 /**
- * Calls `build`, unless `output` exists and was last built from one of `prints`. A new build is
- * recorded under the first of them. A build that fails or is interrupted leaves no stamp, so the
- * next run builds again.
+ * Calls `build`, unless `output` exists and was last built from the fingerprint `sources`. A build
+ * that fails or is interrupted leaves no stamp, so the next run builds again.
  * @param {string} name
- * @param {string[]} prints
+ * @param {string} sources
  * @param {string} output
  * @param {() => Promise<unknown>} build
  * @returns {Promise<boolean>} whether `build` was called
  */
-export async function unlessBuilt(name, prints, output, build) {
-  const file = join(STATE, `${name}.stamp`);
-  if (existsSync(output) && existsSync(file) && prints.includes(readFileSync(file, 'utf8'))) return false;
-  rmSync(file, { force: true });
+export async function unlessBuilt(name, sources, output, build) {
+  if (existsSync(output) && lastBuilt(name) === sources) {
+    console.log(`  ${green('✓')} ${name} ${dim('unchanged')}`);
+    return false;
+  }
+  rmSync(stampOf(name), { force: true });
   await build();
   mkdirSync(STATE, { recursive: true });
-  writeFileSync(file, prints[0]);
+  writeFileSync(stampOf(name), sources);
   return true;
+}
+
+function stampOf(name) {
+  return join(STATE, `${name}.stamp`);
 }

@@ -40,21 +40,20 @@ test('the fingerprint depends on contents, names and salt, but not on times or b
 
 test('does not repeat a finished build', async () => {
   let builds = 0;
-  const build = (prints, output = folder) =>
-    unlessBuilt(NAME, prints, output, async () => {
+  const build = (sources, output = folder) =>
+    unlessBuilt(NAME, sources, output, async () => {
       builds += 1;
     });
-  assert.equal(await build(['one']), true);
-  assert.equal(await build(['one']), false);
-  assert.equal(await build(['two', 'one']), false);
-  assert.equal(await build(['two']), true);
-  assert.equal(await build(['two'], join(folder, 'deleted')), true);
+  assert.equal(await build('one'), true);
+  assert.equal(await build('one'), false);
+  assert.equal(await build('two'), true);
+  assert.equal(await build('two', join(folder, 'deleted')), true);
   assert.equal(builds, 3);
 });
 
 test('repeats a failed build, even if the sources were restored', async () => {
-  await unlessBuilt(NAME, ['one'], folder, async () => {});
-  const failing = unlessBuilt(NAME, ['two'], folder, () => Promise.reject(new Error('broken')));
+  await unlessBuilt(NAME, 'one', folder, async () => {});
+  const failing = unlessBuilt(NAME, 'two', folder, () => Promise.reject(new Error('broken')));
   await assert.rejects(failing, /broken/);
-  assert.equal(await unlessBuilt(NAME, ['one'], folder, async () => {}), true);
+  assert.equal(await unlessBuilt(NAME, 'one', folder, async () => {}), true);
 });

@@ -1,13 +1,12 @@
 // Starts the demo with one command from a fresh checkout: installs tools, builds, starts the relay
 // and the web server, and prints the link to open in two browser windows.
-import { mkdirSync } from 'node:fs';
+import { randomBytes } from 'node:crypto';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { build } from './build.mjs';
+import { build, buildAnyPackage } from './build.mjs';
 import { bold, dim, Failure, handleInterruption, heading, isMain, main } from './console.mjs';
-import { invitation, secretIn } from './invitation.mjs';
 import { DEMO_DIST, ROOT, relayBinary, STATE } from './paths.mjs';
 import { freePort, portIsFree, startRelay } from './relay.mjs';
-import { serve } from './serve.mjs';
 import { setup } from './setup.mjs';
 
 const DEMO_PORT = 8080;
@@ -18,11 +17,11 @@ const RELAY_PORT = 9091;
  * free port if that is taken.
  */
 async function choosePort(variable, usual) {
-  const wished = process.env[variable];
-  if (wished === undefined || wished === '') return (await portIsFree(usual)) ? usual : freePort();
-  const port = Number(wished);
+  const requested = process.env[variable];
+  if (requested === undefined || requested === '') return (await portIsFree(usual)) ? usual : freePort();
+  const port = Number(requested);
   if (!Number.isInteger(port) || port < 1 || port > 65_535) {
-    throw new Failure(`${variable}=${wished} is not a port`, 'use a number from 1 to 65535, or leave it out');
+    throw new Failure(`${variable}=${requested} is not a port`, 'use a number from 1 to 65535, or leave it out');
   }
   if (!(await portIsFree(port))) {
     throw new Failure(`port ${port} is taken`, `choose another ${variable}, or leave it out to use any free port`);
@@ -30,11 +29,24 @@ async function choosePort(variable, usual) {
   return port;
 }
 
+/**
+ * Returns an invitation to the demo's list. Its secret is kept, so old links open the same list.
+ */
+async function invitationToList(relay) {
+  const file = join(STATE, 'list.key');
+  if (!existsSync(file)) writeFileSync(file, randomBytes(32), { mode: 0o600 });
+  const { GossipStore } = await import('@gossipstore/core');
+  const options = { secret: readFileSync(file), relays: [relay], storage: 'memory', mailbox: false };
+  const store = await GossipStore.open('shopping', options);
+  return store.invite().finally(() => store.close());
+}
+
 if (isMain(import.meta.url)) {
-  await main(async (args) => {
-    const profile = args.includes('--dev') ? 'dev' : 'release';
-    await setup({ tests: false });
-    await build({ profile, relay: 'demo' });
+  await main(async () => {
+    await setup();
+    heading('Building');
+    await buildAnyPackage();
+    await build({ profile: 'dev', parts: ['relay', 'demo'] });
 
     heading('Starting');
     mkdirSync(STATE, { recursive: true });
@@ -46,13 +58,13 @@ if (isMain(import.meta.url)) {
       // Kept between runs, so that old links still name this relay.
       identity: join(STATE, 'relay.key'),
     });
+    // Imported late, because it needs an npm package.
+    const { serve } = await import('./serve.mjs');
     const page = await serve(DEMO_DIST, pagePort);
 
     const relayUrl = `ws://localhost:${relayPort}`;
     console.log(dim(`  the relay (${relayUrl}) and the demo are running; Ctrl-C ends both`));
-    // Kept between runs, so that old links still open the same list.
-    const secret = secretIn(join(STATE, 'list.key'));
-    const link = `${page.origin}/#join=${invitation({ name: 'shopping', secret, relays: [relayUrl] })}`;
+    const link = `${page.origin}/#join=${await invitationToList(relayUrl)}`;
     console.log(`\n  Open this link in two browsers, or in a normal and a private window:\n\n  ${bold(link)}\n`);
 
     let stopping = false;

@@ -26,7 +26,8 @@ jobs:
           for manifest in wasm/package.json relay/npm/package.json; do
             test "v$(jq -r .version "$manifest")" = "$GITHUB_REF_NAME"
           done
-      - run: npm run build
+      - run: npm run build -- package
+      - run: npm test -- --published
       - run: brew install cargo-zigbuild dpkg mingw-w64
       - run: npm run release
       # The launcher of the relay depends on the packages with the programs.
@@ -34,6 +35,6 @@ jobs:
           for package in relay/npm/dist/relay-* relay/npm/dist/relay wasm/dist; do
             npm publish "./$package" --provenance --access public
           done
-      - run: gh release create "$GITHUB_REF_NAME" relay/dist/* wasm/modules/gossipstore.symbols --notes "See CHANGELOG.md."
+      - run: gh release create "$GITHUB_REF_NAME" relay/dist/* --notes "See CHANGELOG.md."
         env:
           GH_TOKEN: ${{ github.token }}

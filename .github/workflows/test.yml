@@ -17,5 +17,4 @@ jobs:
       - uses: actions/setup-node@v6
         with:
           node-version: 24
-      - run: npm run lint
-      - run: npm test
+      - run: bash .ci/run

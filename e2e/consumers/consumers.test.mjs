@@ -1,7 +1,6 @@
 /**
  * The package in projects of other tools: installed from its tarball, built and opened in Chromium.
- * A store must keep its data over a reload. The short form tests a quarter of the projects, another
- * one each day.
+ * A store must keep its data over a reload. The short form tests only the first project.
  */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -39,8 +38,6 @@ const CASES = [
   ['abstract-level, by its own tests', 'level'],
   ['Keyv, by its own tests', 'keyv'],
 ];
-const QUARTERS = 4;
-const DAY_MS = 24 * 60 * 60 * 1_000;
 
 let folder;
 let tarball;
@@ -52,8 +49,7 @@ before(() => {
 
 after(() => rmSync(folder, { recursive: true, force: true }));
 
-const today = Math.floor(Date.now() / DAY_MS);
-const chosen = CASES.filter((_, at) => isLong() || at % QUARTERS === today % QUARTERS);
+const chosen = isLong() ? CASES : CASES.slice(0, 1);
 
 for (const [name, project, opened, versions] of chosen) {
   test(`works in ${name}`, async (t) => {

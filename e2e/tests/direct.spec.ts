@@ -18,7 +18,7 @@ async function exchange(people: readonly Person[], label: string): Promise<void>
   }
 }
 
-test('data is sent directly and not through the relay', { tag: '@browsers' }, async ({ join }) => {
+test('data is sent directly and not through the relay', { tag: ['@browsers', '@published'] }, async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
   await Promise.all([ada.directlyWith(1), ben.directlyWith(1)]);
   expect((await ada.status).network).toBe('direct');

@@ -1,7 +1,7 @@
 // Invitations: only invited people join a list, and each tab of their browser opens it.
 import { GossipStore } from '@gossipstore/core';
 import type { Page } from '@playwright/test';
-import { invitation, newSecret } from '../../scripts/invitation.mjs';
+import { invitationToList, newSecret } from '../invitation.mjs';
 import { expect, type Person, RELAY_NOT_REACHED, test } from '../world.ts';
 
 /** Opens a link in another tab of the same browser. */
@@ -23,7 +23,7 @@ const shown = (page: Page) =>
 const row = (page: Page, text: string) => page.locator('#list .row', { has: page.getByText(text, { exact: true }) });
 
 /** Returns an invitation to another list with the same name. */
-const toAnother = (...relays: string[]) => `#join=${invitation({ name: 'shopping', secret: newSecret(), relays })}`;
+const toAnother = async (...relays: string[]) => `#join=${await invitationToList(newSecret(), relays)}`;
 
 test('a joined list is opened by its name and keeps the relays of the invitation', async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
@@ -44,7 +44,7 @@ test('a joined list is opened by its name and keeps the relays of the invitation
 test('a list whose name is taken gets a number, and keeps it when opened again', async ({ join, relay }) => {
   const ada = await join('Ada', { fragment: `#list=shopping&relay=${relay.address()}` });
   await ada.add('hers');
-  const link = toAnother(relay.address());
+  const link = await toAnother(relay.address());
   // First while the other list is open in a tab, which leads. Below, while no tab has it open.
   const second = await openTab(ada, link);
   await expect(second).toHaveTitle('shopping (2) · GossipStore');
@@ -65,11 +65,11 @@ test('a list whose name is taken gets a number, and keeps it when opened again',
 
 test('reports a truncated or altered link', async ({ invite, join, relay }) => {
   const ada = await join('Ada');
-  const whole = invite(relay.address());
+  const whole = await invite(relay.address());
   const page = await ada.page.context().newPage();
   for (const [fragment, words] of [
     [whole.slice(0, -9), 'cut off'],
-    [`${whole.slice(0, 30)}x${whole.slice(31)}`, 'changed on its way'],
+    [`${whole.slice(0, 30)}${whole[30] === 'x' ? 'y' : 'x'}${whole.slice(31)}`, 'changed on its way'],
   ] as const) {
     await page.goto('about:blank');
     await page.goto(new URL(fragment, ada.page.url()).href);
@@ -104,7 +104,7 @@ test('a pasted link does not appear in the history of the browser', async ({ inv
   const ada = await join('Ada', { fragment: '#list=alone' });
   const visited: string[] = [];
   ada.page.on('framenavigated', (frame) => visited.push(frame.url()));
-  const link = new URL(invite(relay.address()), ada.page.url()).href;
+  const link = new URL(await invite(relay.address()), ada.page.url()).href;
   await ada.page.getByLabel('Link to another list').fill(link);
   await ada.page.getByRole('button', { name: 'Join' }).click();
   await expect(ada.page).toHaveTitle('shopping · GossipStore');

@@ -4,9 +4,18 @@ import { expect, RELAY_NOT_REACHED, test } from '../world.ts';
 
 const SOMEBODY = '12D3KooWEyoppNCUx8Yx66oV9fJnriXwCcXwDDUA2kj6vnc6iDEp';
 
-test('reports a malformed relay address and opens the list on this device', async ({ invite, join }) => {
-  for (const address of ['nonsense', '/ip4/127.0.0.1/tcp/99999/ws', '/ip4/127.0.0.1/tcp/9091/ws/p2p/abc']) {
-    const ada = await join('Ada', { fragment: invite(address) });
+/** Invitations that the package refuses to make, by the address of their relay. */
+const WITH_MALFORMED_RELAY = {
+  nonsense: 'ATQHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwAIc2hvcHBpbmcBCG5vbnNlbnNl8Sgekw',
+  '/ip4/127.0.0.1/tcp/99999/ws':
+    'AUcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwAIc2hvcHBpbmcBGy9pcDQvMTI3LjAuMC4xL3RjcC85OTk5OS93c6Rm1BA',
+  '/ip4/127.0.0.1/tcp/9091/ws/p2p/abc':
+    'AU4HBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwAIc2hvcHBpbmcBIi9pcDQvMTI3LjAuMC4xL3RjcC85MDkxL3dzL3AycC9hYmMr-Bkg',
+};
+
+test('reports a malformed relay address and opens the list on this device', async ({ join }) => {
+  for (const [address, invitation] of Object.entries(WITH_MALFORMED_RELAY)) {
+    const ada = await join('Ada', { fragment: `#join=${invitation}` });
     await expect(ada.page.locator('#notice')).toContainText(address);
     await expect(ada.badge).toHaveText('Only on this device');
     await ada.add('milk');
@@ -17,7 +26,7 @@ test('reports a malformed relay address and opens the list on this device', asyn
 test('shows why a relay is unreachable and keeps working', async ({ invite, join }) => {
   const port = await freePort();
   const ada = await join('Ada', {
-    fragment: invite(`/ip4/127.0.0.1/tcp/${port}/ws/p2p/${SOMEBODY}`),
+    fragment: await invite(`/ip4/127.0.0.1/tcp/${port}/ws/p2p/${SOMEBODY}`),
     expectedErrors: [RELAY_NOT_REACHED],
   });
   await expect(ada.badge).toHaveAttribute('data-network', 'offline');
@@ -35,7 +44,7 @@ test('shows why a relay is unreachable and keeps working', async ({ invite, join
 
 test('rejects a relay whose identity differs from its address', async ({ invite, join, relay }) => {
   const ada = await join('Ada', {
-    fragment: invite(relay.address().replace(/[^/]+$/, SOMEBODY)),
+    fragment: await invite(relay.address().replace(/[^/]+$/, SOMEBODY)),
     expectedErrors: [RELAY_NOT_REACHED],
   });
   await expect(ada.badge).toHaveAttribute('data-network', 'offline');
@@ -46,7 +55,7 @@ test('rejects a relay whose identity differs from its address', async ({ invite,
 test('uses the second relay if the first is unreachable', async ({ invite, join, relay }) => {
   const dead = `/ip4/127.0.0.1/tcp/${await freePort()}/ws/p2p/${SOMEBODY}`;
   const options = {
-    fragment: invite(dead, relay.address()),
+    fragment: await invite(dead, relay.address()),
     expectedErrors: [RELAY_NOT_REACHED],
   };
   const [ada, ben] = [await join('Ada', options), await join('Ben', options)];

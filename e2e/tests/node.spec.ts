@@ -18,7 +18,7 @@ await store.close();
 `;
 
 test('a Node process takes part', async ({ invite, join, relay }) => {
-  const invitation = invite(relay.address()).replace('#join=', '');
+  const invitation = (await invite(relay.address())).replace('#join=', '');
   const args = ['--input-type=module', '--eval', BOT, invitation];
   const bot = promisify(execFile)(process.execPath, args, { cwd: path(ROOT, 'e2e'), timeout: 60_000 });
   const ada = await join('Ada');

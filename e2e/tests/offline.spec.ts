@@ -190,7 +190,7 @@ test('a browser restarted offline has its list, and merges all edits after recon
   site,
 }) => {
   const line = await Line.open(relay.port);
-  const link = invite(relay.address(line.port));
+  const link = await invite(relay.address(line.port));
   const ben = await join('Ben', { expectedErrors: [RELAY_NOT_REACHED] });
   const before = await visit(profile, link);
   await add(before, 'milk');

@@ -50,7 +50,7 @@ test('two people meet through the installed relay, at the address that it prints
   const url = await start('--listen-ws', '127.0.0.1:0');
   expect(url).toMatch(/^ws:\/\/localhost:\d+$/);
   // The relay stops for a moment, and a page may dial it just then.
-  const options = { fragment: invite(url), expectedErrors: [RELAY_NOT_REACHED] };
+  const options = { fragment: await invite(url), expectedErrors: [RELAY_NOT_REACHED] };
   const people = [await join('Ada', options), await join('Ben', options)];
   for (const person of people) await person.inSyncWith(1);
   console.log(`  from \`npm install\` until two browsers are in sync: ${Date.now() - installedFrom} ms`);
@@ -64,7 +64,7 @@ test('two people meet through the installed relay, at the address that it prints
 });
 
 test('the installed command reads and writes the same values as a browser', async ({ invite, join }) => {
-  const fragment = invite(await start('--listen-ws', '127.0.0.1:0'));
+  const fragment = await invite(await start('--listen-ws', '127.0.0.1:0'));
   const env = { PATH: process.env.PATH, GOSSIPSTORE_INVITATION: `https://example.org/${fragment}` };
   const run = (...args: string[]) =>
     execFileSync('node_modules/.bin/gossipstore-relay', args, { cwd: folder, env, encoding: 'utf8' });

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { invitation, newSecret } from '../../scripts/invitation.mjs';
 import { DEMO_DIST, relayBinary } from '../../scripts/paths.mjs';
 import { freePort, startRelay } from '../../scripts/relay.mjs';
 import { serve } from '../../scripts/serve.mjs';
+import { invitationToList, newSecret } from '../invitation.mjs';
 import { WebKit } from './browser.mjs';
 import { newFolder, newProfile } from './page.mjs';
 
@@ -120,7 +120,7 @@ async function newList(t) {
   const relay = await Relay.start(t);
   const server = await serve(DEMO_DIST);
   t.after(() => server.close());
-  const invited = invitation({ name: 'shopping', secret: newSecret(), relays: [relay.address] });
+  const invited = await invitationToList(newSecret(), [relay.address]);
   return { relay, url: `${server.origin}/#join=${invited}` };
 }
 

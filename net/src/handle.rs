@@ -282,7 +282,7 @@ impl Handle {
     ///
     /// # Errors
     /// Fails if the value is longer than [`PRESENCE_BYTES_MAX`], or if the store is closed.
-    pub fn present(&self, id: PresenceId, value: Option<Value>) -> Result<(), StoreError> {
+    pub fn set_presence(&self, id: PresenceId, value: Option<Value>) -> Result<(), StoreError> {
         let bytes = value.as_ref().map_or(0, |value| value.len());
         if bytes > PRESENCE_BYTES_MAX {
             return Err(StoreError::PresenceTooLarge { bytes });
@@ -296,7 +296,11 @@ impl Handle {
     ///
     /// # Errors
     /// Fails if the store is closed.
-    pub fn recall(&self, presences: Vec<(PresenceId, Value)>, former: Option<PresenceHost>) -> Result<(), StoreError> {
+    pub fn restore_presences(
+        &self,
+        presences: Vec<(PresenceId, Value)>,
+        former: Option<PresenceHost>,
+    ) -> Result<(), StoreError> {
         self.replica.try_feed(Input::RestorePresences { presences, former })
     }
 

@@ -71,7 +71,7 @@ pub use replica::{
 pub use rescue::rescue;
 pub use runtime::yield_now::YieldNow;
 pub use status::{
-    MailboxState, MailboxStatus, Network, Path, PeerStatus, Refusals, RelayState, RelayStatus, Role, Status,
+    MailboxState, MailboxStatus, Network, PeerPath, PeerStatus, Refusals, RelayState, RelayStatus, Role, Status,
     StorageKind, StorageStatus,
 };
 pub use storage::{

@@ -133,18 +133,16 @@ impl Opening {
     /// Fails like [`open_stored`].
     pub async fn finish(mut self) -> Result<(Node, Handle), OpenError> {
         let replica = match self.loading.finish(self.writer.storage()).await? {
-            Some(Opened {
-                mut replica,
-                planner: disk,
-            }) => {
+            Some(Opened { mut replica, planner }) => {
                 if let Some(last) = self.resume_from {
                     replica.resume_after(last);
                 }
-                self.writer.set_planner(disk);
+                self.writer.set_planner(planner);
                 replica
             }
             None => Replica::new(self.validated.config(), self.clock.now()),
         };
+        tracing::info!(keys = replica.len(), "loaded a store");
         start(self.validated, replica, self.clock, Some(self.writer))
     }
 }

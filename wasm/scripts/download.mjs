@@ -1,11 +1,16 @@
 // Measures what a page downloads of the built package.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { build as bundle } from 'esbuild';
-import { brotliBytes } from '../../scripts/wasm-file.mjs';
+import { brotliCompressSync, constants } from 'node:zlib';
+import { Failure, kilobytes } from '../../scripts/console.mjs';
+
+/** The guard for the wasm and the JavaScript of a store, in bytes of Brotli. */
+const DOWNLOAD_BYTES_MAX = 600_000;
+/** A service worker of `vite-plugin-pwa` caches no longer file, unless it is configured. */
+const WASM_BYTES_MAX = 2 * 1024 * 1024;
 
 /**
- * Returns sizes in bytes: the wasm file (`raw`), and with brotli the same file (`wasm`), the file
+ * Returns sizes in bytes: the wasm file (`raw`), and with Brotli the same file (`wasm`), the file
  * with the minified JavaScript of `GossipStore` (`store`), and `LRUCache` (`cache`).
  */
 export async function measureDownload(folder) {
@@ -15,8 +20,32 @@ export async function measureDownload(folder) {
   return { raw: file.length, wasm, store, cache: await scriptBytes(folder, 'LRUCache') };
 }
 
+/** Prints the sizes of {@link measureDownload}, and returns them. */
+export async function printDownload(folder) {
+  const sizes = await measureDownload(folder);
+  console.log(`  download of a store: ${kilobytes(sizes.store)} with Brotli; raw wasm: ${kilobytes(sizes.raw)}`);
+  return sizes;
+}
+
+/** Throws if the download is too large. */
+export async function checkDownload(folder) {
+  const { raw, store } = await printDownload(folder);
+  if (raw <= WASM_BYTES_MAX && store <= DOWNLOAD_BYTES_MAX) return;
+  const limits = `${kilobytes(DOWNLOAD_BYTES_MAX)} with Brotli or ${kilobytes(WASM_BYTES_MAX)} of raw wasm`;
+  throw new Failure(`the download exceeds ${limits}`, '`npm run build` lists the bytes of each crate');
+}
+
+/** Returns the length of a file when it is compressed with Brotli, as servers send it. */
+export function brotliBytes(raw) {
+  const { BROTLI_PARAM_QUALITY, BROTLI_MAX_QUALITY, BROTLI_PARAM_SIZE_HINT } = constants;
+  const params = { [BROTLI_PARAM_QUALITY]: BROTLI_MAX_QUALITY, [BROTLI_PARAM_SIZE_HINT]: raw.length };
+  return brotliCompressSync(raw, { params }).length;
+}
+
 async function scriptBytes(folder, name) {
+  // Imported late, because this module is loaded before the npm packages are installed.
+  const { build } = await import('esbuild');
   const stdin = { contents: `export { ${name} } from './index.js';`, resolveDir: folder };
-  const { outputFiles } = await bundle({ stdin, bundle: true, minify: true, format: 'esm', write: false });
+  const { outputFiles } = await build({ stdin, bundle: true, minify: true, format: 'esm', write: false });
   return brotliBytes(outputFiles[0].contents);
 }

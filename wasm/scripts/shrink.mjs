@@ -1,10 +1,9 @@
 // Makes the compiled engine a smaller download, without changing what it does.
-import { createHash } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
-import { run } from '../../scripts/console.mjs';
+import { Failure, kilobytes, run } from '../../scripts/console.mjs';
 import { npmBin } from '../../scripts/paths.mjs';
-import { orderBySimilarity } from '../../scripts/similarity.mjs';
-import { crateSizes, functionsOf, withFunctionNames, withImportNames } from '../../scripts/wasm-file.mjs';
+import { orderBySimilarity } from './similarity.mjs';
+import { crateSizes, functionsOf, withFunctionNames } from './wasm-file.mjs';
 
 /** The features of wasm that Rust and wasm-bindgen use. All browsers have had them since 2023. */
 const FEATURES = [
@@ -24,18 +23,28 @@ const PASSES = [
   '--one-caller-inline-max-function-size=25',
   // The lowest addresses are the end of Rust's stack, which is only reached by an overflow.
   ...['--low-memory-unused', '--zero-filled-memory'],
-  ...['-Oz', '-Oz'],
+  '-Oz',
 ];
 
+/** How many crates are listed with their sizes. */
+const CRATES_LISTED = 12;
+
 /**
- * Rewrites the wasm file and its bindings. The names of the functions are a tenth of the download,
- * so they are moved to the file `symbols`. Returns the bytes of each crate, the largest first.
- * @param {{ engine: string, glue: string, symbols: string }} paths
+ * The longest function that is allowed, in bytes. WebKit's best compiler takes seconds for a long
+ * function, and a page that is loaded meanwhile has to wait. WebKit never optimises functions that
+ * run only once, but the wasm does not show which those are.
  */
-export async function shrink({ engine, glue, symbols }) {
-  const optimise = (label, passes) => run(label, npmBin('wasm-opt'), [...FEATURES, engine, ...passes, '-o', engine]);
+const FUNCTION_BYTES_MAX = 40_000;
+
+/**
+ * Rewrites the wasm file. The names of the functions are a tenth of the download, so they are moved
+ * to the file `symbols`. Prints the bytes of the largest crates.
+ * @param {{ wasm: string, symbols: string }} paths
+ */
+export async function shrink({ wasm, symbols }) {
+  const optimise = (label, passes) => run(label, npmBin('wasm-opt'), [...FEATURES, wasm, ...passes, '-o', wasm]);
   await optimise('smaller wasm', [...PASSES, '--debuginfo']);
-  const named = readFileSync(engine);
+  const named = readFileSync(wasm);
 
   // Brotli needs fewer bits to refer to nearby bytes. wasm-opt sorts functions only by name, so
   // each is named after its new index.
@@ -43,27 +52,15 @@ export async function shrink({ engine, glue, symbols }) {
   const order = orderBySimilarity(functions.map(({ body }) => body));
   const names = [];
   for (const [rank, at] of order.entries()) names[at] = `f${String(rank).padStart(6, '0')}`;
-  writeFileSync(engine, withFunctionNames(named, names));
+  writeFileSync(wasm, withFunctionNames(named, names));
   await optimise('similar functions side by side', ['--reorder-functions-by-name', '--strip-debug']);
   writeFileSync(symbols, order.map((at, rank) => `${functions[rank].index} ${functions[at].name}\n`).join(''));
 
-  shortenImports(engine, glue);
-  return crateSizes(named);
-}
-
-/** Numbers the imports. Their names end in hashes, which do not compress. */
-function shortenImports(engine, glue) {
-  const wasm = readFileSync(engine);
-  const short = new Map();
-  const renamed = withImportNames(wasm, (name, at) => {
-    // The first name identifies the file, so that the bindings of another version cannot load it.
-    short.set(name, `_${at === 0 ? createHash('sha256').update(wasm).digest('hex').slice(0, 12) : at}`);
-    return short.get(name);
-  });
-  writeFileSync(engine, renamed);
-  const code = readFileSync(glue, 'utf8').replace(/^( +)(__wb\w+)(?=: )/gm, (_, indent, name) => {
-    // An import that wasm-opt has removed keeps its name.
-    return indent + (short.get(name) ?? name);
-  });
-  writeFileSync(glue, code);
+  const largest = crateSizes(named).slice(0, CRATES_LISTED);
+  console.log(`  ${largest.map(([crate, bytes]) => `${crate} ${kilobytes(bytes)}`).join(', ')}`);
+  const long = functions.find(({ body }) => body.length > FUNCTION_BYTES_MAX);
+  if (long) {
+    const problem = `${long.name} has more than ${kilobytes(FUNCTION_BYTES_MAX)}, which delays a reload in Safari`;
+    throw new Failure(problem, 'move parts of it to separate functions with #[inline(never)]');
+  }
 }

@@ -4,14 +4,14 @@
 //! of the facade. It is reported as a [`Failure`] with the code `Internal`, because a panic would
 //! stop all stores of the tab.
 
-use std::cell::RefCell;
-
 use gossipstore_core::{
     causality::{Context, Key},
     limits::KEY_BYTES_MAX,
     replica::{CommandError, Expected, Value, Write},
 };
 use js_sys::{Array, Uint8Array};
+use serde::{Serialize, Serializer};
+use tsify::Tsify;
 use wasm_bindgen::{JsCast, JsValue};
 
 use crate::error::Failure;
@@ -166,52 +166,38 @@ fn bytes(value: JsValue) -> Option<Vec<u8>> {
     value.dyn_ref::<Uint8Array>().map(Uint8Array::to_vec)
 }
 
-/// Copies the bytes of a value to the page's memory.
-pub(crate) fn to_js(value: &Value) -> JsValue {
-    Uint8Array::from(&value[..]).into()
+/// Converts a value to a plain JavaScript value, as its derived declaration describes it.
+pub(crate) fn to_js(value: &impl Serialize) -> Result<JsValue, Failure> {
+    Ok(serde_wasm_bindgen::to_value(value)?)
 }
 
-/// As [`to_js`]; no value is `undefined`.
-pub(crate) fn optional_to_js(value: Option<&Value>) -> JsValue {
-    value.map_or(JsValue::UNDEFINED, to_js)
+/// Bytes that are copied to the page's memory.
+#[derive(Debug, Tsify)]
+#[tsify(type = "Uint8Array<ArrayBuffer>")]
+pub(crate) struct Bytes(pub(crate) Value);
+
+impl Serialize for Bytes {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(&self.0)
+    }
 }
 
-/// As [`to_js`]; a value that the storage has lost is `null`.
-pub(crate) fn found_to_js(value: Option<&Value>) -> JsValue {
-    value.map_or(JsValue::NULL, to_js)
-}
+/// The bytes of a value. `null`: neither this device's storage nor any connected member has them.
+#[derive(Debug, Tsify)]
+#[tsify(type = "Uint8Array | null")]
+pub(crate) struct ValueBytes(pub(crate) Option<Value>);
 
-/// Converts keys in conflict, each with the values beside the winner, to pairs.
-pub(crate) fn siblings_to_js<'a>(siblings: impl Iterator<Item = (&'a Key, Vec<Option<Value>>)>) -> JsValue {
-    let pairs = siblings.map(|(key, others)| {
-        let others = others.iter().map(|other| found_to_js(other.as_ref()));
-        Array::of2(&JsValue::from_str(key), &others.collect::<Array>())
-    });
-    pairs.collect::<Array>().into()
-}
-
-thread_local! {
-    /// The names of properties, because making a string takes longer than making an object. There
-    /// are about thirty.
-    static NAMES: RefCell<Vec<(&'static str, JsValue)>> = const { RefCell::new(Vec::new()) };
-}
-
-/// Makes a plain object with these properties.
-pub(crate) fn object<const N: usize>(properties: [(&'static str, JsValue); N]) -> JsValue {
-    object_of(&properties)
-}
-
-fn object_of(properties: &[(&'static str, JsValue)]) -> JsValue {
-    let object = js_sys::Object::new().into();
-    NAMES.with_borrow_mut(|names| {
-        for (name, value) in properties {
-            let index = names.iter().position(|(known, _)| known == name).unwrap_or_else(|| {
-                names.push((name, JsValue::from_str(name)));
-                names.len() - 1
-            });
-            // Cannot fail for a plain object that is not frozen.
-            let _ = js_sys::Reflect::set(&object, &names[index].1, value);
+impl Serialize for ValueBytes {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match &self.0 {
+            Some(value) => serializer.serialize_bytes(value),
+            // `None` would become `undefined`, which means that the key has no value.
+            None => serde_wasm_bindgen::preserve::serialize(&JsValue::NULL, serializer),
         }
-    });
-    object
+    }
 }
+
+/// A key in conflict, and the values of its siblings beside the winner.
+#[derive(Debug, Serialize, Tsify)]
+#[tsify(type = "readonly [key: string, values: readonly ValueBytes[]]")]
+pub(crate) struct OtherSiblings(pub(crate) Key, pub(crate) Vec<ValueBytes>);

@@ -10,13 +10,16 @@ use gossipstore_core::{
     replica::{CommandError, StorageFailure},
 };
 use gossipstore_net::{ImportError, OpenError, StoreError, mailbox::HttpError, storage::StorageError};
+use serde::Serialize;
+use tsify::Tsify;
 use wasm_bindgen::JsValue;
 
 /// The code and message of a call that has failed, ready to be thrown.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Tsify)]
 pub struct Failure {
-    code: &'static str,
-    message: String,
+    #[tsify(type = "import('./errors.js').ErrorCode")]
+    pub(crate) code: &'static str,
+    pub(crate) message: String,
 }
 
 impl Failure {

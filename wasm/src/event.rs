@@ -7,121 +7,161 @@ use gossipstore_core::{
     replica::{Change, Key, Origin, Replica, Sibling, StoredValue, Value, ValueRef, Winner},
 };
 use gossipstore_net::{Handle, NodeEvent};
-use js_sys::Array;
-use wasm_bindgen::JsValue;
+use js_sys::Function;
+use serde::Serialize;
+use tsify::Tsify;
+use wasm_bindgen::prelude::*;
 
-use crate::{convert, error::storage_code};
+use crate::{
+    convert::{self, OtherSiblings, ValueBytes},
+    error::{Failure, storage_code},
+};
 
-fn is_watched(change: &Change, watched: &[String]) -> bool {
-    watched.iter().any(|prefix| change.key.starts_with(prefix.as_str()))
+#[wasm_bindgen]
+extern "C" {
+    /// The facade's handler of the events of a store.
+    #[wasm_bindgen(extends = Function, typescript_type = "(event: EngineEvent) => void")]
+    pub type EventListener;
+}
+
+impl EventListener {
+    pub(crate) fn notify(&self, event: &EngineEvent) -> Result<JsValue, JsValue> {
+        self.call1(&JsValue::UNDEFINED, &convert::to_js(event)?)
+    }
+}
+
+/// An event of an open store.
+#[derive(Debug, Serialize, Tsify)]
+#[serde(tag = "event", rename_all = "camelCase")]
+pub(crate) enum EngineEvent {
+    Changed(Box<Changes>),
+    /// Without the status itself: these events come in bursts, and the status is the largest object
+    /// that is passed to JavaScript. The facade reads it when it needs it.
+    StatusChanged,
+    PresenceChanged,
+    /// Progress of a first sync or a catch-up.
+    Progress {
+        peer: String,
+        done: f64,
+        expected: f64,
+    },
+    /// An error that belongs to no pending call.
+    Error {
+        failure: Failure,
+    },
+}
+
+/// The changes of one transaction or session, which become visible together. `keys`, `values`,
+/// `previous`, `origins`, `by` and `at` are columns of equal length.
+#[derive(Debug, Default, Serialize, Tsify)]
+pub(crate) struct Changes {
+    /// How often the visible data has changed, including these changes, since the leading tab
+    /// opened the store. Data with a revision that is not lower includes them.
+    revision: f64,
+    /// Only keys under a watched prefix.
+    #[tsify(type = "string[]")]
+    keys: Vec<Key>,
+    values: Vec<Option<ValueBytes>>,
+    previous: Vec<Option<ValueBytes>>,
+    /// Of watched keys in conflict, the siblings beside the winner.
+    siblings: Vec<OtherSiblings>,
+    #[tsify(type = "('local' | 'remote')[]")]
+    origins: Vec<&'static str>,
+    /// The writer of each value; `undefined` for deletions.
+    by: Vec<Option<String>>,
+    /// The time of each value by its writer's clock, in milliseconds since 1970.
+    at: Vec<Option<f64>>,
+    /// All changed keys that have concurrent values, watched or not.
+    #[tsify(type = "string[]")]
+    conflicts: Vec<Key>,
+    /// The number of keys after the change.
+    size: usize,
 }
 
 /// Converts an event. `watched` are the prefixes under which changes carry values.
-pub(crate) async fn to_js(event: NodeEvent, watched: &[String], handle: &Handle) -> JsValue {
+pub(crate) async fn from_node(event: NodeEvent, watched: &[String], handle: &Handle) -> EngineEvent {
+    let failure = |code, message| EngineEvent::Error {
+        failure: Failure { code, message },
+    };
     match event {
-        NodeEvent::Changed { revision, changes } => changed(revision, &changes, watched, handle).await,
-        // Without the status itself: these events come in bursts, and the status is the largest
-        // object that is passed to JavaScript. The facade reads it when it needs it.
-        NodeEvent::StatusChanged => convert::object([("event", "statusChanged".into())]),
-        NodeEvent::PresenceChanged => convert::object([("event", "presenceChanged".into())]),
-        NodeEvent::Progress { peer, done, expected } => convert::object([
-            ("event", "progress".into()),
-            ("peer", peer.into()),
-            ("done", (done as f64).into()),
-            ("expected", (expected as f64).into()),
-        ]),
+        NodeEvent::Changed { revision, changes } => {
+            EngineEvent::Changed(Box::new(to_columns(revision, &changes, watched, handle).await))
+        }
+        NodeEvent::StatusChanged => EngineEvent::StatusChanged,
+        NodeEvent::PresenceChanged => EngineEvent::PresenceChanged,
+        NodeEvent::Progress { peer, done, expected } => EngineEvent::Progress {
+            peer,
+            done: done as f64,
+            expected: expected as f64,
+        },
         NodeEvent::Forked(fork) => {
             let message = format!(
                 "a member sent different writes to different tabs as event {} of author {}, or claims that another member did; entries \
                  that differ are removed from all of them; if you do not know why, create a new store and invite only people you trust",
                 fork.dot.n, fork.dot.author
             );
-            failure("Forked", &message)
+            failure("Forked", message)
         }
         NodeEvent::SessionFailed { peer, error } => {
             let message = format!(
                 "a session with peer {peer} failed; nothing was lost, and it is retried automatically: {error}"
             );
-            failure("SessionFailed", &message)
+            failure("SessionFailed", message)
         }
         NodeEvent::StorageFailed(error) => {
             let message = format!("writes cannot be stored: {}", error.reason);
-            failure(storage_code(&error), &message)
+            failure(storage_code(&error), message)
         }
     }
-}
-
-/// Makes an `error` event, for an error that belongs to no pending call.
-fn failure(code: &str, message: &str) -> JsValue {
-    let failure = convert::object([("code", code.into()), ("message", message.into())]);
-    convert::object([("event", "error".into()), ("failure", failure)])
 }
 
 /// Converts the changes of one transaction or session to columns. Keys in conflict are always
 /// reported. Current and previous values are passed only under a watched prefix, because a first
 /// sync may change 100,000 keys that nobody is watching. The change of a deferred value is reported
 /// when the value has arrived.
-async fn changed(revision: u64, changes: &[Change], watched: &[String], handle: &Handle) -> JsValue {
-    let reported: Vec<&Change> = changes.iter().filter(|change| is_watched(change, watched)).collect();
+async fn to_columns(revision: u64, changes: &[Change], watched: &[String], handle: &Handle) -> Changes {
+    let is_watched = |change: &&Change| watched.iter().any(|prefix| change.key.starts_with(prefix.as_str()));
+    let reported: Vec<&Change> = changes.iter().filter(is_watched).collect();
     let others = handle.read(|replica| others(&reported, replica));
     let loaded = load(&reported, &others, handle).await;
     let (deferred, size) = handle.read(|replica| (deferred(&reported, replica), replica.len()));
 
-    let value_of = |dot: &Dot, body: &StoredValue| body.loaded().or_else(|| loaded.get(dot)).cloned();
-    let winner_to_js = |winner: Option<&Winner>| {
-        let value = winner.map(|winner| value_of(&winner.dot, &winner.value));
-        value.map_or(JsValue::UNDEFINED, |value| convert::found_to_js(value.as_ref()))
+    let bytes_of = |dot: &Dot, value: &StoredValue| ValueBytes(value.loaded().or_else(|| loaded.get(dot)).cloned());
+    let winner_bytes = |winner: &Winner| bytes_of(&winner.dot, &winner.value);
+    let siblings = others.into_iter().map(|(key, others)| {
+        let values = others.iter().map(|other| bytes_of(&other.dot, &other.value));
+        OtherSiblings(key, values.collect())
+    });
+    let conflicts = changes.iter().filter(|change| change.siblings > 1);
+    let mut columns = Changes {
+        revision: revision as f64,
+        siblings: siblings.collect(),
+        conflicts: conflicts.map(|change| change.key.clone()).collect(),
+        size,
+        ..Changes::default()
     };
-    let (keys, values, previous, origins) = (Array::new(), Array::new(), Array::new(), Array::new());
-    let (by, at) = (Array::new(), Array::new());
-    let (local, remote) = (JsValue::from_str("local"), JsValue::from_str("remote"));
     for change in reported {
-        let value = change.current.as_ref();
-        if value.is_some_and(|winner| deferred.contains(&winner.dot)) {
+        let current = change.current.as_ref();
+        if current.is_some_and(|winner| deferred.contains(&winner.dot)) {
             continue;
         }
-        keys.push(&JsValue::from_str(&change.key));
-        values.push(&winner_to_js(value));
         // If the dots are equal, a deferred value has arrived, and there is no previous one to
         // report. A previous value that the storage has deleted by now is reported as `null`
         // instead of `undefined`, because the key did have a value.
-        let has_arrived = |winner: &&Winner| value.is_some_and(|value| value.dot == winner.dot);
-        previous.push(&winner_to_js(
-            change.previous.as_ref().filter(|winner| !has_arrived(winner)),
-        ));
-        by.push(&value.map_or(JsValue::UNDEFINED, |winner| {
-            JsValue::from_str(&winner.dot.author.replica().to_string())
-        }));
-        at.push(&value.map_or(JsValue::UNDEFINED, |winner| (winner.time.timestamp().0 as f64).into()));
-        origins.push(match change.origin {
-            Origin::Local => &local,
-            Origin::Remote => &remote,
+        let is_replaced = |previous: &&Winner| current.is_none_or(|current| current.dot != previous.dot);
+        let previous = change.previous.as_ref().filter(is_replaced);
+        let by = current.map(|winner| winner.dot.author.replica().to_string());
+        columns.keys.push(change.key.clone());
+        columns.values.push(current.map(winner_bytes));
+        columns.previous.push(previous.map(winner_bytes));
+        columns.by.push(by);
+        columns.at.push(current.map(|winner| winner.time.timestamp().0 as f64));
+        columns.origins.push(match change.origin {
+            Origin::Local => "local",
+            Origin::Remote => "remote",
         });
     }
-    let siblings = others.iter().map(|(key, others)| {
-        let values = others.iter().map(|other| value_of(&other.dot, &other.value));
-        (key, values.collect())
-    });
-    let conflicts = changes.iter().filter(|change| change.siblings > 1);
-    convert::object([
-        ("event", "changed".into()),
-        ("revision", (revision as f64).into()),
-        ("keys", keys.into()),
-        ("values", values.into()),
-        ("previous", previous.into()),
-        ("siblings", convert::siblings_to_js(siblings)),
-        ("origins", origins.into()),
-        ("by", by.into()),
-        ("at", at.into()),
-        (
-            "conflicts",
-            conflicts
-                .map(|change| JsValue::from_str(&change.key))
-                .collect::<Array>()
-                .into(),
-        ),
-        ("size", (size as f64).into()),
-    ])
+    columns
 }
 
 /// Returns the siblings beside the winner of each key that has any.

@@ -1,30 +1,34 @@
 //! Reads invitations. That needs no open store.
 
 use gossipstore_core::membership::{Invitation, Secret};
-use js_sys::{Array, Uint8Array};
+use serde::Serialize;
+use tsify::Tsify;
 use wasm_bindgen::prelude::*;
 
-use crate::{convert, error::Failure};
+use crate::{
+    convert::{self, Bytes},
+    error::Failure,
+};
 
-/// Decodes an invitation to its `name`, `secret`, `relays` and `expires`. Times are in seconds
-/// since 1970.
-#[wasm_bindgen(js_name = readInvitation)]
-pub fn read_invitation(invitation: &str, now: f64) -> Result<JsValue, Failure> {
-    let Invitation {
-        name,
-        secret,
-        relays,
-        expires,
-    } = Invitation::decode(invitation, now as u64)?;
-    Ok(convert::object([
-        ("name", name.into()),
-        ("secret", Uint8Array::from(&secret.bytes()[..]).into()),
-        (
-            "relays",
-            relays.into_iter().map(JsValue::from).collect::<Array>().into(),
-        ),
-        ("expires", expires.map(|at| at as f64).into()),
-    ]))
+#[derive(Serialize, Tsify)]
+struct DecodedInvitation {
+    name: String,
+    secret: Bytes,
+    relays: Vec<String>,
+    /// In seconds since 1970.
+    expires: Option<f64>,
+}
+
+/// Decodes an invitation. Fails if it has expired by `now`, in seconds since 1970.
+#[wasm_bindgen(js_name = readInvitation, unchecked_return_type = "DecodedInvitation")]
+pub fn read_invitation(text: &str, now: f64) -> Result<JsValue, Failure> {
+    let invitation = Invitation::decode(text, now as u64)?;
+    convert::to_js(&DecodedInvitation {
+        name: invitation.name,
+        secret: Bytes(invitation.secret.bytes()[..].into()),
+        relays: invitation.relays,
+        expires: invitation.expires.map(|at| at as f64),
+    })
 }
 
 /// Returns the id of the store that has this secret, in hexadecimal.

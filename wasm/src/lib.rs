@@ -10,21 +10,24 @@
 //! * Values are bytes in a `Uint8Array`. The facade's codec encodes and decodes them; this crate
 //!   never looks inside.
 //! * Batches are columns (an array of keys beside an array of values), passed in one call.
-//! * The status and the limits are converted by serde-wasm-bindgen. `fields` reads options.
+//! * Objects are converted by serde-wasm-bindgen, and tsify derives their declarations.
+//!
+//! wasm-bindgen writes the declarations of this crate to `generated/types/gossipstore.d.ts`.
 //!
 //! Architecture invariant: applications never see the names in this crate. The facade's `host.ts`
 //! is between.
 
 mod convert;
 pub mod error;
-mod event;
-mod fields;
+pub mod event;
 #[cfg(target_arch = "wasm32")]
 pub mod indexed_db;
 pub mod invitation;
 pub mod limits;
 #[cfg(target_arch = "wasm32")]
 mod listener;
+#[cfg(all(target_arch = "wasm32", debug_assertions))]
+pub mod log;
 #[cfg(target_arch = "wasm32")]
 mod mailbox;
 #[cfg(target_arch = "wasm32")]

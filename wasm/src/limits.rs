@@ -6,25 +6,30 @@ use gossipstore_core::{
     wire,
 };
 use serde::Serialize;
+use tsify::Tsify;
 use wasm_bindgen::prelude::*;
 
-use crate::error::Failure;
+use crate::{convert, error::Failure};
 
-#[derive(Serialize, Debug)]
+/// The engine's limits on writes and presences.
+#[derive(Debug, Serialize, Tsify)]
 #[serde(rename_all = "camelCase")]
 struct Limits {
+    /// The highest length of a key in bytes of UTF-8.
     key_bytes: usize,
+    /// The highest number of writes in a transaction.
     transaction_writes: usize,
+    /// The highest size of a tab's presence value in bytes.
     presence_bytes: usize,
 }
 
 /// Returns the [`Limits`] as a plain object.
-#[wasm_bindgen]
+#[wasm_bindgen(unchecked_return_type = "Limits")]
 pub fn limits() -> Result<JsValue, Failure> {
     let limits = Limits {
         key_bytes: KEY_BYTES_MAX,
         transaction_writes: TXN_EVENTS_MAX,
         presence_bytes: wire::PRESENCE_BYTES_MAX,
     };
-    Ok(serde_wasm_bindgen::to_value(&limits)?)
+    convert::to_js(&limits)
 }

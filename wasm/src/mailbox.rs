@@ -20,8 +20,12 @@ impl WasmStore {
     /// Reads and updates the encrypted copies at the relays until the store is closed. `post` sends
     /// bytes to a URL, and resolves to the answer. It rejects with an error that has the HTTP
     /// `status`, if there was an answer.
-    #[wasm_bindgen(js_name = keepMailboxes)]
-    pub fn keep_mailboxes(&self, post: Function) -> Result<(), Failure> {
+    #[wasm_bindgen(js_name = syncMailboxes)]
+    pub fn sync_mailboxes(
+        &self,
+        #[wasm_bindgen(unchecked_param_type = "(url: string, body: Bytes, bytesMax: number) => Promise<Uint8Array>")]
+        post: Function,
+    ) -> Result<(), Failure> {
         let mailboxes = self.handle()?.mailboxes(JsHttpClient(post));
         if self.mailboxes.set(mailboxes.clone()).is_ok() {
             spawn_local(mailboxes.run());
@@ -54,7 +58,7 @@ impl WasmStore {
 
     /// Returns requests that upload missing events, as pairs of a URL and bytes, for a page
     /// that is being closed.
-    #[wasm_bindgen(js_name = lastRequests)]
+    #[wasm_bindgen(js_name = lastRequests, unchecked_return_type = "Array<[url: string, body: Bytes]>")]
     pub fn last_requests(&self) -> Array {
         let requests = self.mailboxes.get().map(Mailboxes::last_requests);
         let pair = |(url, body): (String, Vec<u8>)| Array::of2(&url.into(), &Uint8Array::from(&body[..]));

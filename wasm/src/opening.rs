@@ -2,12 +2,12 @@
 
 use futures::future::{Either, select};
 use gossipstore_net::{Opening, Options, StoreError, storage::Storage};
-use js_sys::Function;
 use wasm_bindgen::prelude::*;
 use web_sys::AbortSignal;
 
 use crate::{
     error::Failure,
+    event::EventListener,
     indexed_db::{Creation, IndexedDb},
     listener::first_of,
     options,
@@ -23,10 +23,10 @@ impl WasmStore {
     /// opening stops and fails with `Superseded`.
     #[wasm_bindgen(js_name = openStored)]
     pub async fn open_stored(
-        options: JsValue,
+        #[wasm_bindgen(unchecked_param_type = "StoreOptions")] options: JsValue,
         #[wasm_bindgen(js_name = takesOver)] takes_over: bool,
         superseded: AbortSignal,
-        listener: Function,
+        listener: EventListener,
     ) -> Result<WasmStore, Failure> {
         let options = options::read(options)?.takes_over(takes_over);
         let (aborted, _listener) = first_of(&superseded, ["abort"]);
@@ -49,9 +49,9 @@ impl WasmStore {
     /// Opens a store whose records JavaScript keeps. Otherwise as [`WasmStore::open_stored`].
     #[wasm_bindgen(js_name = openRecords)]
     pub async fn open_records(
-        options: JsValue,
+        #[wasm_bindgen(unchecked_param_type = "StoreOptions")] options: JsValue,
         records: JsRecordStore,
-        listener: Function,
+        listener: EventListener,
     ) -> Result<WasmStore, Failure> {
         let storage = Box::new(RecordStore::new(records));
         open_on(storage, None, options::read(options)?, listener).await
@@ -62,7 +62,7 @@ async fn open_on(
     storage: Box<dyn Storage>,
     creation: Option<Creation>,
     options: Options,
-    listener: Function,
+    listener: EventListener,
 ) -> Result<WasmStore, Failure> {
     let recovery_invitation = options.recovery_invitation.clone();
     let mut opening = Opening::begin(options, storage).await?;

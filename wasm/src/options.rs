@@ -2,43 +2,85 @@
 
 use gossipstore_core::cache;
 use gossipstore_net::{IceServer, Invitation, Options};
+use serde::Deserialize;
+use tsify::Tsify;
 use wasm_bindgen::JsValue;
 
-use crate::{error::Failure, fields::Fields, invitation::secret_of};
+use crate::{error::Failure, invitation::secret_of};
 
-/// Converts the facade's options, which `ts/engine/host.ts` describes, to those of the node.
+/// The options of `open` that the engine needs. The facade has checked them.
+#[derive(Deserialize, Tsify)]
+#[serde(rename_all = "camelCase")]
+struct StoreOptions {
+    name: String,
+    /// The store secret, for a store that is new here or that must be the one with this secret.
+    #[tsify(optional, type = "Uint8Array | undefined")]
+    secret: Option<Vec<u8>>,
+    /// Default: the relays that the store was last opened with.
+    #[tsify(optional, type = "readonly string[] | undefined")]
+    relays: Option<Vec<String>>,
+    #[tsify(optional, type = "readonly IceServerOptions[] | undefined")]
+    ice: Option<Vec<IceServerOptions>>,
+    /// Limits on the values that are held in memory, for a store that is on the disk, too.
+    #[serde(default)]
+    cache: Option<CacheLimits>,
+    /// The last event of the previous opening, as its `close` returned it. This opening continues
+    /// under the same author.
+    #[serde(default)]
+    resume_from: Option<String>,
+    /// The invitation that restores the store if its data is lost.
+    #[serde(default)]
+    recovery_invitation: Option<String>,
+}
+
+#[derive(Deserialize, Tsify)]
+struct IceServerOptions {
+    urls: Vec<String>,
+    #[serde(default)]
+    username: Option<String>,
+    #[serde(default)]
+    credential: Option<String>,
+}
+
+/// The limits are at least 1, and may exceed every integer type.
+#[derive(Default, Deserialize, Tsify)]
+#[serde(default, rename_all = "camelCase")]
+struct CacheLimits {
+    max_items: Option<f64>,
+    max_memory_bytes: Option<f64>,
+}
+
+/// Converts [`StoreOptions`] to the options of the node.
 pub(crate) fn read(options: JsValue) -> Result<Options, Failure> {
-    let given = Fields(options);
-    let secret = given.bytes("secret").map(|bytes| secret_of(&bytes)).transpose()?;
-    let ice = given.list("ice").map(|list| list.iter().map(ice_server).collect());
-    // The facade has checked the limits: they are at least 1, and may exceed every integer type, in
-    // which case the cast saturates.
-    let limits = given.object("cache");
+    let options: StoreOptions = serde_wasm_bindgen::from_value(options)?;
+    let secret = options.secret.map(|bytes| secret_of(&bytes)).transpose()?;
+    let ice = options.ice.map(|list| list.into_iter().map(ice_server).collect());
+    let limits = options.cache.unwrap_or_default();
+    // The casts saturate.
     let cache = cache::Limits::new(
-        limits.number("maxItems").map(|max| max as usize),
-        limits.number("maxMemoryBytes").map(|max| max as u64),
+        limits.max_items.map(|max| max as usize),
+        limits.max_memory_bytes.map(|max| max as u64),
     );
     // A recovery invitation that cannot be decoded is ignored.
-    let recovery_invitation = given
-        .text("recoveryInvitation")
+    let recovery_invitation = options
+        .recovery_invitation
         .and_then(|text| Invitation::decode(&text, 0).ok());
-    let options = Options {
+    let node_options = Options {
         secret,
-        relays: given.texts("relays"),
-        ..Options::new(given.text("name").unwrap_or_default())
+        relays: options.relays,
+        ..Options::new(options.name)
     };
-    Ok(options
+    Ok(node_options
         .ice(ice)
-        .resume_from(given.text("resumeFrom").and_then(|last| last.parse().ok()))
+        .resume_from(options.resume_from.and_then(|last| last.parse().ok()))
         .cache(cache.map_err(Failure::internal)?)
         .recovery_invitation(recovery_invitation))
 }
 
-fn ice_server(server: JsValue) -> IceServer {
-    let server = Fields(server);
+fn ice_server(server: IceServerOptions) -> IceServer {
     IceServer {
-        urls: server.texts("urls").unwrap_or_default(),
-        username: server.text("username"),
-        credential: server.text("credential"),
+        urls: server.urls,
+        username: server.username,
+        credential: server.credential,
     }
 }

@@ -6,11 +6,13 @@
 
 use gossipstore_core::{
     id::PresenceHost,
-    replica::{Item, Key, Moment, Replica, Scan, Value},
+    replica::{Item, Key, Moment, Replica, Scan},
 };
 use gossipstore_net::Values;
+use serde::{Deserialize, Serialize};
+use tsify::Tsify;
 
-use crate::fields::Fields;
+use crate::convert::{OtherSiblings, ValueBytes};
 
 /// The highest number of keys in a page. Passing a key to JavaScript takes about half a
 /// microsecond, so a page takes about 0.1 ms: short compared to a frame of the screen, long
@@ -29,57 +31,50 @@ const PAGE_BYTES_MAX: usize = 1024 * 1024;
 /// as in a search for conflicts.
 const PAGE_VISITS_MAX: usize = 16 * 1024;
 
-/// A range of keys, and which data to return for it.
-#[derive(Debug)]
-pub(crate) struct ScanOptions {
+/// A range of keys in the order of their code points, and which data to return for it.
+#[derive(Debug, Default, Deserialize, Tsify)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct ScanRequest {
     prefix: Option<String>,
     gte: Option<String>,
     gt: Option<String>,
     lte: Option<String>,
     lt: Option<String>,
     reverse: bool,
-    limit: Option<u32>,
+    limit: Option<f64>,
     /// Whether to return values as well as keys.
     values: bool,
     /// Only keys that have concurrent values.
     conflicts: bool,
     /// Whether the caller wants the whole range at once, in large pages.
     bulk: bool,
-    /// The `began` of the first page of the range.
-    began: Option<String>,
+    /// Only keys that existed when the first page of the range was read: its `startMoment`.
+    start_moment: Option<String>,
 }
 
-/// The part of a range that is returned by one call.
+/// One page of a range: as many keys as are returned at once, all read at one moment.
+#[derive(Serialize, Tsify)]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct Page {
-    pub(crate) keys: Vec<Key>,
-    pub(crate) values: Vec<Option<Value>>,
-    /// The siblings beside the winner, for each key that has any. Only in large pages.
-    pub(crate) siblings: Vec<(Key, Vec<Option<Value>>)>,
-    /// The key after which the next page begins.
-    pub(crate) next: Option<Key>,
-    /// When the first page was read, to be passed back in the request for the next.
-    pub(crate) began: String,
+    #[tsify(type = "string[]")]
+    keys: Vec<Key>,
+    /// The values of these keys. Empty if they were not asked for.
+    values: Vec<ValueBytes>,
+    /// Of keys in conflict, the siblings beside the winner. Only in `bulk` pages.
+    siblings: Vec<OtherSiblings>,
+    /// The key after which the next page begins; `undefined` on the last page.
+    #[tsify(optional, type = "string")]
+    next: Option<Key>,
+    /// When the first page was read, to be passed back in the requests for further pages.
+    #[tsify(optional)]
+    start_moment: Option<String>,
+    /// The revision of the store that the page shows. See `Changes`.
+    revision: f64,
 }
 
-impl ScanOptions {
-    pub(crate) fn read(given: &Fields) -> Self {
-        Self {
-            prefix: given.text("prefix"),
-            gte: given.text("gte"),
-            gt: given.text("gt"),
-            lte: given.text("lte"),
-            lt: given.text("lt"),
-            reverse: given.flag("reverse"),
-            limit: given.number("limit").map(|limit| limit as u32),
-            values: given.flag("values"),
-            conflicts: given.flag("conflicts"),
-            bulk: given.flag("bulk"),
-            began: given.text("began"),
-        }
-    }
-
+impl ScanRequest {
     /// Returns the first page of the range.
-    pub(crate) fn page(&self, replica: &Replica, values: &mut Values) -> Page {
+    pub(crate) fn page(&self, replica: &Replica, values: &mut Values, revision: f64) -> Page {
         let scan = Scan {
             prefix: self.prefix.as_deref().unwrap_or_default(),
             gte: self.gte.as_deref(),
@@ -91,35 +86,34 @@ impl ScanOptions {
         // Moments are counted for each opening. If the first page was read by another opening, the
         // keys of that moment are unknown, and the range begins anew with this one.
         let host = replica.presences().host();
-        let began = self.began.as_deref().and_then(|began| parse_moment(began, host));
+        let start_moment = self.start_moment.as_deref().and_then(|text| parse_moment(text, host));
         let limits = PageLimits {
             limit: self.limit.map_or(usize::MAX, |limit| limit as usize),
             values: self.values,
             conflicts: self.conflicts,
             keys_max: if self.bulk { BULK_KEYS_MAX } else { PAGE_KEYS_MAX },
-            until: began.unwrap_or(Moment(u64::MAX)),
+            until: start_moment.unwrap_or(Moment(u64::MAX)),
         };
         let (items, next) = take_page(replica.scan(&scan), limits);
-        let began = match (began, &next) {
-            (Some(began), _) => format_moment(began, host),
-            (None, Some(_)) => format_moment(replica.moment(), host),
-            (None, None) => String::new(),
-        };
+        let start_moment = start_moment.or_else(|| next.is_some().then(|| replica.moment()));
         let next = next.map(Key::from);
         let read = items.iter().filter(|_| limits.values);
         let conflicted = items.iter().filter(|item| self.bulk && item.siblings > 1);
         let siblings = conflicted.map(|item| {
             let others = replica.siblings(item.key).values.into_iter().skip(1);
-            let others = others.map(|other| values.get(other.dot, item.key, &other.value));
-            (item.key.clone(), others.collect())
+            let others = others.map(|other| ValueBytes(values.get(other.dot, item.key, &other.value)));
+            OtherSiblings(item.key.clone(), others.collect())
         });
         let siblings = siblings.collect();
         Page {
             keys: items.iter().map(|item| item.key.clone()).collect(),
-            values: read.map(|item| values.get(item.dot, item.key, item.value)).collect(),
+            values: read
+                .map(|item| ValueBytes(values.get(item.dot, item.key, item.value)))
+                .collect(),
             siblings,
             next,
-            began,
+            start_moment: start_moment.map(|moment| format_moment(moment, host)),
+            revision,
         }
     }
 }

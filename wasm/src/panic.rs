@@ -14,16 +14,10 @@ thread_local! {
     static LISTENER: RefCell<Option<Function>> = const { RefCell::new(None) };
 }
 
-#[wasm_bindgen]
-extern "C" {
-    #[wasm_bindgen(js_namespace = console)]
-    fn error(message: &str);
-}
-
-/// Calls `listener` once, with the panic's message and location, if the engine panics. The message
-/// is also written to the console. Another call replaces the listener. Only in development builds.
+/// Calls `listener` once, with the panic's message and location, if the debug engine panics.
+/// Another call replaces the listener.
 #[wasm_bindgen(js_name = onPanic)]
-pub fn on_panic(listener: Function) {
+pub fn on_panic(#[wasm_bindgen(unchecked_param_type = "(message: string) => void")] listener: Function) {
     let first = LISTENER.with_borrow_mut(|slot| slot.replace(listener).is_none());
     if !first || !cfg!(debug_assertions) {
         return;
@@ -31,12 +25,10 @@ pub fn on_panic(listener: Function) {
     // Keep a hook that was installed before, such as a test runner's.
     let previous = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
-        let message = info.to_string();
-        error(&message);
         // Taken instead of borrowed, so that a panic in the listener does not call it again.
         if let Some(listener) = LISTENER.take() {
             // There is no caller that could handle an exception of the listener.
-            let _ = listener.call1(&JsValue::UNDEFINED, &JsValue::from_str(&message));
+            let _ = listener.call1(&JsValue::UNDEFINED, &info.to_string().into());
         }
         previous(info);
     }));

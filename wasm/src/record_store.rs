@@ -13,9 +13,13 @@ use wasm_bindgen::prelude::*;
 
 use crate::error::message_of;
 
+#[wasm_bindgen(typescript_custom_section)]
+const IMPORT: &str = "import type { RecordStore } from './storage/directory.js';";
+
 #[wasm_bindgen]
 extern "C" {
-    /// See `RecordStore` in `ts/gossipstore.d.ts`.
+    /// The facade's map from keys to records.
+    #[wasm_bindgen(typescript_type = "RecordStore")]
     #[derive(Clone, Debug)]
     pub type JsRecordStore;
 

@@ -1,18 +1,32 @@
 //! Saves the readable part of a store that does not open.
 
 use gossipstore_net::{OpenError, Rescued};
-use js_sys::{Array, Uint8Array};
+use serde::Serialize;
+use tsify::Tsify;
 use wasm_bindgen::prelude::*;
 
-use crate::{convert, error::Failure, indexed_db::IndexedDb};
+use crate::{
+    convert::{self, Bytes},
+    error::Failure,
+    indexed_db::IndexedDb,
+};
 
 /// How many unreadable parts are listed one by one. If there are more, their names are of no help.
 const LEFT_OUT_MAX: usize = 100;
 
-/// Reads as much as possible of a store in IndexedDB. Returns the `file`, the number of its
-/// `values`, and descriptions of the parts that were `leftOut`; `undefined` if nothing is stored
+#[derive(Serialize, Tsify)]
+#[serde(rename_all = "camelCase")]
+struct RescuedFile {
+    file: Bytes,
+    /// The number of values in the file.
+    values: usize,
+    /// Descriptions of the parts that could not be read.
+    left_out: Vec<String>,
+}
+
+/// Reads as much as possible of a store in IndexedDB. Returns `undefined` if nothing is stored
 /// under the name.
-#[wasm_bindgen]
+#[wasm_bindgen(unchecked_return_type = "RescuedFile | undefined")]
 pub async fn rescue(name: String) -> Result<JsValue, Failure> {
     let Some(storage) = IndexedDb::open_existing(&name).await.map_err(OpenError::Unreachable)? else {
         return Ok(JsValue::UNDEFINED);
@@ -24,9 +38,9 @@ pub async fn rescue(name: String) -> Result<JsValue, Failure> {
     let more = skipped.len().saturating_sub(LEFT_OUT_MAX);
     let named = skipped.iter().take(LEFT_OUT_MAX).map(ToString::to_string);
     let left_out = named.chain((more > 0).then(|| format!("and {more} more")));
-    Ok(convert::object([
-        ("file", Uint8Array::from(&file[..]).into()),
-        ("values", (values as f64).into()),
-        ("leftOut", left_out.map(JsValue::from).collect::<Array>().into()),
-    ]))
+    convert::to_js(&RescuedFile {
+        file: Bytes(file.into()),
+        values,
+        left_out: left_out.collect(),
+    })
 }

@@ -14,8 +14,6 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
 // @ts-expect-error a plain script, without types
 import { CHROMIUM_FLAGS } from '../../scripts/chromium.mjs';
 // @ts-expect-error a plain script, without types
-import { invitation } from '../../scripts/invitation.mjs';
-// @ts-expect-error a plain script, without types
 import { findChromium } from '../../scripts/paths.mjs';
 
 const DIST = fileURLToPath(new URL('../dist', import.meta.url));
@@ -297,7 +295,7 @@ it('loads the wasm from the source that the application passes, in any form', as
 it.each([
   ['7', /neither an address nor a Response/],
   ['{}', /neither an address nor a Response/],
-  ["'http://['", /no address: http:/],
+  ["'http://['", /not a URL: http:/],
 ])('rejects %s as the source of the wasm', async (wasm, message) => {
   await visit();
   const refused = await page.evaluate(
@@ -329,21 +327,24 @@ it('names the `wasm` option if a classic script cannot determine its own URL', a
 
 it('joins a store under the next free name if its name is taken, and finds it there again', async () => {
   await visit();
-  const joined = await page.evaluate(
-    async (invitations) => {
-      const { GossipStore } = (globalThis as unknown as { core: typeof Core }).core;
-      await (await GossipStore.open('list', { relays: [] })).close();
-      const seen: [string, string][] = [];
-      for (const invitation of invitations) {
-        const store = await GossipStore.join(invitation);
-        seen.push([store.name, store.id]);
-        await store.close();
-      }
-      const refused = await GossipStore.join(invitations[0] as string, { name: 'list' }).catch(({ code }) => code);
-      return { seen, refused };
-    },
-    [1, 2, 1].map((byte) => invitation({ name: 'list', secret: new Uint8Array(32).fill(byte), relays: [] })),
-  );
+  const joined = await page.evaluate(async () => {
+    const { GossipStore } = (globalThis as unknown as { core: typeof Core }).core;
+    const invitations: string[] = [];
+    for (const byte of [1, 2, 1]) {
+      const other = await GossipStore.open('list', { secret: new Uint8Array(32).fill(byte), storage: 'memory' });
+      invitations.push(await other.invite({ withoutRelays: true }));
+      await other.close();
+    }
+    await (await GossipStore.open('list', { relays: [] })).close();
+    const seen: [string, string][] = [];
+    for (const invitation of invitations) {
+      const store = await GossipStore.join(invitation);
+      seen.push([store.name, store.id]);
+      await store.close();
+    }
+    const refused = await GossipStore.join(invitations[0] as string, { name: 'list' }).catch(({ code }) => code);
+    return { seen, refused };
+  });
   expect(joined.seen.map(([name]) => name)).toEqual(['list (2)', 'list (3)', 'list (2)']);
   expect(joined.seen[2]).toEqual(joined.seen[0]);
   expect(joined.refused, 'a name that the caller gives is not changed').toBe('NameTaken');

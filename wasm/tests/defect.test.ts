@@ -5,8 +5,9 @@
  * browser that a panic of the real engine reaches the listener, and `process.test.ts` a trap.
  */
 import { beforeEach, expect, it, vi } from 'vitest';
-import type { HostEvent, Status } from '../ts/engine/host.js';
+import type { HostEvent } from '../ts/engine/host.js';
 import type { Bindings } from '../ts/engine/load.js';
+import type { Status } from '../ts/gossipstore.js';
 import { NOTHING_REFUSED } from './store.js';
 
 const ADDRESS = '/ip4/127.0.0.1/tcp/1/ws/p2p/x';

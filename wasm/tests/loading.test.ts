@@ -6,9 +6,10 @@
  * the real disk check that early reads are correct.
  */
 import { expect, it, vi } from 'vitest';
-import type { HostEvent, Status } from '../ts/engine/host.js';
+import type { HostEvent } from '../ts/engine/host.js';
 import type { Bindings } from '../ts/engine/load.js';
 import { LocalHost } from '../ts/engine/local-host.js';
+import type { Status } from '../ts/gossipstore.js';
 import { NOTHING_REFUSED } from './store.js';
 
 const STATUS: Status = {
@@ -52,7 +53,7 @@ class LoadingStore {
     return STATUS;
   }
 
-  async getEarly(key: string): Promise<Uint8Array | undefined> {
+  async getWhileLoading(key: string): Promise<Uint8Array | undefined> {
     this.log.push(`early ${key}`);
     if (key === 'moved') throw Object.assign(new Error('a record is missing'), { code: 'StorageUnreadable' });
     return key === 'absent' ? undefined : Uint8Array.of(1);

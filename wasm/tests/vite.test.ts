@@ -23,13 +23,14 @@ async function vite(major: number) {
 }
 
 it.each([
-  [5, 'in the project', '.', '/'],
-  [6, 'in the project', '.', '/'],
-  [7, 'in the project', '.', '/'],
-  [7, 'in a workspace around it', '..', '/base/'],
+  [5, 'in the project', '.', '/', ''],
+  [6, 'in the project', '.', '/', ''],
+  [7, 'in the project', '.', '/', ''],
+  [7, 'in a workspace around it', '..', '/base/', ''],
+  [7, 'with the debug engine', '.', '/', "import '@gossipstore/core/debug';"],
 ])(
   'opens a store under the development server of Vite %i without configuration, installed %s',
-  async (major, _, installed, base) => {
+  async (major, _, installed, base, prelude) => {
     const workspace = mkdtempSync(join(tmpdir(), 'gossipstore-vite-'));
     const root = join(workspace, 'app');
     const modules = join(root, installed, 'node_modules');
@@ -38,8 +39,8 @@ it.each([
     writeFileSync(join(workspace, 'package.json'), '{ "private": true, "workspaces": ["app"] }');
     writeFileSync(join(root, 'package.json'), '{ "private": true, "type": "module" }');
     writeFileSync(join(root, 'index.html'), '<!doctype html><script type="module" src="/src/main.js"></script>');
-    const main = `import { GossipStore } from '@gossipstore/core';
-    GossipStore.open('x').then((store) => store.set('k', 1)).then(() => 'opened', String).then((said) => { document.title = said; });`;
+    const main = `${prelude} import { GossipStore } from '@gossipstore/core';
+    GossipStore.open('x').then((store) => store.set('k', 1)).then(() => 'opened', String).then((result) => { document.title = result; });`;
     writeFileSync(join(root, 'src/main.js'), main);
     const { createServer, version } = await vite(major);
     expect(version).toMatch(new RegExp(`^${major}\\.`));

@@ -4,8 +4,8 @@
  */
 import { bytesOf, classOf } from './built-in.js';
 import { isWellFormed } from './codec/text.js';
-import type { Limits } from './engine/limits.js';
 import { GossipStoreError } from './errors.js';
+import type { Limits } from './gossipstore.js';
 
 const encoder = new TextEncoder();
 

@@ -1,8 +1,9 @@
 /** The events of a store, for `addEventListener`. */
 
 import { toError } from './engine/failure.js';
-import type { HostEvent, Status } from './engine/host.js';
+import type { HostEvent } from './engine/host.js';
 import type { GossipStoreError } from './errors.js';
+import type { Status } from './gossipstore.js';
 
 /**
  * `status`: the status has changed, for example because a peer connected, a relay disconnected or a

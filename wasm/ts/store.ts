@@ -11,11 +11,11 @@ import type { Collection, CollectionOptions } from './collections/collection.js'
 import { Collections } from './collections/collections.js';
 import { Client } from './engine/client.js';
 import { toError, toFailure } from './engine/failure.js';
-import type { Calls, HostEvent, Status, StoreHost, ValueBytes, Writes } from './engine/host.js';
-import type { Limits } from './engine/limits.js';
+import type { Calls, HostEvent, StoreHost, Writes } from './engine/host.js';
 import { type AcquiredStore, acquire } from './engine/open-stores.js';
 import { GossipStoreError } from './errors.js';
 import { eventsOf, StoreErrorEvent, StoreEventTarget } from './events.js';
+import type { Limits, Status, ValueBytes } from './gossipstore.js';
 import {
   checkInvite,
   type Invitation,

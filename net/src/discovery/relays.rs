@@ -323,6 +323,7 @@ impl Relays {
             ..
         } = relay.state
         {
+            tracing::info!(relay = %relay.address.text, "connected to a relay");
             relay.state = State::Reserved { listener, since: now };
             relay.error = None;
             self.actions.push_back(RelayAction::Ready(*peer));
@@ -401,7 +402,7 @@ impl Relays {
 
     fn fail(&mut self, index: usize, error: String, now: Timestamp, rng: &mut SmallRng) {
         let relay = &mut self.relays[index];
-        tracing::debug!(relay = %relay.address.text, %error, "a relay failed");
+        tracing::info!(relay = %relay.address.text, %error, "a relay failed");
         if matches!(relay.state, State::Reserved { since, .. } if since + STABLE_AFTER <= now) {
             relay.failures = 0;
         }

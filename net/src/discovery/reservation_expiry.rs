@@ -221,7 +221,7 @@ fn rewritten(bytes: &[u8], (peer, relays): &Relay) -> Option<Vec<u8>> {
     let expire = reservation.expire?;
     // The relay's time now is the date of expiry minus the usual duration.
     let time = Timestamp(expire.saturating_sub(HELD_FOR).saturating_mul(1_000));
-    relays.note(peer, time, Instant::now());
+    relays.set_time(peer, time, Instant::now());
     let extensions = Extensions::decode_length_delimited(bytes).unwrap_or_default();
     relays.set_services(peer, extensions.services.unwrap_or_default());
     let now = clock::wall().0 / 1_000;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use libp2p::{PeerId, swarm::ConnectionId};
 use web_time::Instant;
 
-use crate::{link::window::Window, status::Path};
+use crate::{link::window::Window, status::PeerPath};
 
 #[derive(Debug)]
 pub(super) struct Connection {
@@ -48,12 +48,12 @@ impl Connection {
         }
     }
 
-    pub(super) fn path(&self) -> Path {
+    pub(super) fn path(&self) -> PeerPath {
         path_through(self.relay)
     }
 }
 
 /// Returns the path through a relay, or without one.
-fn path_through(relay: Option<PeerId>) -> Path {
-    relay.map_or(Path::Direct, |_| Path::Relayed)
+fn path_through(relay: Option<PeerId>) -> PeerPath {
+    relay.map_or(PeerPath::Direct, |_| PeerPath::Relayed)
 }

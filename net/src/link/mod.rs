@@ -54,7 +54,7 @@ use crate::{
         multipath::{Link, Output, Route},
         ping::PingResult,
     },
-    status::Path,
+    status::PeerPath,
     transport,
     transport::known_relays::KnownRelays,
 };
@@ -193,11 +193,16 @@ impl Links {
         }
     }
 
-    fn accept(&mut self, peer: &PeerId, path: Option<Path>, is_outbound: bool) -> Result<Handler, ConnectionDenied> {
+    fn accept(
+        &mut self,
+        peer: &PeerId,
+        path: Option<PeerPath>,
+        is_outbound: bool,
+    ) -> Result<Handler, ConnectionDenied> {
         if self.relays.contains(peer) {
             // A hostile relay could list another relay as a member, and then carry its traffic.
             return match path {
-                Some(Path::Direct) => Ok(Handler::idle()),
+                Some(PeerPath::Direct) => Ok(Handler::idle()),
                 _ => Err(ConnectionDenied::new(Denied::Redundant)),
             };
         }

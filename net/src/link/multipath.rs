@@ -20,7 +20,7 @@ use crate::{
         ping::PingResult,
         throughput::Throughput,
     },
-    status::Path,
+    status::PeerPath,
 };
 
 /// After how many bytes on a connection frames are acknowledged.
@@ -139,7 +139,7 @@ impl Link {
 
     /// Returns the connection for gossip.
     pub(super) fn best(&self) -> Option<ConnectionId> {
-        self.choose(Path::Direct).map(|index| self.connections[index].id)
+        self.choose(PeerPath::Direct).map(|index| self.connections[index].id)
     }
 
     /// Handles an event of a connection's handler.
@@ -174,7 +174,7 @@ impl Link {
     /// Chooses the connections, and sends the frames that are due. Call it after each change. It
     /// needs no timer, because a direct connection is pinged every few seconds.
     pub(super) fn advance(&mut self, now: Instant) {
-        let Some(best) = self.choose(Path::Direct) else {
+        let Some(best) = self.choose(PeerPath::Direct) else {
             return self.report_route(self.route.map(|route| Route {
                 is_unresponsive: true,
                 ..route
@@ -200,7 +200,7 @@ impl Link {
             wants_circuit: needs_circuit && !has_circuit,
         }));
         self.acknowledge();
-        let bulk = self.choose(Path::Relayed).filter(|_| prefers_circuit);
+        let bulk = self.choose(PeerPath::Relayed).filter(|_| prefers_circuit);
         self.transmit(bulk.unwrap_or(best), now);
         if !needs_circuit && !self.is_paused {
             self.close(&|old| old.relay.is_some() && old.is_authenticated && now - old.used_at >= CIRCUIT_LINGER);
@@ -299,7 +299,7 @@ impl Link {
 
     /// Returns the position of an authenticated connection: one that answers, on this path if
     /// possible.
-    fn choose(&self, path: Path) -> Option<usize> {
+    fn choose(&self, path: PeerPath) -> Option<usize> {
         let authenticated = (0..self.connections.len()).filter(|index| self.connections[*index].is_authenticated);
         authenticated.min_by_key(|index| {
             (

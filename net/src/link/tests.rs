@@ -95,7 +95,11 @@ fn refuses_a_circuit_to_a_relay() {
     let (local, relay) = (PeerId::random(), PeerId::random());
     let prover = Secret::from_name("links").prover();
     let mut links = Links::new(local, KnownRelays::of(relay), prover, rng_for(&local));
-    for (path, is_accepted) in [(Some(Path::Direct), true), (Some(Path::Relayed), false), (None, false)] {
+    for (path, is_accepted) in [
+        (Some(PeerPath::Direct), true),
+        (Some(PeerPath::Relayed), false),
+        (None, false),
+    ] {
         assert_eq!(links.accept(&relay, path, true).is_ok(), is_accepted);
     }
 }
@@ -176,12 +180,12 @@ fn add_circuits(links: &mut Links, count: usize, is_outbound: bool) -> PeerId {
 async fn refuses_connections_above_the_limit() {
     let mut full = links("links", PeerId::random());
     let linked = add_circuits(&mut full, LINKS_MAX, true);
-    for path in [Some(Path::Direct), None] {
+    for path in [Some(PeerPath::Direct), None] {
         let refused = full.accept(&PeerId::random(), path, true).err().unwrap();
         assert!(matches!(refused.downcast::<Denied>(), Ok(Denied::Full)));
     }
     assert!(
-        full.accept(&linked, Some(Path::Direct), true).is_ok(),
+        full.accept(&linked, Some(PeerPath::Direct), true).is_ok(),
         "a better connection to a linked member is accepted"
     );
     let redundant = full.accept(&linked, None, true).err().unwrap();
@@ -192,11 +196,11 @@ async fn refuses_connections_above_the_limit() {
 fn unauthenticated_connections_do_not_take_the_slots_of_members() {
     let mut busy = links("links", PeerId::random());
     let one = add_circuits(&mut busy, UNAUTHENTICATED_MAX, false);
-    let mut accepts = |dialled| busy.accept(&PeerId::random(), Some(Path::Relayed), dialled).is_ok();
+    let mut accepts = |dialled| busy.accept(&PeerId::random(), Some(PeerPath::Relayed), dialled).is_ok();
     assert!(!accepts(false), "another unauthenticated connection is refused");
     assert!(accepts(true), "an outgoing connection is accepted");
     busy.on_connection_handler_event(one, ConnectionId::new_unchecked(0), FromHandler::Opened([0; 8]));
-    assert!(busy.accept(&PeerId::random(), Some(Path::Relayed), false).is_ok());
+    assert!(busy.accept(&PeerId::random(), Some(PeerPath::Relayed), false).is_ok());
 }
 
 #[test]
@@ -206,10 +210,10 @@ fn keeps_the_connection_of_the_lower_peer_id_while_it_answers() {
         let member = add_circuits(&mut links, 1, is_outbound);
         let is_from_lower = is_outbound == (links.local < member);
         assert_eq!(
-            links.accept(&member, Some(Path::Relayed), !is_outbound).is_err(),
+            links.accept(&member, Some(PeerPath::Relayed), !is_outbound).is_err(),
             is_from_lower
         );
         links.set_unresponsive(member, ConnectionId::new_unchecked(0), true);
-        assert!(links.accept(&member, Some(Path::Relayed), !is_outbound).is_ok());
+        assert!(links.accept(&member, Some(PeerPath::Relayed), !is_outbound).is_ok());
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use web_time::Instant;
 
-use crate::{link::window, status::Path};
+use crate::{link::window, status::PeerPath};
 
 /// The length of one measurement. Long enough for windows to open.
 const SAMPLE_DURATION: Duration = Duration::from_secs(2);
@@ -27,7 +27,7 @@ pub(super) struct Throughput {
     direct: Option<(u64, Instant)>,
     circuit: Option<(u64, Instant)>,
     /// The path of the measurement in progress, its bytes and its length so far.
-    path: Option<Path>,
+    path: Option<PeerPath>,
     bytes: u64,
     busy_for: Duration,
     /// Whether enough is unacknowledged for the path to be the limit, and when that last was so.
@@ -37,21 +37,21 @@ pub(super) struct Throughput {
 
 impl Throughput {
     /// Counts bytes that were acknowledged over a path.
-    pub(super) fn on_ack(&mut self, path: Path, bytes: u64) {
+    pub(super) fn on_ack(&mut self, path: PeerPath, bytes: u64) {
         if self.is_busy && self.path == Some(path) {
             self.bytes += bytes;
         }
     }
 
     /// Records that `unacknowledged` bytes wait for `path` from now on.
-    pub(super) fn update(&mut self, path: Path, unacknowledged: u64, now: Instant) {
+    pub(super) fn update(&mut self, path: PeerPath, unacknowledged: u64, now: Instant) {
         if self.path.replace(path) != Some(path) || !self.is_transferring(now) {
             (self.bytes, self.busy_for) = (0, Duration::ZERO);
         } else if let Some(since) = self.busy_at.filter(|_| self.is_busy) {
             self.busy_for += now - since;
         }
         if self.busy_for >= SAMPLE_DURATION {
-            let rate = if path == Path::Relayed {
+            let rate = if path == PeerPath::Relayed {
                 &mut self.circuit
             } else {
                 &mut self.direct
@@ -72,8 +72,8 @@ impl Throughput {
         let direct = match self.direct.and_then(valid) {
             Some(rate) => rate,
             // A transfer leaves its circuit only for a path that can be faster.
-            None if self.path == Some(Path::Relayed) => {
-                rtt.map_or(0, |rtt| per_second(window::bytes_max(Path::Direct), rtt))
+            None if self.path == Some(PeerPath::Relayed) => {
+                rtt.map_or(0, |rtt| per_second(window::bytes_max(PeerPath::Direct), rtt))
             }
             None => return false,
         };

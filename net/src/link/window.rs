@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use crate::status::Path;
+use crate::status::PeerPath;
 
 /// The limit for WebRTC. A new channel between two instances of Chromium took 512 KiB without
 /// losing a packet, and lost hundreds at 1 MiB.
@@ -22,8 +22,8 @@ pub(super) const BYTES_MIN: u64 = 64 * 1024;
 const QUEUE_DELAY_MAX: Duration = Duration::from_millis(250);
 
 /// Returns the largest window of a path, in bytes.
-pub(super) fn bytes_max(path: Path) -> u64 {
-    if path == Path::Relayed {
+pub(super) fn bytes_max(path: PeerPath) -> u64 {
+    if path == PeerPath::Relayed {
         CIRCUIT_BYTES_MAX
     } else {
         DIRECT_BYTES_MAX
@@ -37,7 +37,7 @@ pub(super) struct Window {
 }
 
 impl Window {
-    pub(super) fn new(path: Path) -> Self {
+    pub(super) fn new(path: PeerPath) -> Self {
         Self {
             bytes: DIRECT_BYTES_MAX,
             bytes_max: bytes_max(path),

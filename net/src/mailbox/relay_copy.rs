@@ -121,6 +121,7 @@ impl RelayCopy {
         match outcome {
             Ok(Outcome::Located(relays)) => return Poll::Ready(relays),
             Ok(Outcome::Listed(packs)) => {
+                tracing::debug!(relay = self.relay, ?step, "a mailbox has answered");
                 let stored = Arc::new(packs.vector().clone());
                 self.stored = Some(Arc::clone(&stored));
                 if let Some(client) = &self.client {
@@ -142,7 +143,7 @@ impl RelayCopy {
             Err(SyncError::Postponed) => self.schedule.on_postponed(now),
             Err(error) if error.is_conflict() && self.schedule.on_conflict(now) => {}
             Err(error) => {
-                tracing::debug!(relay = self.relay, %error, "the copy at a relay was not updated");
+                tracing::info!(relay = self.relay, %error, "the copy at a relay was not updated");
                 self.error = Some(error.to_string());
                 self.packs = None;
                 self.schedule.on_failed(now, rng);

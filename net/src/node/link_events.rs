@@ -64,6 +64,7 @@ impl Node {
                 // does not mean that the member has left.
                 let has_left = is_remote_close
                     && relay.is_none_or(|relay| self.relays.is_reserved(&relay) && self.swarm.is_connected(&relay));
+                tracing::info!(%member, has_left, "lost the link to a member");
                 self.peers.remove(peer);
                 self.gossip.on_unlinked(peer, &member);
                 self.replica.peer_down(peer, has_left);
@@ -85,6 +86,7 @@ impl Node {
                 .on_circuit_opened(member, before.map_or(now, |_| now + UPGRADE_RETRY_DELAY));
         }
         let peer = peer.unwrap_or_else(|| self.add_peer(member, route, now));
+        tracing::info!(%member, ?peer, is_direct = route.relay.is_none(), "linked with a member");
         if route.relay.is_none() {
             self.reservations.add(member, now);
             // Also an empty list, because another one may have been sent before.

@@ -52,7 +52,7 @@ use crate::{
         wake_gate::WakeGate,
         yield_now::YieldNow,
     },
-    status::Path,
+    status::PeerPath,
     storage::{
         reads::Loads,
         writer::{StorageEvent, StorageWriter},
@@ -367,9 +367,9 @@ impl Node {
     fn path_report(&self, member: &PeerId, route: &Route) -> PathReport {
         PathReport {
             path: match route.relay {
-                Some(_) => Path::Relayed,
-                None if direct::uses_turn(&self.swarm.behaviour().direct, member) => Path::Turn,
-                None => Path::Direct,
+                Some(_) => PeerPath::Relayed,
+                None if direct::uses_turn(&self.swarm.behaviour().direct, member) => PeerPath::Turn,
+                None => PeerPath::Direct,
             },
             relayed_because: self.upgrades.relayed_reason(member).map(Into::into),
             rtt: self.liveness.rtt(route.connection),

@@ -167,7 +167,7 @@ impl SharedReplica {
     pub(crate) fn command(
         &self,
         command: Command,
-        call: Option<RequestId>,
+        request: Option<RequestId>,
     ) -> impl Future<Output = Result<(), StoreError>> + 'static {
         let (reply, receiver) = oneshot::channel();
         let mut state = self.lock();
@@ -177,12 +177,8 @@ impl SharedReplica {
             let id = CommandId(state.next_command);
             state.next_command += 1;
             state.replies.insert(id, reply);
-            state.feed(match call {
-                Some(call) => Input::Request {
-                    id,
-                    request: call,
-                    command,
-                },
+            state.feed(match request {
+                Some(request) => Input::Request { id, request, command },
                 None => Input::Command { id, command },
             });
             // Alone and in memory, a write leaves nothing to do. Waking the node would take longer
@@ -439,7 +435,7 @@ impl State {
                             None => inputs.push_back(Input::Persisted { id }),
                         }
                     }
-                    Output::Load { peer, evicted: absent } => self.load(peer, absent),
+                    Output::Load { peer, evicted } => self.load(peer, evicted),
                     Output::Emit(event) => self.emit(event),
                     Output::Reply { id, result } => {
                         if let Some(reply) = self.replies.remove(&id) {
@@ -461,13 +457,17 @@ impl State {
             Event::Changed(changes) => {
                 self.revision += 1;
                 let revision = self.revision;
+                tracing::debug!(revision, keys = changes.len(), "the data changed");
                 Some(NodeEvent::Changed { revision, changes })
             }
             Event::Progress { peer, done, expected } => {
                 self.peer_name(peer)
                     .map(|peer| NodeEvent::Progress { peer, done, expected })
             }
-            Event::Received { .. } | Event::SyncChanged { .. } => Some(NodeEvent::StatusChanged),
+            Event::Received { .. } | Event::SyncChanged { .. } => {
+                tracing::debug!(?event, "synchronising");
+                Some(NodeEvent::StatusChanged)
+            }
             Event::SiblingsDropped { key, values } => {
                 tracing::warn!(%key, values, "a key had too many siblings; the oldest were dropped");
                 None
@@ -475,6 +475,7 @@ impl State {
             Event::Forked(fork) => Some(NodeEvent::Forked(fork)),
             Event::PresenceChanged => Some(NodeEvent::PresenceChanged),
             Event::SessionFailed { peer, error } => {
+                tracing::warn!(?peer, %error, "a session failed");
                 if error != SessionError::Timeout {
                     self.violations.push(peer);
                 }

@@ -9,13 +9,13 @@ use super::{SharedReplica, State};
 use crate::{
     replica::events::NodeEvent,
     status,
-    status::{Path, PeerStatus, Refusals, RelayStatus, Role, Status, StorageKind, StorageStatus},
+    status::{PeerPath, PeerStatus, Refusals, RelayStatus, Role, Status, StorageKind, StorageStatus},
 };
 
 /// The facts about the path to a peer.
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) struct PathReport {
-    pub(crate) path: Path,
+    pub(crate) path: PeerPath,
     pub(crate) relayed_because: Option<String>,
     pub(crate) rtt: Option<Duration>,
     pub(crate) is_unresponsive: bool,
@@ -24,7 +24,7 @@ pub(crate) struct PathReport {
 impl PathReport {
     /// The path to a peer on this device.
     pub(crate) const LOCAL: Self = Self {
-        path: Path::Direct,
+        path: PeerPath::Direct,
         relayed_because: None,
         rtt: None,
         is_unresponsive: false,
@@ -128,6 +128,7 @@ impl State {
                 unsaved: self.replica.pending(),
                 quota_bytes: None,
                 problem: self.storage_problem.as_ref().map(|failure| failure.reason.to_string()),
+                lost: None,
             },
             relays: self.relays.clone(),
             mailboxes: self.mailbox_status(),

@@ -1,5 +1,7 @@
 //! The status of a node, as applications show it to people: where the data is stored, which members
 //! are linked, and the reasons for problems.
+//!
+//! The npm package declares its `Status` from these types, with their comments.
 
 mod refusals;
 
@@ -8,13 +10,17 @@ use serde::Serialize;
 
 pub use self::refusals::Refusals;
 
-/// The result of [`crate::Handle::status`]. All fields describe the same moment.
+/// Where the data is stored, which members are connected, and why something does not work. All
+/// fields describe the same moment.
 #[derive(Clone, PartialEq, Debug, Serialize)]
+#[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
 #[serde(rename_all = "camelCase")]
 pub struct Status {
-    /// Whether this instance runs the replica.
+    /// Whether this tab runs the engine (`leader`) or another tab of the browser profile does.
     pub role: Role,
-    /// The best network path to any member.
+    /// The best path to any member. `offline`: none can be reached. `connecting`: a relay is being
+    /// tried. `relayed`: connected through a relay, or reachable at one. `direct`: connected to at
+    /// least one member without a relay.
     pub network: Network,
     /// The linked members, with which data is exchanged.
     pub peers: Vec<PeerStatus>,
@@ -22,25 +28,31 @@ pub struct Status {
     pub storage: StorageStatus,
     /// The relays, in the order in which they were given, then those that their cluster named.
     pub relays: Vec<RelayStatus>,
-    /// The encrypted copies at relays. Relays that are known to keep none are left out.
+    /// The encrypted copies at relays. They bring members up to date who are never online together.
+    /// Relays that are known to keep none are left out.
     pub mailboxes: Vec<MailboxStatus>,
     /// The number of this device's writes that are not durable yet, or that no mailbox holds. The
-    /// latter count only if there are mailboxes.
+    /// latter count only if there are mailboxes. Until a mailbox has been read, writes that were
+    /// only sent to other members may be left out.
     pub pending: usize,
-    /// What the limits against misbehaving peers have refused.
+    /// How often each protective limit was reached since the leading tab opened the store.
     pub refused: Refusals,
 }
 
 /// Whether this instance runs the replica or sends its calls to one that does.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
 #[serde(rename_all = "camelCase")]
 pub enum Role {
     /// It runs the replica.
     Leader,
+    /// It sends its calls to the tab that runs the replica.
+    Follower,
 }
 
 /// The best network path to any member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
+#[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
 #[serde(rename_all = "camelCase")]
 pub enum Network {
     /// No member can be reached: there are no relays, or the last attempt to reach each of them
@@ -57,8 +69,9 @@ pub enum Network {
 
 /// The network path to a peer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
 #[serde(rename_all = "camelCase")]
-pub enum Path {
+pub enum PeerPath {
     /// Through a relay's circuit.
     Relayed,
     /// By WebRTC through a TURN server.
@@ -69,50 +82,65 @@ pub enum Path {
 
 /// A linked member.
 #[derive(Clone, PartialEq, Debug, Serialize)]
+#[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
 #[serde(rename_all = "camelCase")]
 pub struct PeerStatus {
     /// The member's libp2p peer id. It is new at each opening of its store.
     pub id: String,
-    /// The network path to the member.
-    pub path: Path,
+    /// Whether the data passes a relay, a TURN server or neither. A large transfer also passes the
+    /// relay while that is faster.
+    pub path: PeerPath,
     /// For a relayed path: why there is no direct connection, or that one is being tried.
+    #[cfg_attr(target_arch = "wasm32", tsify(optional))]
     pub relayed_because: Option<String>,
-    /// The round-trip time of the last ping in milliseconds. `None` before the first answer.
+    /// The round-trip time of the last ping in milliseconds. Absent before the first answer.
+    #[cfg_attr(target_arch = "wasm32", tsify(optional))]
     pub rtt_ms: Option<f64>,
     /// Whether the answer to a ping is overdue. A new connection is being tried, and the present
     /// one is closed after some ten seconds.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[cfg_attr(target_arch = "wasm32", tsify(optional, type = "true"))]
     pub unresponsive: bool,
-    /// Whether the member is known to hold exactly the same data.
+    /// Whether the member is known to hold the same data, and neither side has values to fetch.
     pub in_sync: bool,
     /// Bytes of session frames and gossip messages received over this link, without protocol
     /// overhead.
     pub bytes_in: u64,
-    /// Bytes sent over this link, counted like `bytes_in`. A gossip message published here counts
+    /// Bytes sent over this link, counted in the same way. A gossip message published here counts
     /// once for each linked peer.
     pub bytes_out: u64,
 }
 
 /// Where and how the data is stored.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
 #[serde(rename_all = "camelCase")]
 pub struct StorageStatus {
-    /// The kind of storage.
+    /// Where the data is. `memory`: it is lost when the store is closed, unless a peer has it.
     pub kind: StorageKind,
     /// Whether the system has promised not to delete the data when disk space runs low.
     pub persisted: bool,
     /// Bytes of all keys and of their winning values.
     pub used_bytes: u64,
-    /// The number of values that still have to be fetched from other members. Their keys are here.
+    /// The number of values that still have to be fetched from other members. Their keys are here,
+    /// and reads of them wait. Absent if there are none.
     #[serde(skip_serializing_if = "is_zero")]
+    #[cfg_attr(target_arch = "wasm32", tsify(optional))]
     pub missing: usize,
-    /// The number of writes that are visible but not durable yet.
+    /// The number of writes that are visible but not durable yet. Absent if there are none.
     #[serde(skip_serializing_if = "is_zero")]
+    #[cfg_attr(target_arch = "wasm32", tsify(optional))]
     pub unsaved: usize,
     /// The storage quota in bytes, if the system reports one.
+    #[cfg_attr(target_arch = "wasm32", tsify(optional))]
     pub quota_bytes: Option<u64>,
-    /// Why nothing can be stored at present, or why the data is in memory only.
+    /// Why nothing can be stored at present, or why the data is in memory although that was not
+    /// asked for; or that no tab can reach the stored data, in which case calls wait until one can.
+    #[cfg_attr(target_arch = "wasm32", tsify(optional))]
     pub problem: Option<String>,
+    /// If the stored data was gone when the store was opened: the cause and the consequences.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lost: Option<String>,
 }
 
 fn is_zero(count: &usize) -> bool {
@@ -121,6 +149,7 @@ fn is_zero(count: &usize) -> bool {
 
 /// The kind of storage.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
 #[serde(rename_all = "camelCase")]
 pub enum StorageKind {
     /// The memory of this process. The data ends with the process.
@@ -134,21 +163,27 @@ pub enum StorageKind {
 
 /// The status of a relay.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
 #[serde(rename_all = "camelCase")]
 pub struct RelayStatus {
     /// The relay's address as it was given.
     pub address: String,
-    /// The state of the connection to the relay.
+    /// The state of the connection. `waiting`: an attempt failed, and another follows after a
+    /// pause.
     pub state: RelayState,
     /// Whether the answer to a ping is overdue. A new connection is being tried, and the present
     /// one is closed after some ten seconds.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[cfg_attr(target_arch = "wasm32", tsify(optional, type = "true"))]
     pub unresponsive: bool,
     /// Why the last attempt failed, or which service the relay refuses.
+    #[cfg_attr(target_arch = "wasm32", tsify(optional))]
     pub error: Option<String>,
     /// By how many milliseconds the relay's clock is ahead of this device's clock (negative:
     /// behind). Set only if they differ by more than 90 minutes, which means that one of the clocks
-    /// is wrong. Members find each other anyway.
+    /// is wrong. Members find each other anyway, but displayed times are wrong, and invitations may
+    /// expire at the wrong time.
+    #[cfg_attr(target_arch = "wasm32", tsify(optional))]
     pub clock_ahead_ms: Option<i64>,
     /// The relay's peer id, if it is known.
     #[serde(skip)]
@@ -172,18 +207,23 @@ pub(crate) struct Services {
 
 /// The copy of the store at a relay.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
 #[serde(rename_all = "camelCase")]
 pub struct MailboxStatus {
     /// The relay's address as it was given.
     pub relay: String,
-    /// Whether the copy is complete.
+    /// `reading`: the copy has not been read yet. `saved`: it contains everything that is here.
+    /// `saving`: some writes are on the way. `waiting`: the relay cannot be reached or has refused
+    /// a request; another attempt follows after a pause.
     pub state: MailboxState,
     /// Why the relay does not accept data at present.
+    #[cfg_attr(target_arch = "wasm32", tsify(optional))]
     pub error: Option<String>,
 }
 
 /// Whether a copy at a relay is complete.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
 #[serde(rename_all = "camelCase")]
 pub enum MailboxState {
     /// The copy has not been read yet.
@@ -198,6 +238,7 @@ pub enum MailboxState {
 
 /// The state of the connection to a relay.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
 #[serde(rename_all = "camelCase")]
 pub enum RelayState {
     /// The node is connecting to the relay or requesting a reservation.
@@ -209,10 +250,10 @@ pub enum RelayState {
 }
 
 /// Returns the best path among those to the linked peers, or else the state of the relays.
-pub(crate) fn network<'a>(paths: impl Iterator<Item = Path>, relays: &'a [RelayStatus]) -> Network {
+pub(crate) fn network<'a>(paths: impl Iterator<Item = PeerPath>, relays: &'a [RelayStatus]) -> Network {
     let linked = paths.fold(Network::Offline, |best, path| match (best, path) {
-        (Network::Direct, _) | (_, Path::Direct) => Network::Direct,
-        (_, Path::Relayed | Path::Turn) => Network::Relayed,
+        (Network::Direct, _) | (_, PeerPath::Direct) => Network::Direct,
+        (_, PeerPath::Relayed | PeerPath::Turn) => Network::Relayed,
     });
     // `Connecting` is shown only for a relay whose last attempt did not fail, so that retries do
     // not make the status flicker.
@@ -250,7 +291,7 @@ mod tests {
 
     #[test]
     fn reports_the_best_path_and_does_not_flicker_between_retries() {
-        use Path::*;
+        use PeerPath::*;
         use RelayState::*;
         for (paths, relays, expected) in [
             (vec![], vec![], Network::Offline),
@@ -291,7 +332,7 @@ mod tests {
             peers: vec![PeerStatus {
                 unresponsive: false,
                 id: "p".into(),
-                path: Path::Direct,
+                path: PeerPath::Direct,
                 relayed_because: None,
                 rtt_ms: None,
                 in_sync: true,
@@ -306,6 +347,7 @@ mod tests {
                 unsaved: 0,
                 quota_bytes: None,
                 problem: None,
+                lost: None,
             },
             relays: vec![relay(RelayState::Waiting, Some("refused"))],
             mailboxes: Vec::new(),

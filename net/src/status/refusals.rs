@@ -6,6 +6,7 @@ use serde::Serialize;
 /// How often each limit was reached since the store was opened. A few refusals are normal. Many
 /// mean that a peer misbehaves or that a limit is too low.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
+#[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
 #[serde(rename_all = "camelCase")]
 pub struct Refusals {
     /// Connections refused because 32 members were already linked, or because 16 other connections

@@ -78,6 +78,7 @@ impl PartialStore {
                 unsaved: 0,
                 quota_bytes: None,
                 problem: None,
+                lost: None,
             },
             relays: self.relays.clone(),
             mailboxes: Vec::new(),

@@ -129,7 +129,7 @@ impl KnownRelays {
     }
 
     /// Stores the time that a relay has reported.
-    pub(crate) fn note(&self, relay: &PeerId, time: Timestamp, at: Instant) {
+    pub(crate) fn set_time(&self, relay: &PeerId, time: Timestamp, at: Instant) {
         self.with_clock(relay, |clock| clock.reading = Some((time, at)));
     }
 
@@ -201,7 +201,7 @@ mod tests {
     fn a_relays_clock_continues_from_its_last_reading() {
         let (relays, relay, at) = relays();
         assert_eq!(relays.time(&relay, at), None);
-        relays.note(&relay, Timestamp(5), at);
+        relays.set_time(&relay, Timestamp(5), at);
         assert_eq!(relays.time(&relay, at + Duration::from_secs(2)), Some(Timestamp(2_005)));
     }
 
@@ -209,7 +209,7 @@ mod tests {
     fn ignores_the_clocks_of_other_peers() {
         let (relays, _, at) = relays();
         let member = PeerId::random();
-        relays.note(&member, NOW, at);
+        relays.set_time(&member, NOW, at);
         assert_eq!(relays.time(&member, at), None);
     }
 
@@ -218,7 +218,7 @@ mod tests {
         let (relays, relay, at) = relays();
         for (ahead, expected) in [(0, false), (1, false), (-1, false), (2, true), (-2, true), (72, true)] {
             let ahead = ahead * HOUR.cast_signed();
-            relays.note(&relay, Timestamp(NOW.0.saturating_add_signed(ahead)), at);
+            relays.set_time(&relay, Timestamp(NOW.0.saturating_add_signed(ahead)), at);
             assert_eq!(relays.clock_skew_ms(&relay, NOW, at), expected.then_some(ahead));
         }
     }
@@ -226,7 +226,7 @@ mod tests {
     #[test]
     fn does_not_update_a_reported_difference_for_small_changes() {
         let (relays, relay, at) = relays();
-        relays.note(&relay, NOW + Duration::from_secs(3 * 60 * 60), at);
+        relays.set_time(&relay, NOW + Duration::from_secs(3 * 60 * 60), at);
         let reported = relays.clock_skew_ms(&relay, NOW, at);
         assert_eq!(relays.clock_skew_ms(&relay, Timestamp(NOW.0 + 1), at), reported);
         assert_ne!(relays.clock_skew_ms(&relay, Timestamp(NOW.0 + HOUR), at), reported);
@@ -238,7 +238,7 @@ mod tests {
         let (relays, [first, second]) = (KnownRelays::new(&addresses), [PeerId::random(), PeerId::random()]);
         relays.set_identity(&addresses[1].address, first);
         assert_eq!((relays.peer(0), relays.position(&first)), (None, Some(1)));
-        relays.note(&first, NOW, Instant::now());
+        relays.set_time(&first, NOW, Instant::now());
         relays.set_identity(&addresses[1].address, second);
         assert!(!relays.contains(&first), "another relay has taken its place");
         assert_eq!(relays.time(&second, Instant::now()), None);

@@ -28,7 +28,7 @@ use libp2p::{
     noise, relay, yamux,
 };
 
-use crate::{status::Path, transport::address::leads_through_member};
+use crate::{status::PeerPath, transport::address::leads_through_member};
 
 /// The timeout for setting up a connection: from the first byte until it is encrypted and
 /// multiplexed.
@@ -90,18 +90,18 @@ fn without_resolver(tcp: libp2p::tcp::tokio::Transport) -> Tcp {
 /// Returns the network path for a connection with this address: the dialled address, or the local
 /// one of an incoming connection. `None` for a circuit through another member, which carries only
 /// the signalling for a direct connection.
-pub(crate) fn path(address: &Multiaddr) -> Option<Path> {
+pub(crate) fn path(address: &Multiaddr) -> Option<PeerPath> {
     if !address.iter().any(|part| part == Protocol::P2pCircuit) {
-        Some(Path::Direct)
+        Some(PeerPath::Direct)
     } else if leads_through_member(address) {
         None
     } else {
-        Some(Path::Relayed)
+        Some(PeerPath::Relayed)
     }
 }
 
 /// Returns the network path of an existing connection, like [`path`].
-pub(crate) fn path_of(endpoint: &ConnectedPoint) -> Option<Path> {
+pub(crate) fn path_of(endpoint: &ConnectedPoint) -> Option<PeerPath> {
     path(address_of(endpoint))
 }
 
@@ -138,11 +138,11 @@ mod tests {
     #[test]
     fn distinguishes_circuits_from_direct_paths() {
         for (address, expected) in [
-            ("/ip4/127.0.0.1/tcp/9091/ws", Some(Path::Direct)),
-            ("/webrtc", Some(Path::Direct)),
+            ("/ip4/127.0.0.1/tcp/9091/ws", Some(PeerPath::Direct)),
+            ("/webrtc", Some(PeerPath::Direct)),
             (
                 "/webrtc/p2p/12D3KooWPjceQrSwdWXPyLLeABRXmuqt69Rg3sBYbU1Nft9HyQ6X",
-                Some(Path::Direct),
+                Some(PeerPath::Direct),
             ),
             (
                 "/webrtc/p2p/12D3KooWPjceQrSwdWXPyLLeABRXmuqt69Rg3sBYbU1Nft9HyQ6X/p2p-circuit",
@@ -150,7 +150,7 @@ mod tests {
             ),
             (
                 "/ip4/127.0.0.1/tcp/9091/ws/p2p/12D3KooWPjceQrSwdWXPyLLeABRXmuqt69Rg3sBYbU1Nft9HyQ6X/p2p-circuit",
-                Some(Path::Relayed),
+                Some(PeerPath::Relayed),
             ),
         ] {
             assert_eq!(path(&address.parse().unwrap()), expected);

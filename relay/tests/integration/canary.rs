@@ -228,7 +228,7 @@ async fn a_relay_and_the_network_learn_nothing_about_a_store() {
         .expect("some entries did not arrive");
     // Presence must stay private as well.
     let message = Value::from(format!("I am {text}").into_bytes());
-    ann.present(PresenceId(1), Some(message)).unwrap();
+    ann.set_presence(PresenceId(1), Some(message)).unwrap();
     let known = async {
         while ben.presences(0).present.is_empty() {
             events.next().await.expect("the node has stopped");

@@ -16,18 +16,24 @@ use gossipstore_core::replica::Replica;
 #[cfg(target_arch = "wasm32")]
 use gossipstore_net::Opening;
 use gossipstore_net::{Events, Handle, Node, NodeEvent, PartialStore, WatchedPrefixes, YieldNow, mailbox::Mailboxes};
-use js_sys::{Function, Promise};
+use js_sys::Promise;
 use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 
-use crate::{convert, error::Failure, event, options, promise::promise};
+use crate::{
+    convert::{self, Bytes},
+    error::Failure,
+    event::{self, EventListener},
+    options,
+    promise::promise,
+};
 
 /// One open store: its replica and its node, which runs as a task of the page until
 /// [`WasmStore::close`].
 ///
-/// A store in IndexedDB is returned as soon as single keys can be read ([`WasmStore::get_early`]).
-/// Until [`WasmStore::loaded`] resolves, only the methods that `gossipstore.d.ts` lists there may
-/// be called.
+/// A store in IndexedDB is returned as soon as single keys can be read
+/// ([`WasmStore::get_while_loading`]). Until [`WasmStore::loaded`] resolves, the only other members
+/// that may be used are `size`, `id`, `me`, `status`, `watch`, `supersede` and `free`.
 ///
 /// Methods that return a promise have applied their change when they return, so a later read sees
 /// it. The promise resolves when the change is durable, and rejects with an `Error` that has a
@@ -60,15 +66,17 @@ struct Loading {
 
 #[wasm_bindgen]
 impl WasmStore {
-    /// Opens a store in memory and starts its node. `listener` is called with each event; see
-    /// `ts/engine/host.ts` for their types.
-    pub fn open(options: JsValue, listener: Function) -> Result<WasmStore, Failure> {
+    /// Opens a store in memory and starts its node. `listener` is called with each event.
+    pub fn open(
+        #[wasm_bindgen(unchecked_param_type = "StoreOptions")] options: JsValue,
+        listener: EventListener,
+    ) -> Result<WasmStore, Failure> {
         let (node, handle) = gossipstore_net::open(options::read(options)?)?;
         Ok(Self::start(node, handle, listener, None))
     }
 
     /// Starts the node of a loaded store.
-    pub(crate) fn start(node: Node, handle: Handle, listener: Function, lost: Option<String>) -> Self {
+    pub(crate) fn start(node: Node, handle: Handle, listener: EventListener, lost: Option<String>) -> Self {
         let watched = WatchedPrefixes::default();
         run(node, &handle, &watched, listener);
         Self {
@@ -82,7 +90,7 @@ impl WasmStore {
 
     /// Returns a store that is still being loaded. `partial` reads single keys until then.
     #[cfg(target_arch = "wasm32")]
-    pub(crate) fn load(partial: PartialStore, opening: Opening, listener: Function, lost: Option<String>) -> Self {
+    pub(crate) fn load(partial: PartialStore, opening: Opening, listener: EventListener, lost: Option<String>) -> Self {
         let handle = Rc::new(OnceCell::new());
         let watched = WatchedPrefixes::default();
         let partial = Rc::new(RefCell::new(Some(Rc::new(partial))));
@@ -145,15 +153,15 @@ impl WasmStore {
 
     /// Reads one key while the store is loading: bytes, or `undefined`. Valid only until the first
     /// write.
-    #[wasm_bindgen(js_name = getEarly)]
-    pub fn get_early(&self, key: String) -> Result<Promise, Failure> {
+    #[wasm_bindgen(js_name = getWhileLoading, unchecked_return_type = "Promise<Uint8Array | undefined>")]
+    pub fn get_while_loading(&self, key: String) -> Result<Promise, Failure> {
         let key = convert::parse_key(&key)?;
         let partial = self
             .partial()
-            .ok_or_else(|| Failure::internal("`get_early` was called after the store was loaded"))?;
+            .ok_or_else(|| Failure::internal("`get_while_loading` was called after the store was loaded"))?;
         Ok(promise(async move {
             let value = partial.get(&key).await?;
-            Ok(convert::optional_to_js(value.as_ref()))
+            convert::to_js(&value.map(Bytes))
         }))
     }
 
@@ -183,12 +191,6 @@ impl WasmStore {
         }
     }
 
-    /// If the stored data was gone when the store was opened: the cause and the consequences.
-    #[wasm_bindgen(getter)]
-    pub fn lost(&self) -> Option<String> {
-        self.lost.clone()
-    }
-
     /// The store's id, in hexadecimal, the same for all members.
     #[wasm_bindgen(getter)]
     pub fn id(&self) -> Result<String, Failure> {
@@ -207,12 +209,14 @@ impl WasmStore {
 
     /// Returns where the data is stored, which members are connected, and why something does not
     /// work.
+    #[wasm_bindgen(unchecked_return_type = "Status")]
     pub fn status(&self) -> Result<JsValue, Failure> {
-        let status = match self.partial() {
+        let mut status = match self.partial() {
             Some(partial) => partial.status(),
             None => self.handle()?.status(),
         };
-        Ok(serde_wasm_bindgen::to_value(&status)?)
+        status.storage.lost.clone_from(&self.lost);
+        convert::to_js(&status)
     }
 
     /// Reconnects at once, because the browser has reported that the network is back.
@@ -225,6 +229,7 @@ impl WasmStore {
 
     /// Links this store with another one of this page, for tests. Returns a function that separates
     /// them.
+    #[wasm_bindgen(unchecked_return_type = "() => void")]
     pub fn connect(&self, other: &WasmStore) -> Result<JsValue, Failure> {
         let (connection, exchange) = self.handle()?.connect(other.handle()?)?;
         spawn_local(exchange);
@@ -260,7 +265,7 @@ impl WasmStore {
 }
 
 /// Starts the node, and the task that passes its events to `listener`.
-fn run(node: Node, handle: &Handle, watched: &WatchedPrefixes, listener: Function) {
+fn run(node: Node, handle: &Handle, watched: &WatchedPrefixes, listener: EventListener) {
     // Subscribed before the node starts, so that no event is missed.
     let mut events = handle.events_under(watched);
     let (handle, watched) = (handle.clone(), watched.clone());
@@ -274,10 +279,10 @@ fn run(node: Node, handle: &Handle, watched: &WatchedPrefixes, listener: Functio
         {
             // The prefixes at this moment. If the facade begins to watch a prefix later, it reads
             // the changed values itself.
-            let event = event::to_js(event, &watched.get(), &handle).await;
+            let event = event::from_node(event, &watched.get(), &handle).await;
             // An exception in the listener is a defect of the facade. It must not stop later
             // events.
-            let _ = listener.call1(&JsValue::UNDEFINED, &event);
+            let _ = listener.notify(&event);
         }
     });
     spawn_local(node.run());

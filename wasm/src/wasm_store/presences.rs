@@ -2,53 +2,72 @@
 
 use gossipstore_core::{
     id::{PresenceHost, PresenceId},
-    presence::PresenceDiff,
     replica::Value,
 };
-use js_sys::{Array, Uint8Array};
+use js_sys::Uint8Array;
+use serde::Serialize;
+use tsify::Tsify;
 use wasm_bindgen::prelude::*;
 
 use super::WasmStore;
-use crate::{convert, error::Failure};
+use crate::{
+    convert::{self, Bytes},
+    error::Failure,
+};
+
+/// The ids of all present tabs, and the presences that have changed since an earlier version.
+#[derive(Serialize, Tsify)]
+struct PresenceChanges {
+    /// The id under which this engine announces the tabs that it hosts.
+    host: String,
+    version: f64,
+    present: Vec<String>,
+    changed: Vec<PresenceEntry>,
+}
+
+/// The presence of one tab: its id and the encoded value that it publishes.
+#[derive(Serialize, Tsify)]
+#[tsify(type = "readonly [id: string, value: Uint8Array]")]
+struct PresenceEntry(String, Bytes);
 
 #[wasm_bindgen]
 impl WasmStore {
     /// Publishes the presence of a tab, or withdraws it if there is no value.
-    pub fn present(&self, id: &str, value: Option<Vec<u8>>) -> Result<(), Failure> {
-        Ok(self.handle()?.present(presence_id(id)?, value.map(Value::from))?)
+    #[wasm_bindgen(js_name = setPresence)]
+    pub fn set_presence(&self, id: &str, value: Option<Vec<u8>>) -> Result<(), Failure> {
+        Ok(self.handle()?.set_presence(presence_id(id)?, value.map(Value::from))?)
     }
 
     /// Restores presences that another tab has reported, as columns of equal length. `former` is
     /// the presence host id of the previous leader.
-    pub fn recall(&self, ids: Vec<String>, values: Vec<Uint8Array>, former: Option<String>) -> Result<(), Failure> {
+    #[wasm_bindgen(js_name = restorePresences)]
+    pub fn restore_presences(
+        &self,
+        ids: Vec<String>,
+        values: Vec<Uint8Array>,
+        former: Option<String>,
+    ) -> Result<(), Failure> {
         let presences = ids.iter().zip(values);
         let presences = presences.map(|(id, value)| Ok((presence_id(id)?, Value::from(value.to_vec()))));
         let former = former.and_then(|former| former.parse().ok()).map(PresenceHost);
         Ok(self
             .handle()?
-            .recall(presences.collect::<Result<_, Failure>>()?, former)?)
+            .restore_presences(presences.collect::<Result<_, Failure>>()?, former)?)
     }
 
-    /// Returns the ids of all present tabs, and the presences that have changed since an earlier
-    /// call: `since` is the `changes` that it returned, or 0.
+    /// Returns the changes since the `version` that an earlier call returned, or since 0.
+    #[wasm_bindgen(unchecked_return_type = "PresenceChanges")]
     pub fn presences(&self, since: f64) -> Result<JsValue, Failure> {
-        let PresenceDiff {
-            version: changes,
-            present,
-            changed,
-        } = self.handle()?.presences(since as u64);
-        let present: Array = present.iter().map(|id| JsValue::from(id.to_string())).collect();
-        let changed = changed.into_iter().map(|(id, value)| {
-            let pair = [JsValue::from(id.to_string()), Uint8Array::from(&value[..]).into()];
-            JsValue::from(pair.into_iter().collect::<Array>())
-        });
-        let home = self.read(|replica| replica.presences().host())?;
-        Ok(convert::object([
-            ("home", home.0.to_string().into()),
-            ("changes", (changes as f64).into()),
-            ("present", present.into()),
-            ("changed", changed.collect::<Array>().into()),
-        ]))
+        let diff = self.handle()?.presences(since as u64);
+        let changed = diff.changed.into_iter();
+        convert::to_js(&PresenceChanges {
+            host: self.read(|replica| replica.presences().host())?.0.to_string(),
+            version: diff.version as f64,
+            present: diff.present.iter().map(ToString::to_string).collect(),
+            changed: changed
+                .map(|(id, value)| PresenceEntry(id.to_string(), Bytes(value)))
+                .collect(),
+        })
     }
 }
 

@@ -1,29 +1,44 @@
 //! Methods that read the data. Values that are not in memory are read from the storage.
 
-use gossipstore_core::replica::{Key, Replica, Siblings, Value};
-use gossipstore_net::{Read, StoreError, Values};
+use gossipstore_core::replica::{Key, Replica};
+use gossipstore_net::{Read, StoreError, Values, storage::MaybeSend};
 use js_sys::{Array, Promise, Uint8Array};
+use serde::Serialize;
+use tsify::Tsify;
 use wasm_bindgen::prelude::*;
 
 use super::WasmStore;
 use crate::{
-    convert,
+    convert::{self, Bytes, ValueBytes},
     error::Failure,
-    fields::Fields,
-    page::{Page, ScanOptions},
+    page::ScanRequest,
     promise::promise,
 };
 
+/// All concurrent values of a key.
+#[derive(Serialize, Tsify)]
+struct EncodedSiblings {
+    /// The winner comes first.
+    values: Vec<EncodedSibling>,
+    context: Bytes,
+}
+
+#[derive(Serialize, Tsify)]
+struct EncodedSibling {
+    value: ValueBytes,
+    /// The replica id of the writer.
+    by: String,
+    /// The time by the writer's clock, in milliseconds since 1970.
+    at: f64,
+}
+
 #[wasm_bindgen]
 impl WasmStore {
-    /// Reads a key: bytes, or `undefined`; `null` if the storage has lost the value. Returns a
-    /// promise if the value must be read from the storage.
+    /// Reads a key. Like the other reads, it returns a promise if the storage must be read first.
+    #[wasm_bindgen(unchecked_return_type = "ValueBytes | undefined | Promise<ValueBytes | undefined>")]
     pub fn get(&self, key: String) -> Result<JsValue, Failure> {
         let key = convert::parse_key(&key)?;
-        let read = self
-            .handle()?
-            .read_values(move |replica, values| value_of(replica, values, &key));
-        Ok(result_or_promise(read, read_to_js))
+        self.read_values(move |replica, values| value_of(replica, values, &key))
     }
 
     /// Returns whether a key has a value.
@@ -32,86 +47,54 @@ impl WasmStore {
         self.read(|replica| replica.get(&key).is_some())
     }
 
-    /// Reads several keys at one moment. Returns an array of results as of [`WasmStore::get`].
-    #[wasm_bindgen(js_name = getMany)]
-    pub fn get_many(&self, keys: &Array) -> Result<JsValue, Failure> {
+    /// Reads several keys at one moment.
+    #[wasm_bindgen(
+        js_name = getMany,
+        unchecked_return_type = "(ValueBytes | undefined)[] | Promise<(ValueBytes | undefined)[]>"
+    )]
+    pub fn get_many(
+        &self,
+        #[wasm_bindgen(unchecked_param_type = "string[]")] keys: &Array,
+    ) -> Result<JsValue, Failure> {
         let keys = convert::keys(keys)?;
-        let read = self.handle()?.read_values(move |replica, values| {
+        self.read_values(move |replica, values| {
             let read = keys.iter().map(|key| value_of(replica, values, key));
             read.collect::<Vec<_>>()
-        });
-        Ok(result_or_promise(read, |read| {
-            read.into_iter().map(read_to_js).collect::<Array>().into()
-        }))
+        })
     }
 
-    /// Returns all siblings of a key, the winner first, and their context. Values as in
-    /// [`WasmStore::get`].
+    /// Reads all siblings of a key.
+    #[wasm_bindgen(unchecked_return_type = "EncodedSiblings | Promise<EncodedSiblings>")]
     pub fn siblings(&self, key: String) -> Result<JsValue, Failure> {
         let key = convert::parse_key(&key)?;
-        let read = self.handle()?.read_values(move |replica, values| {
+        self.read_values(move |replica, values| {
             let siblings = replica.siblings(&key);
-            let read = siblings.values.iter();
-            let read = read
-                .map(|sibling| values.get(sibling.dot, &key, &sibling.value))
-                .collect();
-            (siblings, read)
-        });
-        Ok(result_or_promise(read, |(siblings, read): (Siblings, Vec<_>)| {
-            let values = siblings.values.iter().zip(&read).map(|(sibling, value)| {
-                convert::object([
-                    ("value", convert::found_to_js(value.as_ref())),
-                    ("by", sibling.dot.author.replica().to_string().into()),
-                    ("at", (sibling.time.timestamp().0 as f64).into()),
-                ])
+            let encoded = siblings.values.iter().map(|sibling| EncodedSibling {
+                value: ValueBytes(values.get(sibling.dot, &key, &sibling.value)),
+                by: sibling.dot.author.replica().to_string(),
+                at: sibling.time.timestamp().0 as f64,
             });
-            let values: Array = values.collect();
-            let context = Uint8Array::from(&siblings.context.encode()[..]);
-            convert::object([("values", values.into()), ("context", context.into())])
-        }))
+            EncodedSiblings {
+                values: encoded.collect(),
+                context: Bytes(siblings.context.encode().into()),
+            }
+        })
     }
 
-    /// Returns the next page of a range: keys, their values if wanted, and the key after which the
-    /// next page begins, if there is one. Values as in [`WasmStore::get`].
-    pub fn scan(&self, options: JsValue) -> Result<JsValue, Failure> {
-        let options = ScanOptions::read(&Fields(options));
+    /// Reads the next page of a range.
+    #[wasm_bindgen(unchecked_return_type = "Page | Promise<Page>")]
+    pub fn scan(
+        &self,
+        #[wasm_bindgen(unchecked_param_type = "ScanRequest")] request: JsValue,
+    ) -> Result<JsValue, Failure> {
+        let request: ScanRequest = serde_wasm_bindgen::from_value(request)?;
         // Read first, so that the page is never older than its revision.
         let revision = self.revision();
-        let read = self
-            .handle()?
-            .read_values(move |replica, values| options.page(replica, values));
-        Ok(result_or_promise(
-            read,
-            move |Page {
-                      keys,
-                      values,
-                      siblings,
-                      next,
-                      began,
-                  }| {
-                let keys: Array = keys.iter().map(|key| JsValue::from_str(key)).collect();
-                let values: Array = values
-                    .iter()
-                    .map(|value| convert::found_to_js(value.as_ref()))
-                    .collect();
-                let next = next.map_or(JsValue::UNDEFINED, |next| JsValue::from_str(&next));
-                convert::object([
-                    ("keys", keys.into()),
-                    ("values", values.into()),
-                    (
-                        "siblings",
-                        convert::siblings_to_js(siblings.iter().map(|(key, others)| (key, others.clone()))),
-                    ),
-                    ("next", next),
-                    ("began", began.into()),
-                    ("revision", revision.into()),
-                ])
-            },
-        ))
+        self.read_values(move |replica, values| request.page(replica, values, revision))
     }
 
     /// Exports the whole replica as the bytes of a file.
-    #[wasm_bindgen(js_name = exportFile)]
+    #[wasm_bindgen(js_name = exportFile, unchecked_return_type = "Promise<Bytes>")]
     pub fn export_file(&self) -> Result<Promise, Failure> {
         let exported = self.handle()?.export();
         Ok(promise(async move {
@@ -119,30 +102,24 @@ impl WasmStore {
             Ok(Uint8Array::from(&file[..]).into())
         }))
     }
-}
 
-/// Returns the value of a key, if it has one. The inner option is `None` if the storage has lost
-/// the value.
-fn value_of(replica: &Replica, values: &mut Values, key: &Key) -> Option<Option<Value>> {
-    let (dot, body) = replica.winner(key)?;
-    Some(values.get(dot, key, body))
-}
-
-fn read_to_js(read: Option<Option<Value>>) -> JsValue {
-    read.map_or(JsValue::UNDEFINED, |value| convert::found_to_js(value.as_ref()))
-}
-
-/// Converts a result that is available now, or returns a promise of it.
-fn result_or_promise<T: 'static>(read: Read<T>, to_js: impl FnOnce(T) -> JsValue + 'static) -> JsValue {
-    match read {
-        Read::Now(read) => to_js(read),
-        later @ Read::Later(_) => promise(async move {
-            let read = later
-                .resolve()
-                .await
-                .map_err(|error| Failure::from(StoreError::from(error)))?;
-            Ok(to_js(read))
-        })
-        .into(),
+    /// Returns the result of `read`, or a promise of it if values must be loaded first.
+    fn read_values<T: Serialize + MaybeSend + 'static>(
+        &self,
+        read: impl FnMut(&Replica, &mut Values) -> T + MaybeSend + 'static,
+    ) -> Result<JsValue, Failure> {
+        match self.handle()?.read_values(read) {
+            Read::Now(result) => convert::to_js(&result),
+            later @ Read::Later(_) => {
+                let result = async move { convert::to_js(&later.resolve().await.map_err(StoreError::from)?) };
+                Ok(promise(result).into())
+            }
+        }
     }
+}
+
+/// Returns the value of a key, if it has one.
+fn value_of(replica: &Replica, values: &mut Values, key: &Key) -> Option<ValueBytes> {
+    let (dot, value) = replica.winner(key)?;
+    Some(ValueBytes(values.get(dot, key, value)))
 }

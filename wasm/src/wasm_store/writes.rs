@@ -19,18 +19,18 @@ impl WasmStore {
     /// `null` is a deletion and a number is an addition to a counter; contexts, where `undefined`
     /// supersedes the current values.
     ///
-    /// `caller` and `n` are the request id. With one, the call can be repeated without being
+    /// `client` and `n` are the request id. With one, the call can be repeated without being
     /// executed twice, for example because this page ended before it answered.
     pub fn transact(
         &self,
-        keys: &Array,
-        values: &Array,
-        contexts: Option<Array>,
-        caller: Option<f64>,
+        #[wasm_bindgen(unchecked_param_type = "string[]")] keys: &Array,
+        #[wasm_bindgen(unchecked_param_type = "(Uint8Array | number | null)[]")] values: &Array,
+        #[wasm_bindgen(unchecked_param_type = "(Uint8Array | undefined)[] | undefined")] contexts: Option<Array>,
+        client: Option<f64>,
         n: Option<f64>,
     ) -> Result<Option<Promise>, Failure> {
         let writes = convert::writes(keys, values, contexts.as_ref())?;
-        self.command(Command::Transact(writes), caller, n)
+        self.command(Command::Transact(writes), client, n)
     }
 
     /// As [`WasmStore::transact`], but only if the siblings of every expected key are still those
@@ -39,16 +39,16 @@ impl WasmStore {
     #[wasm_bindgen(js_name = transactIf)]
     pub fn transact_if(
         &self,
-        expected: &Array,
-        keys: &Array,
-        values: &Array,
-        contexts: Option<Array>,
-        caller: Option<f64>,
+        #[wasm_bindgen(unchecked_param_type = "readonly [keys: string[], contexts: Uint8Array[]]")] expected: &Array,
+        #[wasm_bindgen(unchecked_param_type = "string[]")] keys: &Array,
+        #[wasm_bindgen(unchecked_param_type = "(Uint8Array | number | null)[]")] values: &Array,
+        #[wasm_bindgen(unchecked_param_type = "(Uint8Array | undefined)[] | undefined")] contexts: Option<Array>,
+        client: Option<f64>,
         n: Option<f64>,
     ) -> Result<Option<Promise>, Failure> {
         let expected = convert::expected(expected)?;
         let writes = convert::writes(keys, values, contexts.as_ref())?;
-        self.command(Command::TransactIf { expected, writes }, caller, n)
+        self.command(Command::TransactIf { expected, writes }, client, n)
     }
 
     /// As [`WasmStore::transact`], for one value.
@@ -56,11 +56,11 @@ impl WasmStore {
         &self,
         key: &str,
         value: &[u8],
-        caller: Option<f64>,
+        client: Option<f64>,
         n: Option<f64>,
     ) -> Result<Option<Promise>, Failure> {
         let (key, value, context) = (convert::parse_key(key)?, value.into(), None);
-        self.command(Command::Transact(vec![Write::Put { key, value, context }]), caller, n)
+        self.command(Command::Transact(vec![Write::Put { key, value, context }]), client, n)
     }
 
     /// As [`WasmStore::transact`], for many small writes: all keys in one string with the length of
@@ -73,25 +73,25 @@ impl WasmStore {
         units: &[u32],
         bytes: &[u8],
         lengths: &[i32],
-        caller: Option<f64>,
+        client: Option<f64>,
         n: Option<f64>,
     ) -> Result<Option<Promise>, Failure> {
         let writes = convert::packed_writes(convert::packed_keys(keys, units)?, bytes, lengths)?;
-        self.command(Command::Transact(writes), caller, n)
+        self.command(Command::Transact(writes), client, n)
     }
 
     /// Deletes every key. Otherwise as [`WasmStore::transact`].
-    pub fn clear(&self, caller: Option<f64>, n: Option<f64>) -> Result<Option<Promise>, Failure> {
-        self.command(Command::Clear, caller, n)
+    pub fn clear(&self, client: Option<f64>, n: Option<f64>) -> Result<Option<Promise>, Failure> {
+        self.command(Command::Clear, client, n)
     }
 
-    fn command(&self, command: Command, caller: Option<f64>, n: Option<f64>) -> Result<Option<Promise>, Failure> {
+    fn command(&self, command: Command, client: Option<f64>, n: Option<f64>) -> Result<Option<Promise>, Failure> {
         let handle = self.handle()?;
         // Both are integers up to 2^53, so the casts are exact.
-        match caller.zip(n) {
-            Some((caller, n)) => {
-                let (caller, n) = (ClientId(caller as u64), n as u64);
-                settle(handle.call(RequestId { client: caller, n }, command))
+        match client.zip(n) {
+            Some((client, n)) => {
+                let (client, n) = (ClientId(client as u64), n as u64);
+                settle(handle.call(RequestId { client, n }, command))
             }
             None => settle(handle.command(command)),
         }

@@ -303,7 +303,7 @@ async fn rejects_invalid_entries_with_a_code_and_stores_nothing() {
 
 #[wasm_bindgen_test]
 fn rejects_invalid_options() {
-    let no_listener = || Function::new_no_args("");
+    let no_listener = || Function::new_no_args("").unchecked_into();
     let unusable = WasmStore::open(options("s", &["/ip4/127.0.0.1"]), no_listener()).expect_err("not a relay");
     assert_eq!(code(unusable), "InvalidRelayAddress");
     let nameless = WasmStore::open(options("", &[]), no_listener()).expect_err("no name");

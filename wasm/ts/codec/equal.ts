@@ -1,5 +1,5 @@
 /** Compares encoded values. */
-import type { ValueBytes } from '../engine/host.js';
+import type { ValueBytes } from '../gossipstore.js';
 
 /** Returns whether two values have the same bytes. `undefined` equals only itself. */
 export function areEqualBytes(a: ValueBytes | undefined, b: ValueBytes | undefined): boolean {

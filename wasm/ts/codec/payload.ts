@@ -1,7 +1,7 @@
 /** Converts between the application's values and the bytes that are sent to the engine. */
 
-import type { ValueBytes } from '../engine/host.js';
 import { GossipStoreError } from '../errors.js';
+import type { ValueBytes } from '../gossipstore.js';
 import { decodeValue, encodeValue, encodeValueTo } from './codec.js';
 import type { ByteSink } from './packed-values.js';
 

@@ -1,8 +1,8 @@
 /** Collections: rows whose fields merge one by one. */
 import { checkKey, checkOptions, invalidOptions } from '../check.js';
 import { toBytes } from '../codec/payload.js';
-import type { Limits } from '../engine/limits.js';
 import { GossipStoreError } from '../errors.js';
+import type { Limits } from '../gossipstore.js';
 import type { Counter } from '../operations/counter.js';
 import type { Transaction } from '../operations/transaction.js';
 import type { UndoRecorder } from '../operations/undo-recorder.js';

@@ -1,5 +1,5 @@
 /**
- * Replacements for global classes and functions in the bindings of the engine (see `build.mjs`).
+ * Replacements for global classes and functions in the bindings of the engine (see `load.ts`).
  * With them the engine also runs in Node, and lets an idle process end. `keep-alive.ts` keeps a
  * busy process running.
  */

@@ -4,7 +4,9 @@
  * deleted meanwhile, both changes are dropped. So the buffer holds at most the keys in which the
  * store differs from the consumer's state, however slow the consumer is.
  */
-import type { ChangedEvent, ValueBytes } from './host.js';
+
+import type { ValueBytes } from '../gossipstore.js';
+import type { ChangedEvent } from './host.js';
 
 /**
  * A coalesced change: the current value of a key, and its value before the first of the changes.

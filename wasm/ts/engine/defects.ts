@@ -6,6 +6,8 @@ import type { Failure } from './host.js';
 
 /** How many functions of the stack trace a report names. */
 const FRAMES_REPORTED = 6;
+/** Chromium's default of 10 frames would show only the functions that handle a panic. */
+const PANIC_FRAMES_MAX = 50;
 
 /** The reason why the engine must not be called. */
 let defect: Failure | undefined;
@@ -35,9 +37,9 @@ export function unlessDefect<T>(promise: Promise<T>): Promise<T> {
  * Marks the engine as unusable. Its memory may be in an inconsistent state, and its promises may
  * never settle.
  */
-export function reportDefect(words: string): Failure {
+export function reportDefect(reason: string): Failure {
   if (!defect) {
-    const message = `the engine stopped because of a defect in GossipStore; reload the page, and please report this: ${words}`;
+    const message = `the engine stopped because of a defect in GossipStore; reload the page, and please report this: ${reason}`;
     defect = { code: 'Internal', message };
     for (const listener of listeners) listener(defect);
     listeners.clear();
@@ -45,10 +47,20 @@ export function reportDefect(words: string): Failure {
   return defect;
 }
 
+/** Reports a panic of the debug engine, and writes it to the console with its stack trace. */
+export function reportPanic(message: string): void {
+  const settings = Error as { stackTraceLimit?: number };
+  const limit = settings.stackTraceLimit ?? 0;
+  settings.stackTraceLimit = PANIC_FRAMES_MAX;
+  console.error(`GossipStore ${message}\n${new Error('stack trace').stack}`);
+  settings.stackTraceLimit = limit;
+  reportDefect(message);
+}
+
 /** Reports and returns a defect if the error is a trap, or a stack overflow inside wasm. */
 export function reportTrap(error: unknown): Failure | undefined {
   if (!(error instanceof WebAssembly.RuntimeError || error instanceof RangeError)) return undefined;
-  // All browsers number the functions in this way. Each release has a file with their names.
+  // All browsers number the functions in this way. `gossipstore.symbols` has their names.
   const frames = error.stack?.match(/(?<=wasm-function\[)\d+/g)?.slice(0, FRAMES_REPORTED);
   return reportDefect(frames ? `${error.message} in the functions ${frames.join(', ')}` : error.message);
 }

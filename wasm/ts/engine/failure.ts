@@ -5,7 +5,10 @@
 
 import { type ErrorCode, GossipStoreError } from '../errors.js';
 import { reportTrap } from './defects.js';
+import { engineChoice } from './engine-choice.js';
 import type { Failure } from './host.js';
+
+const DEBUG_HINT = "For details, add the line `import '@gossipstore/core/debug';` to your app and look at the console.";
 
 /** Converts an error that the engine threw to a plain `Failure`. */
 export function toFailure(error: unknown): Failure {
@@ -20,11 +23,9 @@ export function toFailure(error: unknown): Failure {
 
 /** Converts a `Failure` to the error that the application gets. */
 export function toError({ code, message, cause }: Failure): GossipStoreError {
-  return new GossipStoreError(
-    code === 'StorageRefused' ? 'Internal' : code,
-    message,
-    cause === undefined ? undefined : { cause },
-  );
+  const options = cause === undefined ? undefined : { cause };
+  if (code !== 'Internal' && code !== 'StorageRefused') return new GossipStoreError(code, message, options);
+  return new GossipStoreError('Internal', engineChoice().debug ? message : `${message}. ${DEBUG_HINT}`, options);
 }
 
 function isFailure(error: unknown): error is Failure {

@@ -6,14 +6,13 @@
  * opens no store.
  */
 import { GossipStoreError } from '../errors.js';
-import init, { limits, onPanic, readInvitation, rescue, storeOf, WasmStore } from '../gossipstore.js';
-import { provideWebSocket } from './background.js';
-import { knownDefect, reportDefect } from './defects.js';
-import { dropGivenFile, findWasm, givenWasm, wasmNotFound } from './wasm-source.js';
+import * as published from '../gossipstore.js';
+import { MessageChannel, provideWebSocket, setTimeout, WebSocket } from './background.js';
+import { guardExports, knownDefect, reportPanic } from './defects.js';
+import { engineChoice } from './engine-choice.js';
+import { configuredWasm, dropConfiguredFile, findWasm, wasmNotFound } from './wasm-source.js';
 
-const bindings = { WasmStore, limits, readInvitation, rescue, storeOf };
-
-export type Bindings = typeof bindings;
+export type Bindings = Pick<typeof published, 'WasmStore' | 'limits' | 'readInvitation' | 'rescue' | 'storeOf'>;
 
 let starting: Promise<Bindings> | undefined;
 
@@ -26,7 +25,7 @@ export function loadWasm(): Promise<Bindings> {
   if (defect) return Promise.reject(defect);
   starting ??= start().catch((error: unknown) => {
     starting = undefined;
-    dropGivenFile();
+    dropConfiguredFile();
     throw error;
   });
   return starting;
@@ -34,9 +33,13 @@ export function loadWasm(): Promise<Bindings> {
 
 async function start(): Promise<Bindings> {
   await provideWebSocket();
-  const source = givenWasm() ?? besideThis();
+  const choice = engineChoice();
+  const { debug } = choice;
+  const bindings = debug?.bindings ?? published;
+  bindings.useRuntime({ MessageChannel, setTimeout, WebSocket, guardExports });
+  const source = configuredWasm() ?? locate(debug?.url ?? publishedUrl);
   const isUrl = source instanceof URL;
-  const instantiate = async () => init({ module_or_path: isUrl ? await findWasm(source) : source });
+  const instantiate = async () => bindings.default({ module_or_path: isUrl ? await findWasm(source) : source });
   try {
     // Tries once more if the download was interrupted, for example because the page entered the
     // back/forward cache.
@@ -48,23 +51,30 @@ async function start(): Promise<Bindings> {
     if (cause instanceof GossipStoreError) throw cause;
     // Browsers throw a `WebAssembly.CompileError` both for invalid bytes and if the page's policy
     // forbids wasm. Only the message tells them apart.
-    const words = cause instanceof Error ? cause.message : String(cause);
-    if (/unsafe-eval|Content.Security.Policy|CSP/i.test(words)) {
+    const reason = cause instanceof Error ? cause.message : String(cause);
+    if (/unsafe-eval|Content.Security.Policy|CSP/i.test(reason)) {
       const remedy = "add 'wasm-unsafe-eval' to script-src in its Content-Security-Policy";
       throw new GossipStoreError('WasmBlocked', `this page does not allow WebAssembly; ${remedy}`, { cause });
     }
     const where = isUrl ? `at ${source.href}` : 'in the option `wasm`';
-    throw wasmNotFound(where, `what is there is not this version's file (${words})`, cause);
+    const file = debug ? 'gossipstore_debug.wasm, which the debug engine needs' : 'file';
+    throw wasmNotFound(where, `that is not this version's ${file} (${reason})`, cause);
   }
-  onPanic(reportDefect);
+  choice.hasStarted = true;
+  bindings.onPanic(reportPanic);
+  debug?.bindings.startLog();
   return bindings;
 }
 
-function besideThis(): URL {
+/**
+ * Bundlers look for exactly this expression in order to ship the file. The path is relative to the
+ * package's bundled file.
+ */
+const publishedUrl = () => new URL('./gossipstore_bg.wasm', import.meta.url);
+
+function locate(url: () => URL): URL {
   try {
-    // Bundlers look for exactly this expression in order to ship the file. The path is relative to
-    // the package's bundled file.
-    return new URL('./gossipstore_bg.wasm', import.meta.url);
+    return url();
   } catch (cause) {
     throw wasmNotFound('beside this script', 'a bundle that is no module does not know where it came from', cause);
   }

@@ -1,10 +1,10 @@
 /** Runs the engine in this thread, behind the `StoreHost` interface. */
 
-import type { WasmStore, WasmStoreEvent } from '../gossipstore.js';
+import type { EngineEvent, Status, ValueBytes, WasmStore } from '../gossipstore.js';
 import { openDirectory } from '../storage/directory.js';
 import { onDefect, unlessDefect } from './defects.js';
 import { toError, toFailure } from './failure.js';
-import type { Calls, Failure, HostEvent, Reply, Request, Status, StoreHost, ValueBytes } from './host.js';
+import type { Calls, Failure, HostEvent, Reply, Request, StoreHost } from './host.js';
 import { keepAlive } from './keep-alive.js';
 import { type Bindings, loadWasm } from './load.js';
 import { post, UnloadUploader } from './mailbox.js';
@@ -54,7 +54,7 @@ export class LocalHost implements StoreHost {
   /** Set while relays keep copies of the store. */
   #unloadUploader: UnloadUploader | undefined;
   /** The number of the engine's last presence change that was reported. */
-  #presenceRevision = 0;
+  #presenceVersion = 0;
   /** Why the store is in memory although that was not asked for. */
   #storageProblem: string | undefined;
   /** Set for a short time after a status event; further ones wait for its end. */
@@ -145,7 +145,7 @@ export class LocalHost implements StoreHost {
       case 'watch':
         return store.watch(request.prefixes);
       case 'present':
-        store.present(request.id, request.value);
+        store.setPresence(request.id, request.value);
         // Not throttled, because the tab may be closing and this its last message.
         return this.#emitPresence();
       case 'invite':
@@ -163,7 +163,7 @@ export class LocalHost implements StoreHost {
   async #open(request: Calls['open']['request']): Promise<Calls['open']['reply']> {
     preconnect(request.relays);
     const { WasmStore, limits } = await this.#load();
-    const onEvent = (event: WasmStoreEvent) => this.#onEvent(event);
+    const onEvent = (event: EngineEvent) => this.#onEvent(event);
     const usesIndexedDb = request.storage === 'indexeddb';
     // Also if the store should be stored and cannot be: the recovery invitation makes it the same
     // store.
@@ -215,7 +215,7 @@ export class LocalHost implements StoreHost {
     read: (values: readonly (ValueBytes | undefined)[]) => T,
   ): Promise<T> {
     try {
-      return read(await Promise.all(keys.map((key) => store.getEarly(key))));
+      return read(await Promise.all(keys.map((key) => store.getWhileLoading(key))));
     } catch {
       // The store may have been loaded and written to in the meantime, so read again after loading.
       // If the stored data is damaged, loading fails, and so does this.
@@ -233,7 +233,7 @@ export class LocalHost implements StoreHost {
 
   #startMailboxSync(): void {
     if (!this.#store) return;
-    this.#store.keepMailboxes(post);
+    this.#store.syncMailboxes(post);
     this.#unloadUploader = new UnloadUploader(this.#store);
   }
 
@@ -281,7 +281,7 @@ export class LocalHost implements StoreHost {
     const ids = [...presences.keys()];
     const values = [...presences.values()];
     this.#state?.presences.update(ids, [...presences]);
-    this.#afterLoad(() => this.#store?.recall(ids, values, presenceHost));
+    this.#afterLoad(() => this.#store?.restorePresences(ids, values, presenceHost));
   }
 
   /**
@@ -353,7 +353,7 @@ export class LocalHost implements StoreHost {
     return lastEvent;
   }
 
-  #onEvent(event: WasmStoreEvent): void {
+  #onEvent(event: EngineEvent): void {
     if (event.event === 'statusChanged') {
       this.#emitStatus();
       return;
@@ -381,17 +381,16 @@ export class LocalHost implements StoreHost {
 
   #emitPresence(): void {
     if (!this.#store) return;
-    const { home, changes, present, changed } = this.#store.presences(this.#presenceRevision);
-    if (changes === this.#presenceRevision) return;
-    this.#presenceRevision = changes;
-    this.#emit({ event: 'presence', home, present, changed });
+    const { host, version, present, changed } = this.#store.presences(this.#presenceVersion);
+    if (version === this.#presenceVersion) return;
+    this.#presenceVersion = version;
+    this.#emit({ event: 'presence', host, present, changed });
   }
 
   #readStatus(store: WasmStore): Status {
     const status = store.status();
     const problem = status.storage.problem ?? this.#storageProblem;
-    const problems = { ...(problem && { problem }), ...(store.lost && { lost: store.lost }) };
-    return { ...status, storage: { ...status.storage, ...this.#quota?.status(), ...problems } };
+    return { ...status, storage: { ...status.storage, ...this.#quota?.status(), ...(problem && { problem }) } };
   }
 
   /** Detaches the engine. Later calls, and those that wait for loading, fail with `failure`. */

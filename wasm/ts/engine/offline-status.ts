@@ -1,4 +1,4 @@
-import type { Status } from './host.js';
+import type { Status } from '../gossipstore.js';
 
 /**
  * Returns the final status of a store that is closed or has failed: offline and without data.

@@ -1,5 +1,5 @@
 /** The browser's storage quota, and whether the browser may evict the data. */
-import type { StorageStatus } from './host.js';
+import type { StorageStatus } from '../gossipstore.js';
 
 /**
  * The shortest time between two queries while there are writes, in milliseconds. For each answer

@@ -1,4 +1,5 @@
-import type { Calls, HostEvent, Status } from './host.js';
+import type { Status } from '../gossipstore.js';
+import type { Calls, HostEvent } from './host.js';
 import { PresenceTable } from './presence-table.js';
 
 type OpenReply = Calls['open']['reply'];
@@ -29,7 +30,7 @@ export class StoreState {
     if (event.event === 'changed' || event.event === 'size') this.size = event.size;
     else if (event.event === 'status') this.status = event.status;
     else if (event.event === 'presence') {
-      this.presenceHost = event.home ?? this.presenceHost;
+      this.presenceHost = event.host ?? this.presenceHost;
       this.presences.update(event.present, event.changed);
     }
   }

@@ -14,46 +14,46 @@ export type WasmSource = string | URL | Response | BufferSource | WebAssembly.Mo
 export type Wasm = Response | BufferSource | WebAssembly.Module;
 
 /** The application's `wasm` option: the address of the file, or the file itself. */
-let given: URL | Wasm | undefined;
+let configured: URL | Wasm | undefined;
 
 /**
- * Saves the option `wasm` of the call `of` for starting the engine. Has no effect on a started
+ * Saves the option `wasm` of a method for starting the engine. Has no effect on a started
  * engine.
  */
-export function locateWasm(of: string, wasm: WasmSource | undefined): void {
-  if (wasm !== undefined) given = checkWasm(of, wasm);
+export function locateWasm(method: string, wasm: WasmSource | undefined): void {
+  if (wasm !== undefined) configured = checkWasm(method, wasm);
 }
 
 /** Returns what the application has passed as `wasm`. */
-export function givenWasm(): URL | Wasm | undefined {
-  return given;
+export function configuredWasm(): URL | Wasm | undefined {
+  return configured;
 }
 
 /** Forgets a file that the application has passed. A `Response` can be read only once. */
-export function dropGivenFile(): void {
-  if (!(given instanceof URL)) given = undefined;
+export function dropConfiguredFile(): void {
+  if (!(configured instanceof URL)) configured = undefined;
 }
 
 /**
  * Checks the option `wasm`. An address may be relative to the page, or in a worker to its script.
  */
-function checkWasm(of: string, wasm: unknown): URL | Wasm {
+function checkWasm(method: string, wasm: unknown): URL | Wasm {
   const kind = typeof wasm === 'string' ? 'URL' : classOf(wasm);
   if (kind === 'URL') {
     try {
       return new URL(String(wasm), globalThis.document?.baseURI ?? globalThis.location?.href);
     } catch (cause) {
-      throw invalidOptions(of, `\`wasm\` is no address: ${wasm}`, { cause });
+      throw invalidOptions(method, `\`wasm\` is not a URL: ${wasm}`, { cause });
     }
   }
   if (kind === 'Response' && (wasm as Response).bodyUsed) {
-    throw invalidOptions(of, '`wasm` is a Response that has been read already; pass a new one');
+    throw invalidOptions(method, '`wasm` is a Response that has been read already; pass a new one');
   }
   // The bindings recognise only the `Response` class of this frame.
   if (kind === 'Response')
     return wasm instanceof Response ? wasm : new Response((wasm as Response).body, wasm as Response);
   if (['ArrayBuffer', 'WebAssembly.Module'].includes(kind) || ArrayBuffer.isView(wasm)) return wasm as Wasm;
-  throw invalidOptions(of, '`wasm` is neither an address nor a Response, an ArrayBuffer or a WebAssembly.Module');
+  throw invalidOptions(method, '`wasm` is neither an address nor a Response, an ArrayBuffer or a WebAssembly.Module');
 }
 
 /** Fetches the file at an address. Throws `WasmNotFound`. */
@@ -62,20 +62,20 @@ export async function findWasm(url: URL): Promise<Response | BufferSource> {
   try {
     return await fetchWasm(url);
   } catch (error) {
-    const moved = await askVite(url).catch(() => undefined);
+    const moved = await resolveWithVite(url).catch(() => undefined);
     if (moved) return fetchWasm(moved);
     throw error;
   }
 }
 
 /** Makes the error for a file that is missing or is not the expected one. */
-export function wasmNotFound(where: string, why: string, cause?: unknown): GossipStoreError {
+export function wasmNotFound(where: string, reason: string, cause?: unknown): GossipStoreError {
   const remedy = [
     'serve gossipstore_bg.wasm from the package beside its JavaScript, which bundlers do that know `new URL` with `import.meta.url`',
     'or say where it is: `GossipStore.open(name, { wasm: url })`',
     "in the dev server of Vite: `optimizeDeps: { exclude: ['@gossipstore/core'] }`",
   ];
-  const message = `the engine was not found ${where}: ${why}. Remedy: ${remedy.join('; ')}.`;
+  const message = `the engine was not found ${where}: ${reason}. Remedy: ${remedy.join('; ')}.`;
   return new GossipStoreError('WasmNotFound', message, cause === undefined ? undefined : { cause });
 }
 
@@ -130,11 +130,11 @@ async function fetchWithRetry(url: URL): Promise<Response> {
  * own, `deps`, without their other files. For an import of the wasm file with `?init`, it generates
  * a module that contains the file's address.
  */
-async function askVite({ origin, pathname }: URL): Promise<URL | undefined> {
-  const [, base] = /^(.*?)\/(?:@fs|node_modules)\/.*\/deps\/[^/]+$/.exec(pathname) ?? [];
+async function resolveWithVite({ origin, pathname }: URL): Promise<URL | undefined> {
+  const [, base, file] = /^(.*?)\/(?:@fs|node_modules)\/.*\/deps\/([^/]+)$/.exec(pathname) ?? [];
   if (base === undefined) return undefined;
-  const response = await fetch(`${origin}${base}/@id/@gossipstore/core/gossipstore_bg.wasm?import&init`);
-  const [, address] = /"([^"]+\/gossipstore_bg\.wasm)/.exec(await response.text()) ?? [];
+  const response = await fetch(`${origin}${base}/@id/@gossipstore/core/${file}?import&init`);
+  const [, address] = /"([^"]+\/gossipstore_\w+\.wasm)/.exec(await response.text()) ?? [];
   return address === undefined ? undefined : new URL(address, origin);
 }
 

@@ -2,11 +2,11 @@
 import { classOf } from '../built-in.js';
 import { checkOptions, checkText, invalidOptions } from '../check.js';
 import { toError, toFailure } from '../engine/failure.js';
-import type { DecodedInvitation } from '../engine/host.js';
 import { loadWasm } from '../engine/load.js';
 import { loadRecoveryInvitation } from '../engine/recovery-invitation.js';
 import { locateWasm } from '../engine/wasm-source.js';
 import { GossipStoreError } from '../errors.js';
+import type { DecodedInvitation } from '../gossipstore.js';
 import { type CheckedOptions, checkOpen, type EngineOptions, type OpenOptions } from '../options.js';
 
 /** The highest number of relays of a store. */

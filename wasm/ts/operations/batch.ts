@@ -6,7 +6,7 @@
 import { checkFunction, checkOptions, checkSignal } from '../check.js';
 import { Packer } from '../codec/packed-values.js';
 import type { Writes } from '../engine/host.js';
-import type { Limits } from '../engine/limits.js';
+import type { Limits } from '../gossipstore.js';
 
 /**
  * The highest size of a batch's transactions. Gossip sends a transaction of up to 48 KiB to every

@@ -1,8 +1,8 @@
 /** A counter that several replicas can increment at the same time. */
 import { invalidOptions } from '../check.js';
 import { fromBytes, UnreadableValue } from '../codec/payload.js';
-import type { ValueBytes } from '../engine/host.js';
 import { GossipStoreError } from '../errors.js';
+import type { ValueBytes } from '../gossipstore.js';
 
 /** The operations that a counter needs from its store. */
 interface CounterAccess {

@@ -3,10 +3,10 @@
  */
 
 import { fromBytes, toBytes } from '../codec/payload.js';
-import type { Calls, StoreHost, ValueBytes } from '../engine/host.js';
-import type { Limits } from '../engine/limits.js';
+import type { Calls, StoreHost } from '../engine/host.js';
 import { PresenceTable } from '../engine/presence-table.js';
 import { GossipStoreError } from '../errors.js';
+import type { Limits, ValueBytes } from '../gossipstore.js';
 import { presenceId } from '../tabs/presence-id.js';
 import { type EncodedPresence, PresenceChannel } from './presence-channel.js';
 

@@ -1,6 +1,6 @@
 /** Reads a range of keys, page by page. */
 import { checkOptions, checkSignal, checkText, invalidOptions } from '../check.js';
-import type { Page, ScanRequest, ValueBytes } from '../engine/host.js';
+import type { Page, ScanRequest, ValueBytes } from '../gossipstore.js';
 
 /** A range of keys and its order. Keys are ordered by their Unicode code points. */
 export interface Range {
@@ -92,7 +92,12 @@ export class RangeReader {
       }
       if (page.next === undefined) return;
       const limit = rest.limit === undefined ? {} : { limit: rest.limit - page.keys.length };
-      rest = { ...rest, [cursorBound]: page.next, ...limit, ...(page.began && { began: page.began }) };
+      rest = {
+        ...rest,
+        [cursorBound]: page.next,
+        ...limit,
+        ...(page.startMoment && { startMoment: page.startMoment }),
+      };
     }
   }
 

@@ -1,7 +1,7 @@
 /** Puts back the values of plain keys and counters, for undo and redo. */
 import { areEqualBytes } from '../codec/equal.js';
 import { fromBytes, toBytes } from '../codec/payload.js';
-import type { ValueBytes } from '../engine/host.js';
+import type { ValueBytes } from '../gossipstore.js';
 import type { Restorer, Reversal } from './history.js';
 import type { Transactions } from './transaction.js';
 

@@ -2,8 +2,9 @@
 import { bytesOf } from '../built-in.js';
 import { checkOptions } from '../check.js';
 import { fromBytes } from '../codec/payload.js';
-import type { Context, EncodedSibling } from '../engine/host.js';
+import type { Context } from '../engine/host.js';
 import { GossipStoreError } from '../errors.js';
+import type { EncodedSibling } from '../gossipstore.js';
 
 /** One of the concurrent values of a key. */
 export interface Sibling<V = unknown> {

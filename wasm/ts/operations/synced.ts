@@ -1,6 +1,6 @@
 /** Waiting until other replicas hold the same data. */
 import { checkOptions, checkSignal, invalidOptions } from '../check.js';
-import type { Status } from '../engine/host.js';
+import type { Status } from '../gossipstore.js';
 
 export interface SyncedOptions {
   /** How many other members must hold the same data. Default: one member, or else a mailbox. */

@@ -2,8 +2,8 @@
 import { checkKey } from '../check.js';
 import { fromBytes, toBytes } from '../codec/payload.js';
 import type { Context, ReadSet, Reply } from '../engine/host.js';
-import type { Limits } from '../engine/limits.js';
 import { GossipStoreError } from '../errors.js';
+import type { Limits } from '../gossipstore.js';
 import { checkContext, decodeSiblings, type Siblings, type WriteOptions } from './siblings.js';
 
 type EncodedSiblings = Reply<{ call: 'siblings'; key: string }>;

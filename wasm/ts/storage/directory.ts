@@ -5,7 +5,27 @@
 import { invalidOptions } from '../check.js';
 import type { Failure } from '../engine/host.js';
 import { importOnServer } from '../engine/server.js';
-import type { RecordStore } from '../gossipstore.js';
+
+/** A map from byte keys to byte records, in the order of the keys. */
+export interface RecordStore {
+  /**
+   * Returns records after a key, or from the first one: at least one if there are any, and about as
+   * many bytes as asked for.
+   */
+  read(after: Uint8Array | undefined, bytes: number): Promise<[key: Uint8Array, record: Uint8Array][]>;
+  /** Returns the last record whose key is at most `upto`. */
+  last(upto: Uint8Array): Promise<[key: Uint8Array, record: Uint8Array] | undefined>;
+  /**
+   * Writes all records, or none; `undefined` deletes one. Resolves when they survive a crash of the
+   * machine. If there is a record under the key `guard`, writes nothing and returns `false`.
+   */
+  write(
+    guard: Uint8Array | undefined,
+    keys: readonly Uint8Array[],
+    records: readonly (Uint8Array | undefined)[],
+  ): Promise<boolean>;
+  close(): void;
+}
 
 /** The part of `classic-level` that is used here. */
 interface Level {

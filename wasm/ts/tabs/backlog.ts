@@ -1,6 +1,7 @@
 import { type BufferedChange, ChangeBuffer } from '../engine/change-buffer.js';
-import type { HostEvent, PresenceEvent, Status, ValueBytes } from '../engine/host.js';
+import type { HostEvent, PresenceEvent } from '../engine/host.js';
 import { PresenceTable } from '../engine/presence-table.js';
+import type { Status, ValueBytes } from '../gossipstore.js';
 import { prefixMatcher } from './prefix-filter.js';
 
 /** A backlog of coalesced events for a follower that receives nothing at present. */
@@ -11,7 +12,7 @@ export class Backlog {
   #size: number | undefined;
   #revision = 0;
   #status: Status | undefined;
-  #lastPresence: Pick<PresenceEvent, 'home' | 'present'> | undefined;
+  #lastPresence: Pick<PresenceEvent, 'host' | 'present'> | undefined;
   readonly #presences = new PresenceTable();
 
   push(event: HostEvent, watched: readonly string[]): void {
@@ -53,7 +54,7 @@ export class Backlog {
     }
     if (this.#status) yield { event: 'status', status: this.#status };
     if (!this.#lastPresence) return;
-    const { home, present } = this.#lastPresence;
-    yield { event: 'presence', home, present, changed: [...this.#presences] };
+    const { host, present } = this.#lastPresence;
+    yield { event: 'presence', host, present, changed: [...this.#presences] };
   }
 }

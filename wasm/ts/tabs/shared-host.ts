@@ -10,10 +10,11 @@
  * tab.
  */
 
-import type { Calls, Failure, HostEvent, Reply, Request, Status, StoreHost } from '../engine/host.js';
+import type { Calls, Failure, HostEvent, Reply, Request, StoreHost } from '../engine/host.js';
 import { offlineStatus } from '../engine/offline-status.js';
 import { deleteRecoveryInvitation } from '../engine/recovery-invitation.js';
 import { StoreState } from '../engine/store-state.js';
+import type { Status } from '../gossipstore.js';
 import { Follower, PING_INTERVAL_MS } from './follower.js';
 import { Leader } from './leader.js';
 import type { Announcement } from './messages.js';

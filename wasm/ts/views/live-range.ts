@@ -7,7 +7,8 @@
  */
 import { areEqualBytes } from '../codec/equal.js';
 import { fromBytes, toBytes } from '../codec/payload.js';
-import type { ChangedEvent, Page, ScanRequest, ValueBytes } from '../engine/host.js';
+import type { ChangedEvent } from '../engine/host.js';
+import type { Page, ScanRequest, ValueBytes } from '../gossipstore.js';
 import { compareKeys } from './key-order.js';
 
 /** An entry: its bytes and the value that they encode. */

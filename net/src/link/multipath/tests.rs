@@ -40,7 +40,7 @@ impl Pair {
         }
     }
 
-    fn connect(&mut self, path: Path, bytes_per_second: u64, rtt_ms: u64) -> ConnectionId {
+    fn connect(&mut self, path: PeerPath, bytes_per_second: u64, rtt_ms: u64) -> ConnectionId {
         self.line_count += 1;
         let (id, rtt) = (
             ConnectionId::new_unchecked(self.line_count),
@@ -51,7 +51,7 @@ impl Pair {
             let link = &mut self.links[end];
             link.add(Connection::new(
                 id,
-                (path == Path::Relayed).then(PeerId::random),
+                (path == PeerPath::Relayed).then(PeerId::random),
                 end == 0,
                 self.now,
             ));
@@ -120,7 +120,7 @@ impl Pair {
         self.links[end].handle(id, FromHandler::Written(1), self.now);
     }
 
-    fn paths(&self) -> Vec<Path> {
+    fn paths(&self) -> Vec<PeerPath> {
         self.links[0].connections.iter().map(Connection::path).collect()
     }
 
@@ -133,13 +133,13 @@ impl Pair {
 fn each_frame_arrives_once_and_in_order_while_connections_come_and_go() {
     for seed in 0..200 {
         let (mut pair, mut rng) = (Pair::new(), SmallRng::seed_from_u64(seed));
-        pair.connect(Path::Relayed, 1_000_000, 100);
+        pair.connect(PeerPath::Relayed, 1_000_000, 100);
         for _ in 0..40 {
             let line = pair.lines[rng.random_range(..pair.lines.len())].id;
             let (rate, rtt) = (rng.random_range(500_000..9_000_000), rng.random_range(1..300));
             match rng.random_range(0..6) {
-                0 => drop(pair.connect(Path::Relayed, rate, rtt)),
-                1 => drop(pair.connect(Path::Direct, rate, rtt)),
+                0 => drop(pair.connect(PeerPath::Relayed, rate, rtt)),
+                1 => drop(pair.connect(PeerPath::Direct, rate, rtt)),
                 2 if pair.lines.len() > 1 => pair.cut(line),
                 3 => pair.links[0].set_unresponsive(line, rng.random()),
                 _ => pair.send(rng.random_range(1..10), 1 << rng.random_range(3..=16)),
@@ -161,14 +161,14 @@ fn a_transfer_ends_on_the_faster_path_and_the_circuit_is_closed_afterwards() {
         (200_000, 2_000_000, 100, 13_000),
     ] {
         let mut pair = Pair::new();
-        pair.connect(Path::Relayed, circuit, 100);
+        pair.connect(PeerPath::Relayed, circuit, 100);
         pair.send(400, FRAME_BYTES);
         pair.run(500);
-        pair.connect(Path::Direct, direct, rtt);
+        pair.connect(PeerPath::Direct, direct, rtt);
         pair.run(ms - 500);
         assert_eq!(pair.received, 400, "{circuit} and {direct}");
         pair.run(5_000);
-        assert_eq!((pair.paths(), pair.wants_circuit()), (vec![Path::Direct], false));
+        assert_eq!((pair.paths(), pair.wants_circuit()), (vec![PeerPath::Direct], false));
     }
 }
 
@@ -176,7 +176,7 @@ fn a_transfer_ends_on_the_faster_path_and_the_circuit_is_closed_afterwards() {
 fn asks_for_a_circuit_if_the_direct_connection_is_slow_or_unresponsive() {
     for (rate, is_slow) in [(140_000, true), (5_000_000, false)] {
         let mut pair = Pair::new();
-        let direct = pair.connect(Path::Direct, rate, 20);
+        let direct = pair.connect(PeerPath::Direct, rate, 20);
         pair.send(400, FRAME_BYTES);
         pair.run(2_100);
         assert_eq!(pair.wants_circuit(), is_slow);
@@ -185,7 +185,7 @@ fn asks_for_a_circuit_if_the_direct_connection_is_slow_or_unresponsive() {
             .for_each(|link| link.set_unresponsive(direct, true));
         pair.run(1);
         assert!(pair.wants_circuit());
-        let circuit = pair.connect(Path::Relayed, 6_000_000, 100);
+        let circuit = pair.connect(PeerPath::Relayed, 6_000_000, 100);
         pair.run(4_000);
         assert_eq!((pair.received, pair.links[0].best()), (400, Some(circuit)));
         pair.links[0].set_unresponsive(circuit, true);
@@ -197,7 +197,7 @@ fn asks_for_a_circuit_if_the_direct_connection_is_slow_or_unresponsive() {
 #[test]
 fn keeps_the_queue_of_a_slow_line_short() {
     let mut pair = Pair::new();
-    pair.connect(Path::Relayed, 200_000, 100);
+    pair.connect(PeerPath::Relayed, 200_000, 100);
     pair.send(400, FRAME_BYTES);
     pair.run(10_000);
     assert!(pair.received >= 38);
@@ -207,7 +207,7 @@ fn keeps_the_queue_of_a_slow_line_short() {
 #[test]
 fn gossip_stays_on_the_circuit_until_the_direct_connection_is_authenticated() {
     let mut pair = Pair::new();
-    let circuit = pair.connect(Path::Relayed, 1_000_000, 100);
+    let circuit = pair.connect(PeerPath::Relayed, 1_000_000, 100);
     pair.links[0].add(Connection::new(ConnectionId::new_unchecked(99), None, true, pair.now));
     pair.run(10_000);
     assert_eq!(pair.links[0].best(), Some(circuit));
@@ -216,14 +216,17 @@ fn gossip_stays_on_the_circuit_until_the_direct_connection_is_authenticated() {
 #[test]
 fn restarts_if_the_other_end_has_dropped_the_link() {
     let mut pair = Pair::new();
-    pair.connect(Path::Direct, 1_000_000, 10);
+    pair.connect(PeerPath::Direct, 1_000_000, 10);
     pair.send(3, FRAME_BYTES);
     pair.run(1_000);
     (pair.links[1], pair.sent, pair.received) = (Link::new([3; 8]), 0, 0);
-    pair.connect(Path::Relayed, 1_000_000, 10);
+    pair.connect(PeerPath::Relayed, 1_000_000, 10);
     pair.send(3, FRAME_BYTES);
     pair.run(1_000);
-    assert_eq!((pair.lost, pair.received, pair.paths()), (1, 3, vec![Path::Relayed]));
+    assert_eq!(
+        (pair.lost, pair.received, pair.paths()),
+        (1, 3, vec![PeerPath::Relayed])
+    );
 }
 
 #[test]
@@ -233,7 +236,7 @@ fn closes_a_connection_that_names_frames_which_were_never_sent() {
         .flat_map(|n| [Control::Received(n), Control::Resume(n)])
     {
         let mut pair = Pair::new();
-        let id = pair.connect(Path::Direct, 1_000_000, 10);
+        let id = pair.connect(PeerPath::Direct, 1_000_000, 10);
         pair.links[0].handle(id, FromHandler::Received(control.encode()), pair.now);
         assert_eq!(pair.paths(), []);
     }

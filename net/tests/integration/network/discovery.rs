@@ -1,6 +1,6 @@
 //! Members that find each other through a relay converge to the same data.
 
-use gossipstore_net::{Network, Options, Path, RelayState, StoreError, open};
+use gossipstore_net::{Network, Options, PeerPath, RelayState, StoreError, open};
 
 use super::support::{Member, RunningRelay, put};
 
@@ -48,7 +48,7 @@ async fn reports_the_status_of_a_relayed_link() {
         .await;
     let status = one.handle.status();
     assert_eq!(status.network, Network::Relayed);
-    assert_eq!(status.peers[0].path, Path::Relayed);
+    assert_eq!(status.peers[0].path, PeerPath::Relayed);
     assert!(status.peers[0].bytes_in > 0 && status.peers[0].bytes_out > 0);
     assert_eq!(status.storage.used_bytes, "keyvalue".len() as u64);
     assert_eq!(

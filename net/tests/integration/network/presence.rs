@@ -9,7 +9,7 @@ use super::support::{Member, RunningRelay};
 
 pub(crate) fn set_presence(member: &Member, id: u64, value: &str) {
     let value = Some(Value::from(value.as_bytes()));
-    member.handle.present(PresenceId(id), value).unwrap();
+    member.handle.set_presence(PresenceId(id), value).unwrap();
 }
 
 pub(crate) fn presences(member: &Member) -> BTreeMap<u64, String> {
@@ -42,7 +42,7 @@ async fn members_see_presences_from_joining_until_leaving() {
         set_presence(&ann, 1, &n.to_string());
     }
     until_present(&ben, &[(1, "99"), (2, "Ben")]).await;
-    ben.handle.present(PresenceId(2), None).unwrap();
+    ben.handle.set_presence(PresenceId(2), None).unwrap();
     until_present(&ann, &[(1, "99")]).await;
     assert_eq!((ann.len(), ben.len()), (0, 0), "presences are not stored");
 
@@ -56,10 +56,10 @@ async fn refuses_a_presence_that_is_too_large_and_one_after_closing() {
     let relay = RunningRelay::start().await;
     let ann = Member::open("unsayable", &[&relay]);
     let long = Some(Value::from(vec![0; PRESENCE_BYTES_MAX + 1]));
-    let refused = ann.handle.present(PresenceId(1), long).unwrap_err();
+    let refused = ann.handle.set_presence(PresenceId(1), long).unwrap_err();
     assert!(matches!(refused, StoreError::PresenceTooLarge { bytes: 4_097 }));
     assert!(refused.to_string().contains("4096"), "{refused}");
     let handle = ann.handle.clone();
     ann.close().await;
-    assert_eq!(handle.present(PresenceId(1), None), Err(StoreError::Closed));
+    assert_eq!(handle.set_presence(PresenceId(1), None), Err(StoreError::Closed));
 }

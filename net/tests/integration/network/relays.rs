@@ -212,6 +212,6 @@ async fn both_ends_know_a_circuit_through_a_relay_that_was_given_as_a_url() {
     let members = [(); 2].map(|()| Member::open_at("by URL", [format!("ws://{}", relay.socket)]));
     for member in &members {
         member.until_in_sync_with(1).await;
-        assert_eq!(member.handle.status().peers[0].path, gossipstore_net::Path::Relayed);
+        assert_eq!(member.handle.status().peers[0].path, gossipstore_net::PeerPath::Relayed);
     }
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { crateSizes, functionsOf, withFunctionNames, withImportNames } from './wasm-file.mjs';
+import { crateSizes, functionsOf, withFunctionNames } from './wasm-file.mjs';
 
 const HEADER = [0, 0x61, 0x73, 0x6d, 1, 0, 0, 0];
 
@@ -44,14 +44,6 @@ test('replaces the names of functions', () => {
   assert.deepEqual(
     functionsOf(renamed).map(({ index, name, body }) => `${index} ${name} ${body.length}`),
     ['1 a 5', '2 b 300'],
-  );
-});
-
-test('renames imports and keeps everything else', () => {
-  const file = (f, m) => Buffer.from([...HEADER, ...imports(f, m), ...code([300]), ...OTHER]);
-  assert.deepEqual(
-    withImportNames(file('function', 'memory'), (name, at) => name[0] + at),
-    file('f0', 'm1'),
   );
 });
 

@@ -1,6 +1,4 @@
-// Reads the functions of a wasm file, and renames functions and imports (WebAssembly Core
-// Specification, section 5).
-import { brotliCompressSync, constants } from 'node:zlib';
+// Reads and renames the functions of a wasm file (WebAssembly Core Specification, section 5).
 
 const HEADER_BYTES = 8;
 /** The kinds of sections. */
@@ -59,8 +57,8 @@ class Reader {
 
 /** Iterates over the sections: the kind and the contents of each. */
 function* sections(wasm) {
-  const from = new Reader(wasm, HEADER_BYTES);
-  while (!from.isAtEnd) yield { kind: from.byte(), contents: from.bytes() };
+  const reader = new Reader(wasm, HEADER_BYTES);
+  while (!reader.isAtEnd) yield { kind: reader.byte(), contents: reader.bytes() };
 }
 
 /**
@@ -73,12 +71,12 @@ export function functionsOf(wasm) {
   if (!code) return [];
   const names = functionNames(wasm);
   // Functions are numbered from the imported ones on.
-  const first = importsOf(wasm).filter(({ type }) => type[0] === FUNCTION).length;
-  const from = new Reader(code.contents);
-  return Array.from({ length: from.number() }, (_, at) => ({
+  const first = countImportedFunctions(wasm);
+  const reader = new Reader(code.contents);
+  return Array.from({ length: reader.number() }, (_, at) => ({
     index: first + at,
     name: names.get(first + at) ?? '',
-    body: from.bytes(),
+    body: reader.bytes(),
   }));
 }
 
@@ -87,20 +85,6 @@ export function withFunctionNames(wasm, names) {
   const listed = functionsOf(wasm).map(({ index }, at) => Buffer.concat([number(index), sized(names[at])]));
   const contents = Buffer.concat([sized('name'), number(FUNCTION_NAMES), sized(vector(listed))]);
   return assemble(wasm, [...[...sections(wasm)].filter((section) => !isNames(section)), { kind: CUSTOM, contents }]);
-}
-
-/**
- * Returns the file with other names for its imports.
- * @param {Uint8Array} wasm
- * @param {(name: string, at: number) => string} rename
- */
-export function withImportNames(wasm, rename) {
-  const encode = ({ module, name, type }, at) => Buffer.concat([sized(module), sized(rename(name, at)), type]);
-  const imports = { kind: IMPORT, contents: vector(importsOf(wasm).map(encode)) };
-  return assemble(
-    wasm,
-    [...sections(wasm)].map((section) => (section.kind === IMPORT ? imports : section)),
-  );
 }
 
 /**
@@ -127,34 +111,35 @@ function functionNames(wasm) {
   const names = new Map();
   const section = [...sections(wasm)].find(isNames);
   if (!section) return names;
-  const from = new Reader(section.contents);
-  from.text();
-  while (!from.isAtEnd) {
-    const kind = from.byte();
-    const end = from.number() + from.at;
+  const reader = new Reader(section.contents);
+  reader.text();
+  while (!reader.isAtEnd) {
+    const kind = reader.byte();
+    const end = reader.number() + reader.at;
     if (kind === FUNCTION_NAMES) {
-      for (let left = from.number(); left > 0; left -= 1) names.set(from.number(), from.text());
+      for (let left = reader.number(); left > 0; left -= 1) names.set(reader.number(), reader.text());
     }
-    from.at = end;
+    reader.at = end;
   }
   return names;
 }
 
-/** Returns the imports, each with its encoded type. */
-function importsOf(wasm) {
+function countImportedFunctions(wasm) {
   const section = [...sections(wasm)].find(({ kind }) => kind === IMPORT);
-  if (!section) return [];
-  const from = new Reader(section.contents);
-  return Array.from({ length: from.number() }, () => {
-    const module = from.text();
-    const name = from.text();
-    const start = from.at;
-    const kind = from.byte();
-    if (kind === TABLE || kind === GLOBAL) from.byte();
-    if (kind === TABLE || kind === MEMORY) from.limits();
-    else from.number();
-    return { module, name, type: section.contents.subarray(start, from.at) };
-  });
+  if (!section) return 0;
+  const reader = new Reader(section.contents);
+  let functions = 0;
+  for (let left = reader.number(); left > 0; left -= 1) {
+    // The module and the name.
+    reader.bytes();
+    reader.bytes();
+    const kind = reader.byte();
+    if (kind === FUNCTION) functions += 1;
+    if (kind === TABLE || kind === GLOBAL) reader.byte();
+    if (kind === TABLE || kind === MEMORY) reader.limits();
+    else reader.number();
+  }
+  return functions;
 }
 
 function assemble(wasm, all) {
@@ -175,11 +160,4 @@ function sized(contents) {
 
 function vector(items) {
   return Buffer.concat([number(items.length), ...items]);
-}
-
-/** Returns the length of a file when it is compressed with brotli, as servers send it. */
-export function brotliBytes(raw) {
-  const { BROTLI_PARAM_QUALITY, BROTLI_MAX_QUALITY, BROTLI_PARAM_SIZE_HINT } = constants;
-  const params = { [BROTLI_PARAM_QUALITY]: BROTLI_MAX_QUALITY, [BROTLI_PARAM_SIZE_HINT]: raw.length };
-  return brotliCompressSync(raw, { params }).length;
 }

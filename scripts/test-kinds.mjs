@@ -1,0 +1,196 @@
+// The kinds of tests, and how each is run.
+import { mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { delimiter, join } from 'node:path';
+import { checkDownload } from '../wasm/scripts/download.mjs';
+import { WASM_TESTS } from './build.mjs';
+import { duration, run } from './console.mjs';
+import { isLong } from './form.mjs';
+import { fuzzBriefly } from './fuzz.mjs';
+import { childEnv, findChromedriver, findFirefox, npmBin, PACKAGE_DIST, ROOT, TOOLS_BIN } from './paths.mjs';
+import { failed, passed, readJUnit, readLibtest, sum } from './results.mjs';
+import { BARE_TARGET } from './versions.mjs';
+
+/** Ends a runner that hangs. Several times the longest duration, with compilation. */
+const SHORT_FORM_TIMEOUT_MS = 30 * 60_000;
+
+const DEMO_AND_RELAY = ['package', 'testPrograms', 'demo'];
+
+/**
+ * The kinds in the order in which they run: those that fail quickly come first. `tools` are set up
+ * and `parts` are built before `run`, which resolves to the results.
+ */
+export const KINDS = {
+  scripts: { title: 'scripts', run: () => nodeTests(['scripts', 'wasm/scripts']) },
+  bare: { title: 'core without an OS', tools: ['bare'], run: bare },
+  rust: { title: 'Rust', takesFilters: true, run: rust },
+  fuzz: { title: 'fuzzing', tools: ['fuzz'], run: fuzzBriefly },
+  facade: { title: 'API', tools: ['chromium'], parts: ['package'], ...vitest('wasm') },
+  demo: { title: 'demo', parts: ['package'], ...vitest('web-demo') },
+  wasm: { title: 'wasm in browsers and Node', tools: ['chromium', 'wasmTests'], parts: ['package'], run: wasm },
+  interop: {
+    title: 'with js-libp2p',
+    tools: ['chromium'],
+    parts: ['testPrograms', 'interop'],
+    ...playwright('interop'),
+  },
+  e2e: {
+    title: 'e2e in Chromium',
+    tools: ['chromium'],
+    parts: DEMO_AND_RELAY,
+    ...playwright('e2e', ['--project=chromium'], ['--project=chromium-alone']),
+  },
+  firefox: {
+    title: 'e2e in Firefox',
+    tools: ['chromium', 'firefox'],
+    parts: DEMO_AND_RELAY,
+    ...playwright('e2e', ['--project=firefox', '--project=*-first', '--workers=1']),
+  },
+  deployment: {
+    title: 'deployment and routers',
+    tools: ['chromium', 'firefox', 'netlab'],
+    parts: DEMO_AND_RELAY,
+    ...playwright('e2e', ['--project=netlab']),
+  },
+  consumers: {
+    title: 'in other tools',
+    tools: ['chromium'],
+    parts: ['package'],
+    run: () => nodeTests(['e2e/consumers']),
+  },
+  // Safari's engine. Debian packages it for Linux. It needs a screen.
+  ...(process.platform === 'linux' && {
+    webkit: {
+      title: 'e2e in WebKit',
+      tools: ['webkit'],
+      parts: DEMO_AND_RELAY,
+      run: () => nodeTests(['e2e/webkit'], ['xvfb-run', '-a']),
+    },
+  }),
+};
+
+/** The checks of the published engine, which another compiler builds with other options. */
+export const PUBLISHED_KINDS = {
+  size: { title: 'size of the download', parts: ['package'], run: () => checkDownload(PACKAGE_DIST).then(passed) },
+  facade: KINDS.facade,
+  e2e: {
+    ...KINDS.e2e,
+    title: 'two members in Chromium',
+    ...playwright('e2e', ['--project=chromium', '--grep=@published']),
+  },
+};
+
+/** Checks that the core compiles for a target without an operating system. */
+function bare() {
+  const args = ['check', '--locked', '-p', 'gossipstore-core', '--target', BARE_TARGET];
+  return run(`core for ${BARE_TARGET}`, 'cargo', args).then(passed);
+}
+
+function rust(filters) {
+  return runner(['cargo', 'test', '--locked', '--workspace', '--no-fail-fast', '--', ...filters], {}, readLibtest);
+}
+
+/**
+ * Tests the wasm bindings and the WebRTC transport. The short form calls wasm-bindgen's runner
+ * directly. The long form calls it through wasm-pack, which takes minutes to install, and adds
+ * Firefox.
+ */
+function wasm() {
+  return withFolder(async (folder) => {
+    const env = {
+      // By default the runner ends a whole program after 20 seconds.
+      WASM_BINDGEN_TEST_TIMEOUT: '300',
+      CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_RUNNER: 'wasm-bindgen-test-runner',
+      PATH: [folder, childEnv().PATH].join(delimiter),
+    };
+    if (!isLong()) {
+      const command = ['cargo', 'test', '--locked', '--no-fail-fast', ...WASM_TESTS];
+      return runner(command, { env: { ...env, CHROMEDRIVER: findChromedriver() } }, readLibtest);
+    }
+    // geckodriver finds Firefox through `PATH`.
+    symlinkSync(findFirefox(), join(folder, 'firefox'));
+    const browsers = [
+      ['--headless', '--chrome', '--chromedriver', findChromedriver()],
+      ['--headless', '--firefox', '--geckodriver', join(TOOLS_BIN, 'geckodriver')],
+    ];
+    const runs = ['wasm', 'webrtc'].flatMap((crate) => browsers.map((browser) => [...browser, crate]));
+    const results = [];
+    for (const args of [...runs, ['--node', 'wasm', '--test', 'directory']])
+      results.push(await runner(['wasm-pack', 'test', ...args], { env }, readLibtest));
+    return sum(results);
+  });
+}
+
+/** Runs the tests of folders with Node's runner, which `launcher` starts if there is one. */
+function nodeTests(folders, launcher = []) {
+  const files = folders.flatMap((folder) => readdirSync(join(ROOT, folder)).map((name) => join(folder, name)));
+  return withJUnit((report) => ({
+    command: [
+      ...[...launcher, process.execPath, '--test'],
+      ...['--test-reporter=spec', '--test-reporter-destination=stdout'],
+      ...['--test-reporter=junit', `--test-reporter-destination=${report}`],
+      ...files.filter((file) => file.endsWith('.test.mjs')),
+    ],
+  }));
+}
+
+function vitest(folder) {
+  const command = [npmBin('vitest'), 'run', '--reporter=default', '--reporter=junit'];
+  const cwd = join(ROOT, folder);
+  return {
+    takesFilters: true,
+    run: (filters) => withJUnit((report) => ({ command: [...command, `--outputFile=${report}`, ...filters], cwd })),
+  };
+}
+
+/** Runs Playwright once for each list of options, so that no two of these runs overlap. */
+function playwright(folder, ...runs) {
+  const cwd = join(ROOT, folder);
+  const runAll = async (filters) => {
+    const results = [];
+    for (const options of runs.length > 0 ? runs : [[]]) {
+      const command = [npmBin('playwright'), 'test', ...filters, '--reporter=list,junit', ...options];
+      if (filters.length > 0) command.push('--pass-with-no-tests');
+      results.push(await withJUnit((report) => ({ command, cwd, env: { PLAYWRIGHT_JUNIT_OUTPUT_FILE: report } })));
+    }
+    return sum(results);
+  };
+  return { takesFilters: true, run: runAll };
+}
+
+/** Runs the runner that `describe` returns for the path of a JUnit report, and reads the report. */
+function withJUnit(describe) {
+  return withFolder((folder) => {
+    const report = join(folder, 'report.xml');
+    const { command, ...options } = describe(report);
+    return runner(command, options, () => readJUnit(report));
+  });
+}
+
+/**
+ * Runs a test runner and shows its output. A runner that fails without reporting a failed test
+ * counts as one failure.
+ */
+async function runner([program, ...args], options, readResults) {
+  const limitMs = isLong() ? undefined : SHORT_FORM_TIMEOUT_MS;
+  const { code, output, timedOut } = await run(program, program, args, {
+    show: true,
+    mayFail: true,
+    limitMs,
+    ...options,
+  });
+  const results = await readResults(output);
+  if (timedOut) return sum([results, failed(`timed out after ${duration(limitMs)}`)]);
+  if (code !== 0 && results.failed === 0) return sum([results, failed(`ended with code ${code}; see above`)]);
+  return results;
+}
+
+/** Calls `use` with a temporary folder, and removes it afterwards. */
+async function withFolder(use) {
+  const folder = mkdtempSync(join(tmpdir(), 'gossipstore-'));
+  try {
+    return await use(folder);
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}

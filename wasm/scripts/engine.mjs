@@ -1,0 +1,119 @@
+// Compiles the engine and generates its bindings. `docs/download.md` tells what each setting of the
+// published engine saves.
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Failure, run } from '../../scripts/console.mjs';
+import { CARGO_HOME, ROOT, TARGET } from '../../scripts/paths.mjs';
+import { fingerprint, unlessBuilt } from '../../scripts/stamp.mjs';
+import { RUST_FOR_NPM, WASM32 } from '../../scripts/versions.mjs';
+import { shrink } from './shrink.mjs';
+
+/** @typedef {keyof typeof ENGINES} Engine */
+
+export const GENERATED = join(ROOT, 'wasm', 'generated');
+
+const CRATES = ['core', 'net', 'relay/protocol', 'wasm', 'wasm/bindgen', 'webrtc'];
+const SOURCES = [
+  ...['Cargo.toml', 'Cargo.lock', ...CRATES.flatMap((crate) => [`${crate}/Cargo.toml`, `${crate}/src`])],
+  ...['engine.mjs', 'shrink.mjs', 'similarity.mjs', 'wasm-file.mjs'].map((name) => `wasm/scripts/${name}`),
+];
+
+const CRATE = ['--locked', '--lib', '--package', 'gossipstore-wasm', '--target', WASM32];
+
+/** The options of rustc for all crates of the published engine. */
+const PUBLISHED_FLAGS = [
+  // A panic is a trap without a message. `ts/engine/defects.ts` reports its stack trace.
+  ...['-Zunstable-options', '-Cpanic=immediate-abort', '-Zlocation-detail=none'],
+  // `{:?}` prints nothing. `scripts/messages.test.mjs` checks that no message needs it.
+  '-Zfmt-debug=none',
+  // Instances of a generic function look alike and compress well, unless they are inlined into
+  // callers with different stack frames.
+  '-Cllvm-args=--inline-max-stacksize=16',
+  // Features that libp2p turns on and a page does not need. The tables of curve25519-dalek save
+  // less than a millisecond for each connection. libp2p's Noise uses neither AES nor BLAKE2.
+  ...['precomputed-tables', 'use-aes-gcm', 'use-blake2'].map((feature) => `--cfg=without="${feature}"`),
+  // SHA-2 only hashes keys and handshakes, so its loops are not unrolled.
+  '--cfg=sha2_backend_soft="compact"',
+];
+
+/** How Cargo compiles each engine, and the folder of its output. */
+const ENGINES = {
+  // Compiles quickly. For `npm start` and `npm test`.
+  dev: { folder: 'debug', args: ['build', ...CRATE] },
+  // The same checks, messages and log, in a size that can be published.
+  debug: {
+    folder: 'npm-debug',
+    args: ['build', ...CRATE, '--profile', 'npm-debug'],
+    // Panics name their file, which must not reveal the folders of the machine that built it.
+    env: { CARGO_ENCODED_RUSTFLAGS: `--remap-path-prefix=${CARGO_HOME}=cargo` },
+  },
+  published: {
+    folder: 'npm',
+    args: [
+      // The crate is also a `lib` for its tests. With that, rustc skips link-time optimisation.
+      ...[`+${RUST_FOR_NPM}`, 'rustc', ...CRATE, '--profile', 'npm', '--crate-type', 'cdylib'],
+      ...['-Zbuild-std=std,panic_abort', '-Zbuild-std-features=optimize_for_size'],
+    ],
+    env: {
+      // Allows the unstable options. They change between versions, so the version is pinned.
+      RUSTC_BOOTSTRAP: '1',
+      CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_RUSTFLAGS: PUBLISHED_FLAGS.join(' '),
+      // Windows cannot run the script. The package works the same without it.
+      ...(process.platform !== 'win32' && { RUSTC_WRAPPER: join(ROOT, 'wasm', 'scripts', 'without-features.sh') }),
+    },
+  },
+};
+
+/** Returns a hash of everything from which the engines are built. */
+export function engineSources() {
+  return fingerprint(SOURCES);
+}
+
+/**
+ * Builds an engine, unless its sources are unchanged. Returns the paths of its files.
+ * @param {Engine} name
+ */
+export async function buildEngine(name) {
+  const output = join(GENERATED, name);
+  const files = {
+    wasm: join(output, 'gossipstore_bg.wasm'),
+    bindings: join(output, 'gossipstore.js'),
+    types: join(output, 'gossipstore.d.ts'),
+    symbols: join(output, 'gossipstore.symbols'),
+  };
+  await unlessBuilt(`${name} engine`, engineSources(), output, async () => {
+    const { folder, args, env } = ENGINES[name];
+    await run(`${name} engine`, 'cargo', args, { env });
+    rmSync(output, { recursive: true, force: true });
+    await bindgen(join(TARGET, WASM32, folder, 'gossipstore_wasm.wasm'), output, 'gossipstore');
+    adaptBindings(files);
+    if (name === 'published') await shrink(files);
+  });
+  return files;
+}
+
+/** Writes a wasm file with its JavaScript bindings into `folder`. */
+export function bindgen(wasm, folder, name) {
+  return run('bindings', 'cargo', ['run', '--locked', '--package', 'gossipstore-bindgen', '--', wasm, folder, name]);
+}
+
+/**
+ * Makes the bindings use the timers and sockets of the package, and report traps. They get these
+ * by a call and not by an import, because the debug engine is in another bundle.
+ */
+function adaptBindings({ bindings, types }) {
+  const [before, after, ...more] = readFileSync(bindings, 'utf8').split('wasm = instance.exports;');
+  if (after === undefined || more.length > 0) {
+    throw new Failure('the generated bindings have another form', 'adjust `adaptBindings` in wasm/scripts/engine.mjs');
+  }
+  const names = 'MessageChannel, setTimeout, WebSocket, guardExports';
+  const prelude = `let ${names};\nexport function useRuntime(runtime) { ({ ${names} } = runtime); }\n`;
+  writeFileSync(bindings, `${prelude}${before}wasm = guardExports(instance.exports);${after}`);
+  const declarations = readFileSync(types, 'utf8')
+    // Applications that import the package's types need not have the library that declares it.
+    .replaceAll('[Symbol.dispose](): void;', '')
+    // Plain values are copies, so changing one would not change the engine.
+    .replace(/^ {4}(?=\w+\??: )/gm, '    readonly ')
+    .replace(/(?<=: |\| |<)(\w+|\([^()]*\))\[\]/g, 'readonly $&');
+  writeFileSync(types, `${declarations}\nexport function useRuntime(runtime: object): void;\n`);
+}
