@@ -12,7 +12,7 @@ const WRITES = 5;
 
 interface Load {
   /**
-   * The last acknowledged value of each key, from all tabs that this one has heard of. Values only
+   * The last acknowledged value of each key, from all tabs that reported to this one. Values only
    * grow.
    */
   acknowledged: Map<string, number>;
@@ -22,10 +22,10 @@ interface Load {
    */
   requested: number;
   counted: number;
-  /** How many writes of this tab were acknowledged since the last call of `moreWrites`. */
+  /** How many writes of this tab were acknowledged since the last call of `waitForWrites`. */
   recentAcks: number;
   /**
-   * The longest time without an acknowledgement since the last call of `moreWrites`, in
+   * The longest time without an acknowledgement since the last call of `waitForWrites`, in
    * milliseconds.
    */
   gap: number;
@@ -71,7 +71,7 @@ export async function startWriting(
     };
     window.load = load;
     channel.onmessage = ({ data: [key, value] }) => load.acknowledged.set(key, value);
-    const acknowledged = () => {
+    const onAck = () => {
       const now = performance.now();
       load.gap = Math.max(load.gap, now - last);
       last = now;
@@ -79,7 +79,7 @@ export async function startWriting(
     };
     // After the store has failed, each write fails at once. A loop that continued would block the
     // page.
-    const failed = (error: unknown) => {
+    const onFailure = (error: unknown) => {
       load.failures.push(String(error));
       running = false;
     };
@@ -90,9 +90,9 @@ export async function startWriting(
           await store.set(key, n);
           load.acknowledged.set(key, n);
           channel.postMessage([key, n]);
-          acknowledged();
+          onAck();
         } catch (error) {
-          failed(error);
+          onFailure(error);
         }
       }
     };
@@ -102,9 +102,9 @@ export async function startWriting(
         try {
           await store.counter(`n/${name}`).increment();
           load.counted += 1;
-          acknowledged();
+          onAck();
         } catch (error) {
-          failed(error);
+          onFailure(error);
         }
       }
     };
@@ -114,7 +114,7 @@ export async function startWriting(
 }
 
 /** Waits until some more writes of a tab were acknowledged, or one has failed. */
-export async function moreWrites(page: Page): Promise<void> {
+export async function waitForWrites(page: Page): Promise<void> {
   await page.evaluate(() => {
     if (window.load) Object.assign(window.load, { recentAcks: 0, gap: 0 });
   });
@@ -126,20 +126,20 @@ export async function moreWrites(page: Page): Promise<void> {
 }
 
 /**
- * Returns the longest time without an acknowledgement since the last call of `moreWrites`, in
+ * Returns the longest time without an acknowledgement since the last call of `waitForWrites`, in
  * milliseconds.
  */
 export function longestGap(page: Page): Promise<number> {
   return page.evaluate(() => window.load?.gap ?? 0);
 }
 
-/** What a tab has written until it was stopped. */
-interface Written extends Pick<Load, 'requested' | 'counted' | 'failures'> {
+/** The writes of a tab until it was stopped. */
+interface LoadResult extends Pick<Load, 'requested' | 'counted' | 'failures'> {
   acknowledged: [key: string, value: number][];
 }
 
 /** Makes a tab stop writing, and waits until its writes are answered. */
-export function stopWriting(page: Page): Promise<Written> {
+export function stopWriting(page: Page): Promise<LoadResult> {
   return page.evaluate(async () => {
     const load = window.load as Load;
     await load.stop();
@@ -149,24 +149,24 @@ export function stopWriting(page: Page): Promise<Written> {
 }
 
 /** Returns the acknowledged writes that a tab does not show, as readable texts. */
-export async function missing(
+export async function missingWrites(
   page: Page,
   acknowledged: Map<string, number>,
-  counters: Map<string, { least: number; most: number }>,
+  counters: Map<string, { min: number; max: number }>,
 ): Promise<string[]> {
   return page.evaluate(
     async ([acknowledged, counters]) => {
       const store = window.gossipstore?.store as GossipStore;
       const problems: string[] = [];
       const values = await store.getMany(acknowledged.map(([key]) => key));
-      for (const [at, [key, least]] of acknowledged.entries()) {
+      for (const [at, [key, min]] of acknowledged.entries()) {
         const value = values[at];
-        if (typeof value !== 'number' || value < least) problems.push(`${key}: ${value} instead of ${least} or more`);
+        if (typeof value !== 'number' || value < min) problems.push(`${key}: ${value} instead of ${min} or more`);
       }
-      for (const [key, { least, most }] of counters) {
+      for (const [key, { min, max }] of counters) {
         const value = await store.counter(key).value();
-        if (value < least || value > (most ?? Number.POSITIVE_INFINITY))
-          problems.push(`${key}: ${value} instead of ${least} to ${most}`);
+        if (value < min || value > (max ?? Number.POSITIVE_INFINITY))
+          problems.push(`${key}: ${value} instead of ${min} to ${max}`);
       }
       return problems;
     },

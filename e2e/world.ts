@@ -26,14 +26,14 @@ declare global {
  * Records the page's WebRTC connections, so that a test can close them. They run from browser to
  * browser, so no `Line` can cut them.
  */
-function holdDirectConnections(): void {
+function trackDirectConnections(): void {
   if (!('RTCPeerConnection' in window)) return;
-  const held: RTCPeerConnection[] = [];
-  window.directConnections = held;
+  const connections: RTCPeerConnection[] = [];
+  window.directConnections = connections;
   window.RTCPeerConnection = class extends RTCPeerConnection {
     constructor(...args: ConstructorParameters<typeof RTCPeerConnection>) {
       super(...args);
-      held.push(this);
+      connections.push(this);
     }
   };
 }
@@ -83,15 +83,15 @@ export class Person {
     /** This person's connection to the relay. Cutting it leaves the others connected. */
     readonly line: Line,
   ) {
-    page.on('pageerror', (error) => this.note(`page error: ${error.stack ?? error.message}`));
+    page.on('pageerror', (error) => this.recordError(`page error: ${error.stack ?? error.message}`));
     page.on('console', (message) => {
-      if (message.type() === 'error') this.note(`console error: ${message.text()}`);
+      if (message.type() === 'error') this.recordError(`console error: ${message.text()}`);
     });
-    page.on('crash', () => this.note('the tab crashed'));
+    page.on('crash', () => this.recordError('the tab crashed'));
   }
 
   /** Records an error. The test fails because of it, unless it is expected. */
-  note(text: string): void {
+  recordError(text: string): void {
     if (!this.expectedErrors.some((pattern) => pattern.test(text))) this.#unexpected.push(`${this.name}: ${text}`);
   }
 
@@ -100,9 +100,9 @@ export class Person {
   }
 
   /** Opens the list in another tab of the same browser. */
-  async anotherTab(): Promise<Page> {
+  async newTab(): Promise<Page> {
     const page = await this.page.context().newPage();
-    page.on('pageerror', (error) => this.note(`page error: ${error.stack ?? error.message}`));
+    page.on('pageerror', (error) => this.recordError(`page error: ${error.stack ?? error.message}`));
     await page.goto(this.page.url());
     await page.waitForFunction(() => window.gossipstore !== undefined);
     return page;
@@ -118,7 +118,7 @@ export class Person {
 
   /** Returns the row with exactly this text. */
   row(text: string): Locator {
-    return this.rows.filter({ has: this.page.locator('.text', { hasText: exactly(text) }) });
+    return this.rows.filter({ has: this.page.locator('.text', { hasText: exactPattern(text) }) });
   }
 
   get newText(): Locator {
@@ -147,23 +147,23 @@ export class Person {
   }
 
   /** Closes one WebRTC connection, and waits until a peer is missing. */
-  async loseOne(): Promise<void> {
+  async dropOneConnection(): Promise<void> {
     await this.page.evaluate(async () => {
       const store = window.gossipstore?.store as GossipStore;
       const before = store.status.peers.length;
-      const missing = new Promise<void>((resolve) => {
+      const peerLost = new Promise<void>((resolve) => {
         store.addEventListener('status', () => {
           if (store.status.peers.length < before) resolve();
         });
       });
-      const connected = (connection: RTCPeerConnection) => connection.connectionState === 'connected';
-      window.directConnections?.find(connected)?.close();
-      await missing;
+      const isConnected = (connection: RTCPeerConnection) => connection.connectionState === 'connected';
+      window.directConnections?.find(isConnected)?.close();
+      await peerLost;
     });
   }
 
   /** Disconnects this person from the network. */
-  async goAway(): Promise<void> {
+  async goOffline(): Promise<void> {
     this.line.cut();
     await this.page.evaluate(() => {
       for (const connection of window.directConnections?.splice(0) ?? []) connection.close();
@@ -172,12 +172,12 @@ export class Person {
   }
 
   /** Connects this person to the network again. */
-  comeBack(): void {
+  goOnline(): void {
     this.line.restore();
   }
 
   /** Waits until the badge shows this number of other people, all of them in sync. */
-  async inSyncWith(others: number): Promise<void> {
+  async waitForSync(others: number): Promise<void> {
     await expect(this.badge).toHaveAttribute('data-peers', String(others), { timeout: 45_000 });
     await expect(this.badge).toHaveAttribute('data-in-sync', 'true');
   }
@@ -188,7 +188,7 @@ export class Person {
   }
 
   /** Waits until this number of other people are connected, all of them directly. */
-  async directlyWith(others: number): Promise<void> {
+  async waitForDirect(others: number): Promise<void> {
     const paths = async () => (await this.status).peers.map(({ path }) => path);
     await expect.poll(paths, { timeout: 45_000 }).toEqual(Array(others).fill('direct'));
   }
@@ -214,7 +214,7 @@ export class Person {
 }
 
 /** Returns a pattern that matches exactly this text. */
-function exactly(text: string): RegExp {
+function exactPattern(text: string): RegExp {
   return new RegExp(`^${text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&')}$`);
 }
 
@@ -223,14 +223,14 @@ export interface JoinOptions {
   fragment?: string;
   expectedErrors?: RegExp[];
   /** Runs in the page before any other script. */
-  before?: () => void;
+  initScript?: () => void;
   /** Runs before the page is opened. `origin` is the page's origin. */
-  arrange?: (page: Page, origin: string) => Promise<void>;
+  setUp?: (page: Page, origin: string) => Promise<void>;
   /** The browser to use. By default, people share the browsers of the settings. */
   browser?: Browser;
 }
 
-export interface Arrangement {
+export interface TestFixtures {
   /** Opens the test's list as a new person. People find each other through the relay. */
   join: (name: string, options?: JoinOptions) => Promise<Person>;
   /** Returns the fragment of an invitation to the test's list, with these relays. */
@@ -248,14 +248,14 @@ export interface Settings {
   browsers: BrowserName[];
 }
 
-interface Standing {
+interface WorkerFixtures {
   /** The origin of the demo. */
   origin: string;
   /** The browsers of the settings, launched once for all tests. */
   launched: Map<BrowserName, Browser>;
 }
 
-export const test = base.extend<Arrangement, Settings & Standing>({
+export const test = base.extend<TestFixtures, Settings & WorkerFixtures>({
   browsers: [['chromium'], { option: true, scope: 'worker' }],
 
   launched: [
@@ -271,9 +271,9 @@ export const test = base.extend<Arrangement, Settings & Standing>({
   origin: [
     // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's needs from its pattern.
     async ({}, use) => {
-      const page = await serve(DEMO_DIST);
-      await use(page.origin);
-      await page.close();
+      const site = await serve(DEMO_DIST);
+      await use(site.origin);
+      await site.close();
     },
     { scope: 'worker' },
   ],
@@ -300,17 +300,17 @@ export const test = base.extend<Arrangement, Settings & Standing>({
   join: async ({ browsers, invite, launched, origin, relay }, use) => {
     const people: Person[] = [];
     const contexts: BrowserContext[] = [];
-    await use(async (name, { fragment, expectedErrors = [], before, arrange, browser } = {}) => {
+    await use(async (name, { fragment, expectedErrors = [], initScript, setUp, browser } = {}) => {
       const kind = browsers[people.length % browsers.length] as BrowserName;
       const context = await (browser ?? (launched.get(kind) as Browser)).newContext({ permissions: PERMISSIONS[kind] });
       contexts.push(context);
-      if (before) await context.addInitScript(before);
-      await context.addInitScript(holdDirectConnections);
+      if (initScript) await context.addInitScript(initScript);
+      await context.addInitScript(trackDirectConnections);
       const line = await Line.open(relay.port);
       const person = new Person(name, await context.newPage(), line);
       person.expectedErrors.push(...expectedErrors);
       people.push(person);
-      await arrange?.(person.page, origin);
+      await setUp?.(person.page, origin);
       await person.page.goto(`${origin}/${fragment ?? (await invite(relay.address(line.port)))}`);
       await person.page.waitForFunction(() => window.gossipstore !== undefined);
       return person;

@@ -14,7 +14,7 @@ const TERMINATION_TIMEOUT_MS = 5_000;
 /** How many lines of a quiet program's output are kept, to be shown if it fails. */
 const TAIL_LINES_MAX = 60;
 
-const tty = process.stdout.isTTY === true && !process.env.CI;
+const isInteractive = process.stdout.isTTY === true && !process.env.CI;
 const colour = (code, text) => (process.stdout.isTTY && !process.env.NO_COLOR ? `\x1b[${code}m${text}\x1b[0m` : text);
 export const bold = (text) => colour('1', text);
 export const dim = (text) => colour('2', text);
@@ -51,7 +51,7 @@ export function heading(text) {
 /** All running child processes, so that an interrupted script leaves none behind. */
 const children = new Set();
 /** The child processes that lead a process group. */
-const groups = new WeakSet();
+const groupLeaders = new WeakSet();
 
 /** @param {import('node:child_process').ChildProcess} child */
 function track(child) {
@@ -66,7 +66,7 @@ function track(child) {
 function signal(child, name) {
   if (child.pid === undefined) return;
   try {
-    if (groups.has(child) && process.platform !== 'win32') process.kill(-child.pid, name);
+    if (groupLeaders.has(child) && process.platform !== 'win32') process.kill(-child.pid, name);
     else child.kill(name);
   } catch (error) {
     // The process has ended in the meantime.
@@ -102,7 +102,7 @@ export function start(command, args, options = {}) {
     env: childEnv(options.env),
   });
   track(child);
-  if (options.detached) groups.add(child);
+  if (options.detached) groupLeaders.add(child);
   return child;
 }
 
@@ -122,14 +122,14 @@ export function start(command, args, options = {}) {
  */
 export async function run(label, command, args, options = {}) {
   const { cwd = ROOT, env, show = false, remedy, onLine, mayFail = false, limitMs } = options;
-  const began = Date.now();
+  const startedAt = Date.now();
   const lines = [];
   let output = '';
-  let last = '';
+  let lastLine = '';
   // A process group of its own, so that the processes it started can be ended with it.
   const child = start(command, args, { cwd, env, detached: limitMs !== undefined });
   let timedOut = false;
-  const limit =
+  const limitTimer =
     limitMs === undefined
       ? undefined
       : setTimeout(() => {
@@ -141,23 +141,25 @@ export async function run(label, command, args, options = {}) {
     // Steps that run side by side share one line, which shows the oldest.
     if (children.values().next().value !== child) return;
     const width = (process.stdout.columns || 100) - 1;
-    const text = `  … ${label} ${duration(Date.now() - began)}  ${last}`.slice(0, width);
+    const text = `  … ${label} ${duration(Date.now() - startedAt)}  ${lastLine}`.slice(0, width);
     process.stdout.write(`\r\x1b[2K${dim(text)}`);
   };
-  const heartbeat = () => console.log(dim(`  … ${label}: ${duration(Date.now() - began)}  ${last}`));
+  const heartbeat = () => console.log(dim(`  … ${label}: ${duration(Date.now() - startedAt)}  ${lastLine}`));
   if (show) console.log(dim(`$ ${[command, ...args].join(' ')}`));
-  const timer = show ? undefined : setInterval(tty ? draw : heartbeat, tty ? REDRAW_MS : HEARTBEAT_MS);
+  const timer = show
+    ? undefined
+    : setInterval(isInteractive ? draw : heartbeat, isInteractive ? REDRAW_MS : HEARTBEAT_MS);
 
   const capture = (stream, out) => {
-    let rest = '';
+    let partialLine = '';
     stream.setEncoding('utf8');
     stream.on('data', (chunk) => {
       if (show) out.write(chunk);
       output += chunk;
-      const parts = (rest + chunk).split(/\r?\n|\r/);
-      rest = parts.pop() ?? '';
+      const parts = (partialLine + chunk).split(/\r?\n|\r/);
+      partialLine = parts.pop() ?? '';
       for (const line of parts) {
-        if (line.trim()) last = line.trim();
+        if (line.trim()) lastLine = line.trim();
         onLine?.(line);
         lines.push(line);
         if (lines.length > TAIL_LINES_MAX) lines.shift();
@@ -176,8 +178,8 @@ export async function run(label, command, args, options = {}) {
     child.once('close', (status, signal) => resolve(timedOut ? 1 : (status ?? (signal ? 1 : 0))));
   }).finally(() => {
     clearInterval(timer);
-    clearTimeout(limit);
-    if (!show && tty) process.stdout.write('\r\x1b[2K');
+    clearTimeout(limitTimer);
+    if (!show && isInteractive) process.stdout.write('\r\x1b[2K');
   });
 
   if (timedOut) console.error(red(`✗ ${label}: timed out after ${duration(limitMs)}`));
@@ -185,7 +187,7 @@ export async function run(label, command, args, options = {}) {
     if (!show) console.error(lines.join('\n'));
     throw new Failure(`${label} failed (\`${[command, ...args].join(' ')}\` ended with code ${code})`, remedy);
   }
-  if (!show && code === 0) console.log(`  ${green('✓')} ${label} ${dim(duration(Date.now() - began))}`);
+  if (!show && code === 0) console.log(`  ${green('✓')} ${label} ${dim(duration(Date.now() - startedAt))}`);
   return { code, output, timedOut };
 }
 

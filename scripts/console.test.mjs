@@ -22,12 +22,11 @@ test('rejects if a program fails or does not exist', async () => {
 
 test('ends a program that takes too long, together with its child processes', { timeout: 60_000 }, async () => {
   const forever = 'while true; do sleep 0.05; done';
-  // The main process exits when it is told to. Its child would keep the output open as long as it
-  // runs.
-  const script = `(trap 'echo the other was told; exit 0' TERM; ${forever}) & trap 'exit 0' TERM; ${forever}`;
+  // The main process exits on SIGTERM. Its child would keep the output open as long as it runs.
+  const script = `(trap 'echo the child got SIGTERM; exit 0' TERM; ${forever}) & trap 'exit 0' TERM; ${forever}`;
   const { code, output, timedOut } = await run('a step', 'sh', ['-c', script], { mayFail: true, limitMs: 1_000 });
   assert.deepEqual([code, timedOut], [1, true]);
-  assert.match(output, /the other was told/);
+  assert.match(output, /the child got SIGTERM/);
 });
 
 test('kills a program that ignores SIGTERM, even if its child has left the process group', {

@@ -27,16 +27,16 @@ const isApple = (platform) => platform.startsWith('darwin');
 async function compile(platform) {
   const { target } = PLATFORMS[platform];
   await run(`Rust target ${target}`, 'rustup', ['target', 'add', target]);
-  const what = ['--release', '--locked', '-p', 'gossipstore-relay', '-p', 'gossipstore-cli', '--target', target];
-  await run(`${platform} (5 to 10 minutes)`, 'cargo', [isApple(platform) ? 'build' : 'zigbuild', ...what]);
+  const flags = ['--release', '--locked', '-p', 'gossipstore-relay', '-p', 'gossipstore-cli', '--target', target];
+  await run(`${platform} (5 to 10 minutes)`, 'cargo', [isApple(platform) ? 'build' : 'zigbuild', ...flags]);
   return join(TARGET, target, 'release');
 }
 
 await main(async (args) => {
-  const possible = Object.keys(PLATFORMS).filter((platform) => !isApple(platform) || isApple(process.platform));
-  const platforms = args.length > 0 ? args : possible;
-  const other = platforms.find((platform) => !possible.includes(platform));
-  if (other) throw new Failure(`this machine cannot build for ${other}`, `choose from: ${possible.join(', ')}`);
+  const supported = Object.keys(PLATFORMS).filter((platform) => !isApple(platform) || isApple(process.platform));
+  const platforms = args.length > 0 ? args : supported;
+  const invalid = platforms.find((platform) => !supported.includes(platform));
+  if (invalid) throw new Failure(`this machine cannot build for ${invalid}`, `choose from: ${supported.join(', ')}`);
   if (!platforms.every(isApple) && (await outputOf('cargo-zigbuild', ['--version'])) === undefined) {
     throw new Failure('cargo-zigbuild was not found', 'install it with `pip install cargo-zigbuild ziglang`');
   }

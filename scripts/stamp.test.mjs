@@ -21,21 +21,21 @@ afterEach(() => {
   rmSync(join(STATE, `${NAME}.stamp`), { force: true });
 });
 
-const print = (salt) => fingerprint([relative(ROOT, folder)], salt);
+const fingerprintOf = (salt) => fingerprint([relative(ROOT, folder)], salt);
 
 test('the fingerprint depends on contents, names and salt, but not on times or build output', () => {
-  const before = print();
+  const before = fingerprintOf();
   utimesSync(join(folder, 'src', 'a.rs'), 0, 0);
   mkdirSync(join(folder, 'dist'));
   writeFileSync(join(folder, 'dist', 'a.js'), 'built');
-  assert.equal(print(), before);
+  assert.equal(fingerprintOf(), before);
 
-  assert.notEqual(print('dev'), before);
+  assert.notEqual(fingerprintOf('dev'), before);
   writeFileSync(join(folder, 'src', 'a.rs'), 'b');
-  const changed = print();
+  const changed = fingerprintOf();
   assert.notEqual(changed, before);
   writeFileSync(join(folder, 'src', 'b.rs'), '');
-  assert.notEqual(print(), changed);
+  assert.notEqual(fingerprintOf(), changed);
 });
 
 test('does not repeat a finished build', async () => {

@@ -82,19 +82,19 @@ function join({ connect, pause }, mailbox) {
 
 async function firstData(lab, mailbox) {
   const { ben, openedAt } = await join(lab, mailbox);
-  return (await ben.holding(1)) - openedAt;
+  return (await ben.waitForEntries(1)) - openedAt;
 }
 
 async function directConnection(lab) {
   const { ben, openedAt } = await join(lab, true);
-  await ben.settled();
+  await ben.waitForPaths();
   const direct = (await ben.statuses()).find(({ peers }) => peers[0]?.path === 'direct');
   return direct && direct.at - openedAt;
 }
 
 async function upgrade({ connect, pause }) {
   const { ben } = await connect({ before: (ada) => pause(WARMUP_MS).then(() => ada.keepWriting(20)) });
-  await ben.settled();
+  await ben.waitForPaths();
   // Until the circuit is closed.
   await pause(4_000);
   return ben.longestSilence();
@@ -104,36 +104,36 @@ async function recovery({ connect, pause }, changeNetwork, routers) {
   const scene = await connect({ routers });
   const tabs = [scene.ada, scene.ben];
   for (const tab of tabs) await tab.keepWriting(100);
-  await scene.ben.arrivalAfter(0, TIMEOUT_MS);
+  await scene.ben.waitForArrival(0, TIMEOUT_MS);
   await pause(2 * WARMUP_MS);
   await changeNetwork(scene);
   const changedAt = Date.now();
   // Earlier arrivals were on their way before the change.
-  const arrivals = await Promise.all(tabs.map((tab) => tab.arrivalAfter(changedAt + 300, TIMEOUT_MS)));
+  const arrivals = await Promise.all(tabs.map((tab) => tab.waitForArrival(changedAt + 300, TIMEOUT_MS)));
   return (Math.max(...arrivals) - changedAt) / 1_000;
 }
 
 /** Returns the seconds from the first peer until an empty tab has all values. */
 async function firstSync({ connect, pause, valueCount }, routers) {
   const { ben } = await connect({ routers, before: (ada) => ada.fill(valueCount).then(() => pause(WARMUP_MS)) });
-  const doneAt = await ben.holding(valueCount, TIMEOUT_MS);
+  const doneAt = await ben.waitForEntries(valueCount, TIMEOUT_MS);
   return (doneAt - (await ben.statuses()).find(({ peers }) => peers.length > 0).at) / 1_000;
 }
 
 async function largeWrite({ connect, pause, valueCount }) {
   const { ada, ben } = await connect({ routers: lossyLines(1) });
-  await ben.settled();
+  await ben.waitForPaths();
   await pause(2 * WARMUP_MS);
   await ada.fill(valueCount);
   const writtenAt = Date.now();
-  return ((await ben.holding(valueCount, TIMEOUT_MS)) - writtenAt) / 1_000;
+  return ((await ben.waitForEntries(valueCount, TIMEOUT_MS)) - writtenAt) / 1_000;
 }
 
 /** Counts all headers, and starts after the first attempts to connect directly. */
 async function idleTraffic({ connect, pause }, routers) {
   const { ada, ben, router } = await connect({ routers, options: { mailbox: true } });
   await ada.fill(1);
-  await ben.holding(1, TIMEOUT_MS);
+  await ben.waitForEntries(1, TIMEOUT_MS);
   await pause(75_000);
   const before = router.serverBytes;
   await pause(120_000);

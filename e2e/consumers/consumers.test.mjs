@@ -49,15 +49,15 @@ before(() => {
 
 after(() => rmSync(folder, { recursive: true, force: true }));
 
-const chosen = isLong() ? CASES : CASES.slice(0, 1);
+const selected = isLong() ? CASES : CASES.slice(0, 1);
 
-for (const [name, project, opened, versions] of chosen) {
+for (const [name, project, entryPoint, versions] of selected) {
   test(`works in ${name}`, async (t) => {
     const consumer = new Consumer(project, tarball, versions);
     t.after(() => consumer.remove());
-    if (opened !== 'dev' && consumer.scripts) consumer.run('npm', 'run', 'build');
-    if (opened === undefined) return;
-    const server = await consumer.serve(opened);
+    if (entryPoint !== 'dev' && consumer.scripts) consumer.run('npm', 'run', 'build');
+    if (entryPoint === undefined) return;
+    const server = await consumer.serve(entryPoint);
     t.after(() => server.close());
     assert.deepEqual(await visitTwice(server.url), ['visit 1', 'visit 2']);
   });

@@ -41,7 +41,7 @@ export async function openBrowser(network, computer, site, name = 'chromium') {
     network.write(`browser-${computer.namespace}`, `#!/bin/bash\nexec ${computer.enter} ${command}`);
   const browser = await LAUNCHERS[name](script, computer);
   network.cleanups.push(() => browser.close());
-  await computer.listening(80);
+  await computer.waitForPort(80);
   const page = await browser.newPage({ ignoreHTTPSErrors: true });
   // Playwright gets a copy of each WebSocket message, which slows transfers down. It has no public
   // switch for that.

@@ -43,13 +43,13 @@ export class Host {
   }
 
   /** Returns whether a program listens on a TCP port. */
-  listens(port, address = '') {
+  isListening(port, address = '') {
     return this.run(`ss -Hltn src ${address}:${port}`) !== '';
   }
 
   /** Resolves when a program listens on a TCP port. */
-  async listening(port, address = '') {
-    for (let tries = 0; !this.listens(port, address); tries += 1) {
+  async waitForPort(port, address = '') {
+    for (let tries = 0; !this.isListening(port, address); tries += 1) {
       if (tries === 400) throw new Error(`nothing listens on port ${port}:\n${this.log}`);
       await setTimeout(50);
     }

@@ -40,7 +40,7 @@ export class Network {
   }
 
   /** Makes a self-signed certificate for the server: `fullchain.pem` and `privkey.pem`. */
-  certify() {
+  createCertificate() {
     const names = `-subj /CN=${DOMAIN} -addext subjectAltName=DNS:${DOMAIN} -addext basicConstraints=CA:false`;
     this.server.run(
       `openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes ${names} -keyout privkey.pem -out fullchain.pem`,
@@ -49,11 +49,11 @@ export class Network {
 
   /** Starts a relay with TLS and STUN. Returns its URL. */
   async startRelay(program = 'gossipstore-relay') {
-    this.certify();
+    this.createCertificate();
     this.server.start(
       `${program} --listen-ws ${INTERNET}.1:443 --listen-ws 127.0.0.1:80 --domain ${DOMAIN} --tls-cert fullchain.pem --tls-key privkey.pem`,
     );
-    await this.server.listening(443, `${INTERNET}.1`);
+    await this.server.waitForPort(443, `${INTERNET}.1`);
     return `wss://${DOMAIN}`;
   }
 
@@ -69,7 +69,7 @@ export class Network {
     const options =
       '-n -a -r lab -u lab:lab --no-tls --no-dtls --no-cli --no-rfc5780 -l stdout --pidfile turn.pid -b turn.db';
     this.server.start(`turnserver ${options} -p 443 -L ${address} -L ${address6} -E ${address}`);
-    await this.server.listening(443, address);
+    await this.server.waitForPort(443, address);
     const account = { username: 'lab', credential: 'lab' };
     return {
       udp: { urls: [`turn:${address}:443`], ...account },

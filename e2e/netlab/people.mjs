@@ -8,7 +8,7 @@ export const LINE = { delayMs: 25 };
  * @typedef {object} Scene
  * @property {import('./router.mjs').RouterOptions[]} [routers] Ada's and Ben's, or one for both.
  * @property {object} [options] For both stores. By default they use a new relay and no mailbox.
- * @property {string} [site] The library; see `Tab.on`.
+ * @property {string} [site] The library; see `Tab.launch`.
  * @property {'chromium' | 'firefox'} [browser] Ben's browser.
  * @property {(ada: Tab, ben: Tab) => Promise<unknown>} [before] Runs before Ben opens the store.
  */
@@ -18,17 +18,17 @@ export const LINE = { delayMs: 25 };
  * @param {import('./network.mjs').Network} network
  * @param {Scene} scene
  */
-export async function couple(network, { routers = [{}, {}], options, site, browser, before } = {}) {
-  const all = { mailbox: false, relays: options?.relays ?? [await network.startRelay()], ...options };
-  const hers = network.router({ line: LINE, ...routers[0] });
-  const router = routers[1] ? network.router({ line: LINE, ...routers[1] }) : hers;
+export async function openPair(network, { routers = [{}, {}], options, site, browser, before } = {}) {
+  const storeOptions = { mailbox: false, relays: options?.relays ?? [await network.startRelay()], ...options };
+  const adaRouter = network.router({ line: LINE, ...routers[0] });
+  const router = routers[1] ? network.router({ line: LINE, ...routers[1] }) : adaRouter;
   const computer = router.computer();
   const [ada, ben] = await Promise.all([
-    Tab.on(network, hers.computer(), { site }),
-    Tab.on(network, computer, { site, browser }),
+    Tab.launch(network, adaRouter.computer(), { site }),
+    Tab.launch(network, computer, { site, browser }),
   ]);
-  await ada.open(all);
+  await ada.open(storeOptions);
   const invitation = await ada.page.evaluate(() => window.gossipstore.store.invite());
   await before?.(ada, ben);
-  return { ada, ben, router, computer, openedAt: await ben.open({ ...all, invitation }) };
+  return { ada, ben, router, computer, openedAt: await ben.open({ ...storeOptions, invitation }) };
 }

@@ -2,7 +2,7 @@
 import { fileURLToPath } from 'node:url';
 import { INTERNET, INTERNET6 } from './addresses.mjs';
 
-const LINE = fileURLToPath(new URL('line.py', import.meta.url));
+const LINE_SCRIPT = fileURLToPath(new URL('line.py', import.meta.url));
 
 /** The rules of each kind of router. All let in only answers. */
 const KINDS = {
@@ -39,11 +39,11 @@ export class Router {
     const [upstream, bridge, outside] = behind
       ? [behind.host, 'lan', behind.#lan]
       : [network.server, 'internet', INTERNET];
-    const cable = line
-      ? `python3 ${LINE} port${n} wan${n} ${line.delayMs} ${line.lossPercent ?? 0} ${line.bytesPerSecond ?? 6e6}`
+    const createLink = line
+      ? `python3 ${LINE_SCRIPT} port${n} wan${n} ${line.delayMs} ${line.lossPercent ?? 0} ${line.bytesPerSecond ?? 6e6}`
       : `ip link add name port${n} type veth peer name wan${n}`;
     upstream.run(
-      `${cable}; ip link set port${n} master ${bridge} up; ip link set wan${n} netns ${this.host.namespace} name wan`,
+      `${createLink}; ip link set port${n} master ${bridge} up; ip link set wan${n} netns ${this.host.namespace} name wan`,
     );
     this.host.run(`
       ip link set wan up; ip address add ${outside}.${100 + n}/24 dev wan; ip route add default via ${outside}.1

@@ -16,7 +16,7 @@ export class Tab {
    * Starts a browser on a computer, and imports `index.js` of `site`.
    * @param {{ site?: string, browser?: 'chromium' | 'firefox' }} options
    */
-  static async on(network, computer, { site = PACKAGE_DIST, browser } = {}) {
+  static async launch(network, computer, { site = PACKAGE_DIST, browser } = {}) {
     const page = await openBrowser(network, computer, site, browser);
     const tab = new Tab(page);
     await tab.#load();
@@ -49,11 +49,11 @@ export class Tab {
   }
 
   /** Writes a small value at intervals, for as long as the tab lives. */
-  keepWriting(everyMs) {
-    return this.page.evaluate((everyMs) => {
+  keepWriting(intervalMs) {
+    return this.page.evaluate((intervalMs) => {
       const key = `beat/${crypto.randomUUID()}`;
-      setInterval(() => window.gossipstore.store.set(key, Date.now()), everyMs);
-    }, everyMs);
+      setInterval(() => window.gossipstore.store.set(key, Date.now()), intervalMs);
+    }, intervalMs);
   }
 
   /** Writes random values of 10,000 bytes each. */
@@ -78,8 +78,8 @@ export class Tab {
   }
 
   /** Returns the time of the first arrival after a time. */
-  arrivalAfter(time, timeout = TIMEOUT_MS) {
-    return this.#until((time) => window.arrivals.find((at) => at > time), time, timeout);
+  waitForArrival(time, timeout = TIMEOUT_MS) {
+    return this.#waitFor((time) => window.arrivals.find((at) => at > time), time, timeout);
   }
 
   /** Returns the longest time between two arrivals that ended after a time, in milliseconds. */
@@ -89,25 +89,25 @@ export class Tab {
   }
 
   /** Returns the time at which the store has all values of so many entries. */
-  holding(count, timeout = TIMEOUT_MS) {
+  waitForEntries(count, timeout = TIMEOUT_MS) {
     const isComplete = (count) => {
       const { size, status } = window.gossipstore.store;
       return size >= count && !status.storage.missing && Date.now();
     };
-    return this.#until(isComplete, count, timeout);
+    return this.#waitFor(isComplete, count, timeout);
   }
 
   /**
    * Waits until an attempt to connect directly has ended for each of so many peers.
    * @returns {Promise<import('@gossipstore/core').PeerStatus[]>}
    */
-  settled(count = 1, timeout = TIMEOUT_MS) {
+  waitForPaths(count = 1, timeout = TIMEOUT_MS) {
     const settled = (count) => {
       const { peers } = window.gossipstore.store.status;
       const isTrying = (peer) => peer.unresponsive || /being tried|waiting for/.test(peer.relayedBecause);
       return peers.length === count && !peers.some(isTrying) && peers;
     };
-    return this.#until(settled, count, timeout);
+    return this.#waitFor(settled, count, timeout);
   }
 
   async #load() {
@@ -117,7 +117,7 @@ export class Tab {
     });
   }
 
-  async #until(condition, argument, timeout) {
+  async #waitFor(condition, argument, timeout) {
     const result = await this.page
       .waitForFunction(condition, argument, { polling: 10, timeout })
       .catch(async (error) => {

@@ -4,7 +4,7 @@ import { replace, test } from '../example.ts';
 import { expect } from '../world.ts';
 
 const title = (page: Page) => page.getByPlaceholder('Title');
-const kept = (page: Page) => page.getByRole('button', { name: /Keep title/ });
+const keepButtons = (page: Page) => page.getByRole('button', { name: /Keep title/ });
 
 test('two people edit one board @browsers', async ({ openExample, browsers }) => {
   const { ann, follow } = await openExample('board');
@@ -26,11 +26,11 @@ test('two people edit one board @browsers', async ({ openExample, browsers }) =>
   await expect(title(ann)).toHaveValue('Buy oat milk');
   await ann.getByPlaceholder('Notes').click();
   for (const page of [ann, ben]) {
-    await expect(kept(page)).toHaveText([/Buy oat milk/, /Buy cheese/]);
+    await expect(keepButtons(page)).toHaveText([/Buy oat milk/, /Buy cheese/]);
   }
-  await kept(ben).first().click();
+  await keepButtons(ben).first().click();
   for (const page of [ann, ben]) {
-    await expect(kept(page)).toHaveCount(0);
+    await expect(keepButtons(page)).toHaveCount(0);
     await expect(title(page)).toHaveValue('Buy oat milk');
   }
 

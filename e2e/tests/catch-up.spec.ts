@@ -19,8 +19,8 @@ test('a newcomer receives 1,000 existing keys', async ({ join }) => {
   const ben = await join('Ben');
   await expect(ben.rows).toHaveCount(1000);
   expect(await ben.entries()).toEqual(await ada.entries());
-  await ben.inSyncWith(1);
-  await ada.inSyncWith(1);
+  await ben.waitForSync(1);
+  await ada.waitForSync(1);
   await expect(ben.page.locator('#count')).toHaveText('666 of 1000 open');
 });
 
@@ -30,19 +30,19 @@ test('an offline replica does not bring back deleted entries', async ({ join }) 
   await ada.add('bread');
   await ada.add('milk');
   await expect(ben.rows).toHaveCount(2);
-  await ben.inSyncWith(1);
-  await ada.inSyncWith(1);
+  await ben.waitForSync(1);
+  await ada.waitForSync(1);
 
-  await ben.goAway();
+  await ben.goOffline();
   await expect(ada.badge).toHaveAttribute('data-peers', '0');
   await expect(ben.badge).toHaveAttribute('data-peers', '0');
   await ada.delete('milk');
   await ben.edit('bread', 'rye bread');
   await expect(ben.row('milk')).toBeVisible();
 
-  ben.comeBack();
-  await ada.inSyncWith(1);
-  await ben.inSyncWith(1);
+  ben.goOnline();
+  await ada.waitForSync(1);
+  await ben.waitForSync(1);
   for (const person of [ada, ben]) {
     await expect(person.row('rye bread')).toBeVisible();
     await expect(person.rows).toHaveCount(1);
@@ -53,16 +53,16 @@ test('an offline replica does not bring back deleted entries', async ({ join }) 
 test('writes made offline are sent after reconnecting', { tag: '@browsers' }, async ({ join }) => {
   const expectedErrors = [RELAY_NOT_REACHED];
   const [ada, ben] = [await join('Ada', { expectedErrors }), await join('Ben', { expectedErrors })];
-  await ada.inSyncWith(1);
-  for (const person of [ada, ben]) await person.goAway();
+  await ada.waitForSync(1);
+  for (const person of [ada, ben]) await person.goOffline();
 
   await ada.add('from Ada');
   await ben.add('from Ben');
   await expect(ada.rows).toHaveCount(1);
 
-  for (const person of [ada, ben]) person.comeBack();
+  for (const person of [ada, ben]) person.goOnline();
   for (const person of [ada, ben]) {
-    await person.inSyncWith(1);
+    await person.waitForSync(1);
     await expect(person.rows).toHaveCount(2);
   }
 });

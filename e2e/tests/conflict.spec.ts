@@ -1,20 +1,20 @@
 // Conflicts: concurrent edits of an entry are both kept and shown to everyone, until someone
 // resolves the conflict.
-import { type Arrangement, expect, type Person, RELAY_NOT_REACHED, test } from '../world.ts';
+import { expect, type Person, RELAY_NOT_REACHED, type TestFixtures, test } from '../world.ts';
 
 /**
  * Returns two people in conflict: both edited the same entry while one of them was offline, and are
  * connected again.
  */
-async function twoInConflict(join: Arrangement['join']): Promise<[Person, Person]> {
+async function twoInConflict(join: TestFixtures['join']): Promise<[Person, Person]> {
   const [ada, ben] = [await join('Ada'), await join('Ben', { expectedErrors: [RELAY_NOT_REACHED] })];
   await ada.add('milk');
   await expect(ben.row('milk')).toBeVisible();
-  await ben.goAway();
+  await ben.goOffline();
   await expect(ada.badge).toHaveAttribute('data-peers', '0');
   await ada.edit('milk', 'oat milk');
   await ben.edit('milk', 'goat milk');
-  ben.comeBack();
+  ben.goOnline();
   return [ada, ben];
 }
 
@@ -25,14 +25,14 @@ test('concurrent edits are shown in both windows until one window resolves them'
   const [ada, ben] = [await join('Ada', { expectedErrors }), await join('Ben', { expectedErrors })];
   await ada.add('milk');
   await expect(ben.row('milk')).toBeVisible();
-  await ada.inSyncWith(1);
-  await ben.inSyncWith(1);
+  await ada.waitForSync(1);
+  await ben.waitForSync(1);
 
-  for (const person of [ada, ben]) await person.goAway();
+  for (const person of [ada, ben]) await person.goOffline();
   await ada.edit('milk', 'oat milk');
   await ben.edit('milk', 'goat milk');
 
-  for (const person of [ada, ben]) person.comeBack();
+  for (const person of [ada, ben]) person.goOnline();
   for (const person of [ada, ben]) {
     expect(await person.versions(person.rows.first())).toEqual(['goat milk', 'oat milk']);
     await expect(person.rows).toHaveCount(1);

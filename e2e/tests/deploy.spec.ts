@@ -20,14 +20,14 @@ const test = base.extend<{ visit: Visit }>({
   visit: ({ network }, use) =>
     use(async (options) => {
       // Its browser accepts any certificate. The tests check them with curl.
-      const tab = await Tab.on(network, network.router().computer());
+      const tab = await Tab.launch(network, network.router().computer());
       await tab.open(options);
       return tab.page;
     }),
 });
 
 /** Returns the first block of code in a language after a heading of the guide. */
-function guide(heading: string, language: string): string {
+function guideSnippet(heading: string, language: string): string {
   const [, section] = readFileSync(join(ROOT, 'docs', 'deploy.md'), 'utf8').split(`# ${heading}\n`);
   const block = section?.split(`\`\`\`${language}\n`)[1]?.split('```')[0];
   if (block === undefined) throw new Error(`no ${language} under "${heading}"`);
@@ -36,7 +36,7 @@ function guide(heading: string, language: string): string {
 }
 
 /** Waits until the relay answers with a certificate that the file `roots` vouches for. */
-async function untilTrusted({ server }: Network, roots: string): Promise<void> {
+async function waitForCertificate({ server }: Network, roots: string): Promise<void> {
   await expect
     .poll(() => server.run(`curl -sS --cacert ${roots} https://${DOMAIN}/healthz 2>&1 || true`), { timeout: 60_000 })
     .toBe('ok\n');
@@ -58,7 +58,7 @@ async function checkRelay(visit: Visit, url: string): Promise<void> {
 
 /** Starts a certificate authority. Returns the environment that makes the relay use it. */
 async function startPebble(network: Network, seconds: number): Promise<Record<string, string>> {
-  network.certify();
+  network.createCertificate();
   const pebble = {
     listenAddress: ':14000',
     managementListenAddress: ':15000',
@@ -69,7 +69,7 @@ async function startPebble(network: Network, seconds: number): Promise<Record<st
   };
   network.write('pebble.json', JSON.stringify({ pebble }));
   network.server.start('pebble -config pebble.json', { PEBBLE_VA_NOSLEEP: '1', PEBBLE_WFE_NONCEREJECT: '0' });
-  await expect.poll(() => network.server.listens(15_000)).toBe(true);
+  await expect.poll(() => network.server.isListening(15_000)).toBe(true);
   network.server.run('curl -sk https://localhost:15000/roots/0 -o root.pem');
   return {
     GOSSIPSTORE_RELAY_ACME_DIRECTORY: `https://${DOMAIN}:14000/dir`,
@@ -83,53 +83,53 @@ function serialNumber({ server }: Network): string {
 
 test('a server with a domain gets a certificate, and keeps it over a restart', async ({ network, visit }) => {
   const env = await startPebble(network, 90 * 24 * 60 * 60);
-  const relay = network.server.start(guide('A server with a domain', 'sh'), env);
-  await untilTrusted(network, 'root.pem');
+  const relay = network.server.start(guideSnippet('A server with a domain', 'sh'), env);
+  await waitForCertificate(network, 'root.pem');
   await checkRelay(visit, `wss://${DOMAIN}`);
   expect(network.server.log).toContain(`relays: ['wss://${DOMAIN}']`);
   const before = serialNumber(network);
   relay.kill();
   await once(relay, 'exit');
-  network.server.start(guide('A server with a domain', 'sh'), env);
-  await untilTrusted(network, 'root.pem');
+  network.server.start(guideSnippet('A server with a domain', 'sh'), env);
+  await waitForCertificate(network, 'root.pem');
   expect(serialNumber(network)).toBe(before);
 });
 
 test('the relay renews its certificate', async ({ network }) => {
-  network.server.start(guide('A server with a domain', 'sh'), await startPebble(network, 12));
-  await untilTrusted(network, 'root.pem');
+  network.server.start(guideSnippet('A server with a domain', 'sh'), await startPebble(network, 12));
+  await waitForCertificate(network, 'root.pem');
   const first = serialNumber(network);
   await expect.poll(() => serialNumber(network), { timeout: 60_000 }).not.toBe(first);
-  await untilTrusted(network, 'root.pem');
+  await waitForCertificate(network, 'root.pem');
 });
 
 test('the relay reloads a certificate from files, unless they are invalid', async ({ network }) => {
-  network.certify();
-  network.server.start(guide('Your own certificate', 'sh'));
-  await untilTrusted(network, 'fullchain.pem');
+  network.createCertificate();
+  network.server.start(guideSnippet('Your own certificate', 'sh'));
+  await waitForCertificate(network, 'fullchain.pem');
   network.write('privkey.pem', 'half written');
   await expect.poll(() => network.server.log).toContain('keeping the previous certificate');
-  await untilTrusted(network, 'fullchain.pem');
-  network.certify();
-  await untilTrusted(network, 'fullchain.pem');
+  await waitForCertificate(network, 'fullchain.pem');
+  network.createCertificate();
+  await waitForCertificate(network, 'fullchain.pem');
   expect(() => network.server.run(`curl -sf http://${DOMAIN}:443/healthz`)).toThrow();
   expect(network.server.run('curl -sf http://localhost:443/metrics')).toContain('gossipstore_relay');
 });
 
 const PROXIES = {
   nginx(network: Network) {
-    network.certify();
+    network.createCertificate();
     const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi']
       .map((kind) => `${kind}_temp_path ${kind};`)
       .join('');
     network.write(
       'nginx.conf',
-      `daemon off; user root; pid nginx.pid; events {} http { access_log off; ${paths} ${guide('nginx', 'nginx')} }`,
+      `daemon off; user root; pid nginx.pid; events {} http { access_log off; ${paths} ${guideSnippet('nginx', 'nginx')} }`,
     );
     network.server.start(`nginx -e stderr -p ${network.folder} -c nginx.conf`);
   },
   Caddy(network: Network) {
-    network.write('Caddyfile', `{\nlocal_certs\nskip_install_trust\n}\n${guide('Caddy', 'caddyfile')}`);
+    network.write('Caddyfile', `{\nlocal_certs\nskip_install_trust\n}\n${guideSnippet('Caddy', 'caddyfile')}`);
     network.server.start('caddy run');
   },
 };
@@ -137,7 +137,7 @@ const PROXIES = {
 for (const [name, start] of Object.entries(PROXIES)) {
   test(`behind ${name}, the relay works under a path and knows its clients`, async ({ network, visit }) => {
     const { server } = network;
-    server.start(guide('Behind a reverse proxy', 'sh'), { RUST_LOG: 'gossipstore_relay=trace' });
+    server.start(guideSnippet('Behind a reverse proxy', 'sh'), { RUST_LOG: 'gossipstore_relay=trace' });
     start(network);
     await checkRelay(visit, `wss://${DOMAIN}/gossip`);
     expect(server.log).toContain(`send_back_addr: /ip4/${INTERNET}.102/`);
@@ -147,7 +147,7 @@ for (const [name, start] of Object.entries(PROXIES)) {
 
 test('the relay works without any option, and a store can decline STUN and the mailbox', async ({ network, visit }) => {
   const { server } = network;
-  server.start(guide('A local network without internet', 'sh'));
+  server.start(guideSnippet('A local network without internet', 'sh'));
   const relays = [`ws://${INTERNET}.1:9091`];
   await expect.poll(() => server.log).toContain(relays[0]);
   const people = [await visit({ relays, ice: [], mailbox: false }), await visit({ relays, ice: [], mailbox: false })];
@@ -164,7 +164,7 @@ test('the relay works without any option, and a store can decline STUN and the m
 test('people with different relays of a cluster meet', async ({ network, visit }) => {
   const env = { GOSSIPSTORE_RELAY_CLUSTER_SECRET: randomBytes(32).toString('hex') };
   network.server.start('gossipstore-relay --data one', env);
-  await expect.poll(() => network.server.listens(9092)).toBe(true);
+  await expect.poll(() => network.server.isListening(9092)).toBe(true);
   network.server.start(
     `gossipstore-relay --data two --listen-ws 0.0.0.0:8091 --listen-cluster 0.0.0.0:8092 --peer ${DOMAIN}:9092`,
     env,

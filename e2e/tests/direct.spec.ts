@@ -20,27 +20,27 @@ async function exchange(people: readonly Person[], label: string): Promise<void>
 
 test('data is sent directly and not through the relay', { tag: ['@browsers', '@published'] }, async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
-  await Promise.all([ada.directlyWith(1), ben.directlyWith(1)]);
+  await Promise.all([ada.waitForDirect(1), ben.waitForDirect(1)]);
   expect((await ada.status).network).toBe('direct');
   await expect(ada.badge).toContainText('1 other · direct');
   await exchange([ada, ben], 'milk');
 
   const before = [ada.line.bytes, ben.line.bytes];
-  const filling = 'x'.repeat(2_000);
-  await ada.page.evaluate(async (filling) => {
-    for (let n = 0; n < 100; n += 1) await window.gossipstore?.store.set(`filling/${n}`, filling);
-  }, filling);
+  const padding = 'x'.repeat(2_000);
+  await ada.page.evaluate(async (padding) => {
+    for (let n = 0; n < 100; n += 1) await window.gossipstore?.store.set(`filling/${n}`, padding);
+  }, padding);
   await expect.poll(async () => (await ben.entries('filling/')).length).toBe(100);
   await exchange([ada, ben], 'bread');
-  const [passed] = (await ben.status).peers.map(({ bytesIn }) => bytesIn);
-  expect(passed).toBeGreaterThan(200_000);
+  const [bytesReceived] = (await ben.status).peers.map(({ bytesIn }) => bytesIn);
+  expect(bytesReceived).toBeGreaterThan(200_000);
   expect(ada.line.bytes - (before[0] as number)).toBeLessThan(IDLE_BYTES_MAX);
   expect(ben.line.bytes - (before[1] as number)).toBeLessThan(IDLE_BYTES_MAX);
 });
 
 test('four peers keep in sync without the relay, and a fifth joins when it returns', async ({ join, relay }) => {
   const people = [await join('Ada'), await join('Ben'), await join('Cyd'), await join('Dee')];
-  for (const person of people) await person.directlyWith(3);
+  for (const person of people) await person.waitForDirect(3);
   expect(
     people.map(({ line }) => line.opened),
     'the relay closed no connection',
@@ -50,39 +50,39 @@ test('four peers keep in sync without the relay, and a fifth joins when it retur
   await exchange(people, 'without the relay');
   for (const person of people) {
     await expect.poll(async () => (await person.status).relays[0]?.state).not.toBe('connected');
-    await person.directlyWith(3);
+    await person.waitForDirect(3);
     expect((await person.status).network).toBe('direct');
   }
 
   const [ada] = people as [Person];
-  await ada.loseOne();
-  for (const person of people) await person.directlyWith(3);
+  await ada.dropOneConnection();
+  for (const person of people) await person.waitForDirect(3);
   await exchange(people, 'healed');
 
   await relay.start();
   const eve = await join('Eve');
-  await eve.directlyWith(4);
+  await eve.waitForDirect(4);
   await exchange([...people, eve], 'with Eve');
 });
 
 test('a newcomer connects to a peer without a relay through another peer', async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
-  await Promise.all([ada.directlyWith(1), ben.directlyWith(1)]);
+  await Promise.all([ada.waitForDirect(1), ben.waitForDirect(1)]);
   ada.expectedErrors.push(RELAY_NOT_REACHED);
   ada.line.cut();
   await expect.poll(async () => (await ada.status).relays[0]?.state).not.toBe('connected');
 
   const cyd = await join('Cyd');
   const people = [ada, ben, cyd];
-  for (const person of people) await person.directlyWith(2);
+  for (const person of people) await person.waitForDirect(2);
   await exchange(people, 'all three');
 });
 
 test('a closed tab disappears from the badge of the others', async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
-  await ada.inSyncWith(1);
+  await ada.waitForSync(1);
   await expect(ada.badge).toContainText('1 other');
-  await Promise.all([ada.directlyWith(1), ben.directlyWith(1)]);
+  await Promise.all([ada.waitForDirect(1), ben.waitForDirect(1)]);
   await ben.page.close();
   // The closing tab announces it. Waiting for a timeout would take a quarter of a minute.
   await expect(ada.badge).toHaveAttribute('data-peers', '0', { timeout: 5_000 });
@@ -93,8 +93,8 @@ test('without WebRTC all data goes through the relay, and the status says why', 
   const withoutWebRtc = () => {
     Reflect.deleteProperty(window, 'RTCPeerConnection');
   };
-  const [ada, ben] = [await join('Ada', { before: withoutWebRtc }), await join('Ben')];
-  await Promise.all([ada.inSyncWith(1), ben.inSyncWith(1)]);
+  const [ada, ben] = [await join('Ada', { initScript: withoutWebRtc }), await join('Ben')];
+  await Promise.all([ada.waitForSync(1), ben.waitForSync(1)]);
   await exchange([ada, ben], 'milk');
   const [ofAda, ofBen] = [await ada.status, await ben.status];
   expect([ofAda.network, ofBen.network]).toEqual(['relayed', 'relayed']);

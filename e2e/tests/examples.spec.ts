@@ -30,7 +30,7 @@ test('poll: votes of two people add up', async ({ openExample }) => {
 });
 
 /** Returns the text of the editor without the names at the cursors of others. */
-function written(page: Page): Promise<string> {
+function editorText(page: Page): Promise<string> {
   return page.locator('.cm-content').evaluate((content) => {
     const copy = content.cloneNode(true) as HTMLElement;
     for (const cursor of copy.querySelectorAll('.cm-ySelectionCaret, .cm-widgetBuffer')) cursor.remove();
@@ -48,10 +48,10 @@ test('editor: two people write into one text, and see each other', async ({ open
   await text(ben).press('End');
   await text(ann).press('Home');
   await Promise.all([text(ann).pressSequentially('1. '), text(ben).pressSequentially(', and all')]);
-  for (const page of [ann, ben]) await expect.poll(() => written(page)).toBe('1. Hello world, and all');
+  for (const page of [ann, ben]) await expect.poll(() => editorText(page)).toBe('1. Hello world, and all');
   await expect(ann.locator('.cm-ySelectionInfo')).toHaveText('Ben');
   await ann.reload();
-  await expect.poll(() => written(ann)).toBe('1. Hello world, and all');
+  await expect.poll(() => editorText(ann)).toBe('1. Hello world, and all');
 });
 
 test('document: two people format one text, online and offline', async ({ openExample }) => {

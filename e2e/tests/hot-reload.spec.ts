@@ -57,11 +57,11 @@ function Opened() {
 `,
 };
 
-interface World {
+interface Fixtures {
   app: { server: ViteDevServer; edit(file: keyof typeof FILES, from: string, to: string): void };
 }
 
-const test = base.extend<World>({
+const test = base.extend<Fixtures>({
   // biome-ignore lint/correctness/noEmptyPattern: Playwright reads the names of the fixtures here.
   app: async ({}, use) => {
     // Inside the repository, where the packages are found.
@@ -102,7 +102,7 @@ test('data, typed text and state survive the replacement of any module', async (
   await expect(notes).toHaveValue('note 0');
   await notes.press('End');
   await notes.pressSequentially(', typed');
-  const loads = await page.evaluate(() => performance.timeOrigin);
+  const loadedAt = await page.evaluate(() => performance.timeOrigin);
 
   // A component: its state stays, and the hooks follow the same data.
   app.edit('app.jsx', '<h1>Notes', '<h1>My notes');
@@ -122,7 +122,7 @@ test('data, typed text and state survive the replacement of any module', async (
   await replace(notes.last(), 'typed later');
   await expect(notes.last()).toHaveValue('typed later');
 
-  expect(await page.evaluate(() => performance.timeOrigin)).toBe(loads);
+  expect(await page.evaluate(() => performance.timeOrigin)).toBe(loadedAt);
   await expect.poll(async () => (await status(page)).pending).toBe(0);
   await page.reload();
   await expect(notes).toHaveCount(3);

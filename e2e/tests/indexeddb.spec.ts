@@ -7,10 +7,10 @@ import { expect, test } from '../world.ts';
 declare global {
   interface Window {
     /**
-     * Closes the page's databases. With `isForGood`, the page cannot open any database until it is
-     * reloaded.
+     * Closes the page's databases. With `isPermanent`, the page cannot open any database until it
+     * is reloaded.
      */
-    lose?: (how: { withEvent: boolean; isForGood: boolean }) => void;
+    loseConnection?: (options: { withEvent: boolean; isPermanent: boolean }) => void;
   }
 }
 
@@ -18,10 +18,10 @@ declare global {
  * Ways in which a browser can refuse IndexedDB or the locks that tabs need to share it, and the
  * problem that the store must report for each.
  */
-const REFUSALS: { what: string; before: () => void; problem: RegExp }[] = [
+const REFUSALS: { what: string; initScript: () => void; problem: RegExp }[] = [
   {
     what: 'fails to open',
-    before: () => {
+    initScript: () => {
       const { open } = IDBFactory.prototype;
       IDBFactory.prototype.open = function (...args) {
         const request = open.apply(this, args);
@@ -33,7 +33,7 @@ const REFUSALS: { what: string; before: () => void; problem: RegExp }[] = [
   },
   {
     what: 'is forbidden',
-    before: () => {
+    initScript: () => {
       IDBFactory.prototype.open = () => {
         throw new DOMException('the operation is insecure', 'SecurityError');
       };
@@ -42,14 +42,14 @@ const REFUSALS: { what: string; before: () => void; problem: RegExp }[] = [
   },
   {
     what: 'is not there',
-    before: () => {
+    initScript: () => {
       Object.defineProperty(window, 'indexedDB', { value: undefined });
     },
     problem: /there is no IndexedDB here/,
   },
   {
     what: 'works, but Web Locks do not',
-    before: () => {
+    initScript: () => {
       // The empty page that comes first has no locks.
       if (!('locks' in navigator)) return;
       LockManager.prototype.request = async () => {
@@ -60,9 +60,9 @@ const REFUSALS: { what: string; before: () => void; problem: RegExp }[] = [
   },
 ];
 
-for (const { what, before, problem } of REFUSALS) {
+for (const { what, initScript, problem } of REFUSALS) {
   test(`IndexedDB ${what}: the store works in memory and says why`, async ({ join }) => {
-    const ada = await join('Ada', { ...ALONE, before });
+    const ada = await join('Ada', { ...ALONE, initScript });
     expect(await storageOf(ada)).toMatchObject({ kind: 'memory', problem: expect.stringMatching(problem) });
     await expect(ada.page.locator('#notice')).toHaveText(problem);
     await ada.add('milk');
@@ -76,7 +76,7 @@ for (const { what, before, problem } of REFUSALS) {
  * Makes the first calls of `indexedDB.open` fail, as happens while a killed browser still holds the
  * files.
  */
-function openLater(): void {
+function failFirstOpens(): void {
   const { open } = IDBFactory.prototype;
   let failures = 3;
   IDBFactory.prototype.open = function (...args) {
@@ -90,7 +90,7 @@ function openLater(): void {
 }
 
 test('retries until IndexedDB can be opened, instead of showing an empty list', async ({ join }) => {
-  const ada = await join('Ada', { ...ALONE, before: openLater });
+  const ada = await join('Ada', { ...ALONE, initScript: failFirstOpens });
   await ada.add('milk');
   await expect.poll(async () => (await ada.status).pending).toBe(0);
   await reload(ada);
@@ -103,7 +103,7 @@ test('retries until IndexedDB can be opened, instead of showing an empty list', 
  * Lets the page lose its connection to the database, as when the browser's database process ends.
  * iOS does that to pages in the background. The stored data is not affected.
  */
-function loseConnections(): void {
+function allowConnectionLoss(): void {
   const { open } = IDBFactory.prototype;
   const { transaction } = IDBDatabase.prototype;
   const used = new Set<IDBDatabase>();
@@ -119,8 +119,8 @@ function loseConnections(): void {
     setTimeout(() => request.dispatchEvent(new Event('error')));
     return request as unknown as IDBOpenDBRequest;
   };
-  window.lose = ({ withEvent, isForGood }) => {
-    isDead = isForGood;
+  window.loseConnection = ({ withEvent, isPermanent }) => {
+    isDead = isPermanent;
     for (const database of used) {
       database.close();
       if (withEvent) database.dispatchEvent(new Event('close'));
@@ -134,19 +134,19 @@ for (const withEvent of [true, false]) {
   test(`reopens the database after a lost connection ${how} a close event, and loses nothing`, {
     tag: '@browsers',
   }, async ({ join }) => {
-    const ada = await join('Ada', { ...ALONE, before: loseConnections });
+    const ada = await join('Ada', { ...ALONE, initScript: allowConnectionLoss });
     const { page } = ada;
     await recordErrors(page);
     const acknowledged = await page.evaluate(async (withEvent) => {
       const store = window.gossipstore?.store as GossipStore;
       let acknowledged = 0;
       for (let n = 0; n < 60; n += 1) {
-        const counted = store.counter('count').increment();
+        const increment = store.counter('count').increment();
         // Lose the connection during a write, and between two writes.
-        if (n % 20 === 7) window.lose?.({ withEvent, isForGood: false });
-        await counted;
+        if (n % 20 === 7) window.loseConnection?.({ withEvent, isPermanent: false });
+        await increment;
         acknowledged += 1;
-        if (n % 20 === 17) window.lose?.({ withEvent, isForGood: false });
+        if (n % 20 === 17) window.loseConnection?.({ withEvent, isPermanent: false });
       }
       return acknowledged;
     }, withEvent);
@@ -160,11 +160,11 @@ for (const withEvent of [true, false]) {
 }
 
 test('acknowledges no writes if the database cannot be reopened, and asks to reload the page', async ({ join }) => {
-  const ada = await join('Ada', { ...ALONE, before: loseConnections });
+  const ada = await join('Ada', { ...ALONE, initScript: allowConnectionLoss });
   const { page } = ada;
   expect(await set(page, 'before', 'kept')).toMatchObject({ code: 'stored' });
-  const follower = await ada.anotherTab();
-  await page.evaluate(() => window.lose?.({ withEvent: true, isForGood: true }));
+  const follower = await ada.newTab();
+  await page.evaluate(() => window.loseConnection?.({ withEvent: true, isPermanent: true }));
   const problem = expect.stringContaining('reload the page');
   // The store notices it without a write.
   await expect.poll(() => storageOf(ada), { timeout: RECOVERY_MS }).toMatchObject({ kind: 'indexeddb', problem });

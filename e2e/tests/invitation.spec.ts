@@ -7,14 +7,14 @@ import { expect, type Person, RELAY_NOT_REACHED, test } from '../world.ts';
 /** Opens a link in another tab of the same browser. */
 async function openTab(person: Person, fragment: string): Promise<Page> {
   const page = await person.page.context().newPage();
-  page.on('pageerror', (error) => person.note(`page error: ${error.stack ?? error.message}`));
+  page.on('pageerror', (error) => person.recordError(`page error: ${error.stack ?? error.message}`));
   await page.goto(new URL(fragment, person.page.url()).href);
   await page.waitForFunction(() => window.gossipstore !== undefined);
   return page;
 }
 
 /** The name and the id of the list that a tab shows. */
-const shown = (page: Page) =>
+const listIdentity = (page: Page) =>
   page.evaluate(() => {
     const store = window.gossipstore?.store as GossipStore;
     return { name: store.name, id: store.id };
@@ -23,12 +23,12 @@ const shown = (page: Page) =>
 const row = (page: Page, text: string) => page.locator('#list .row', { has: page.getByText(text, { exact: true }) });
 
 /** Returns an invitation to another list with the same name. */
-const toAnother = async (...relays: string[]) => `#join=${await invitationToList(newSecret(), relays)}`;
+const inviteToOtherList = async (...relays: string[]) => `#join=${await invitationToList(newSecret(), relays)}`;
 
 test('a joined list is opened by its name and keeps the relays of the invitation', async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
-  const joined = await shown(ben.page);
-  expect(joined).toEqual(await shown(ada.page));
+  const joined = await listIdentity(ben.page);
+  expect(joined).toEqual(await listIdentity(ada.page));
   const { page } = ben;
   const link = new URL('#list=shopping', page.url()).href;
   // The invitation was removed from the address bar, where others could read it.
@@ -36,7 +36,7 @@ test('a joined list is opened by its name and keeps the relays of the invitation
   await page.goto('about:blank');
   await page.goto(link);
   await page.waitForFunction(() => window.gossipstore !== undefined);
-  expect(await shown(page)).toEqual(joined);
+  expect(await listIdentity(page)).toEqual(joined);
   await ada.add('milk');
   await expect(ben.row('milk')).toBeVisible();
 });
@@ -44,19 +44,19 @@ test('a joined list is opened by its name and keeps the relays of the invitation
 test('a list whose name is taken gets a number, and keeps it when opened again', async ({ join, relay }) => {
   const ada = await join('Ada', { fragment: `#list=shopping&relay=${relay.address()}` });
   await ada.add('hers');
-  const link = await toAnother(relay.address());
+  const link = await inviteToOtherList(relay.address());
   // First while the other list is open in a tab, which leads. Below, while no tab has it open.
   const second = await openTab(ada, link);
   await expect(second).toHaveTitle('shopping (2) · GossipStore');
-  expect(await shown(second)).not.toEqual(await shown(ada.page));
+  expect(await listIdentity(second)).not.toEqual(await listIdentity(ada.page));
   await expect(second.locator('#list .row')).toHaveCount(0);
-  const joined = await shown(second);
+  const joined = await listIdentity(second);
   const first = ada.page.url();
   await ada.page.close();
   await second.goto('about:blank');
   await second.goto(new URL(link, first).href);
   await second.waitForFunction(() => window.gossipstore !== undefined);
-  expect(await shown(second)).toEqual(joined);
+  expect(await listIdentity(second)).toEqual(joined);
 
   const ben = await join('Ben', { fragment: link });
   await ben.add('theirs');
@@ -67,13 +67,13 @@ test('reports a truncated or altered link', async ({ invite, join, relay }) => {
   const ada = await join('Ada');
   const whole = await invite(relay.address());
   const page = await ada.page.context().newPage();
-  for (const [fragment, words] of [
+  for (const [fragment, message] of [
     [whole.slice(0, -9), 'cut off'],
     [`${whole.slice(0, 30)}${whole[30] === 'x' ? 'y' : 'x'}${whole.slice(31)}`, 'changed on its way'],
   ] as const) {
     await page.goto('about:blank');
     await page.goto(new URL(fragment, ada.page.url()).href);
-    await expect(page.locator('#notice')).toContainText(words);
+    await expect(page.locator('#notice')).toContainText(message);
     await expect(page.locator('#badge')).toHaveText('Could not start');
   }
 });

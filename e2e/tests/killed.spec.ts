@@ -15,22 +15,22 @@ import { expect, test } from '../world.ts';
 const KILLS = isLong() ? 20 : 2;
 
 /** How many keys a transaction writes. */
-const TOGETHER = 3;
+const TRANSACTION_KEYS = 3;
 
 /** The writes that were acknowledged as durable during one run of the browser. */
 interface Acknowledged {
   /** Values by key; `null` means that the key was deleted. */
   readonly values: Map<string, number | null>;
   /** How many increments of the counter were acknowledged. */
-  counted: number;
+  increments: number;
   /** The numbers of the transactions. */
   readonly transactions: number[];
 }
 
 type Acknowledgement =
-  | { what: 'value'; key: string; value: number | null }
-  | { what: 'counted' }
-  | { what: 'transaction'; n: number };
+  | { kind: 'value'; key: string; value: number | null }
+  | { kind: 'increment' }
+  | { kind: 'transaction'; n: number };
 
 declare global {
   interface Window {
@@ -42,7 +42,7 @@ declare global {
  * Makes the page write without end, in several ways at the same time, and report each write when it
  * is durable.
  */
-function write({ life, together }: { life: number; together: number }): void {
+function write({ run, transactionKeys }: { run: number; transactionKeys: number }): void {
   const store = window.gossipstore?.store as GossipStore;
   const acknowledge = window.acknowledge as NonNullable<Window['acknowledge']>;
   /** Values of many sizes. The longest need several records. */
@@ -50,39 +50,40 @@ function write({ life, together }: { life: number; together: number }): void {
   const lanes: (() => Promise<void>)[] = [
     async () => {
       for (let n = 0; ; n += 1) {
-        const key = `set/${life}/${n}`;
+        const key = `set/${run}/${n}`;
         await store.set(key, { n, filler: filler(n) });
-        acknowledge({ what: 'value', key, value: n });
+        acknowledge({ kind: 'value', key, value: n });
       }
     },
     async () => {
       for (let n = 0; ; n += 1) {
         const key = `again/${n % 10}`;
-        const value = life * 1_000_000 + n;
+        const value = run * 1_000_000 + n;
         await store.set(key, { n: value, filler: filler(n) });
-        acknowledge({ what: 'value', key, value });
+        acknowledge({ kind: 'value', key, value });
       }
     },
     async () => {
       for (let n = 0; ; n += 1) {
-        const key = `deleted/${life}/${n}`;
+        const key = `deleted/${run}/${n}`;
         await store.set(key, { n });
         await store.delete(key);
-        acknowledge({ what: 'value', key, value: null });
+        acknowledge({ kind: 'value', key, value: null });
       }
     },
     async () => {
       for (let n = 0; ; n += 1) {
         await store.transaction((tx) => {
-          for (let at = 0; at < together; at += 1) tx.set(`together/${life}/${n}/${at}`, { n, filler: filler(n) });
+          for (let at = 0; at < transactionKeys; at += 1)
+            tx.set(`together/${run}/${n}/${at}`, { n, filler: filler(n) });
         });
-        acknowledge({ what: 'transaction', n });
+        acknowledge({ kind: 'transaction', n });
       }
     },
     async () => {
       for (;;) {
-        await store.counter(`count/${life}`).increment();
-        acknowledge({ what: 'counted' });
+        await store.counter(`count/${run}`).increment();
+        acknowledge({ kind: 'increment' });
       }
     },
   ];
@@ -90,7 +91,7 @@ function write({ life, together }: { life: number; together: number }): void {
 }
 
 /** Returns the contents of the store: the numbers under the keys, and the counters. */
-async function stored(page: Page): Promise<Map<string, number>> {
+async function readContents(page: Page): Promise<Map<string, number>> {
   const entries = await page.evaluate(async () => {
     const store = window.gossipstore?.store as GossipStore<{ n: number } | number>;
     const found: [string, number][] = [];
@@ -101,31 +102,35 @@ async function stored(page: Page): Promise<Map<string, number>> {
 }
 
 /** Returns the acknowledged writes of one run that are missing in the store. */
-function lost(life: number, { values, counted, transactions }: Acknowledged, held: Map<string, number>): string[] {
-  const wrong: string[] = [];
+function lostWrites(
+  run: number,
+  { values, increments, transactions }: Acknowledged,
+  contents: Map<string, number>,
+): string[] {
+  const problems: string[] = [];
   for (const [key, value] of values) {
-    const found = held.get(key);
+    const found = contents.get(key);
     // Keys that are written repeatedly may hold a later value than the last acknowledged one.
-    const isThere =
+    const isPresent =
       value === null ? found === undefined : key.startsWith('again/') ? Number(found) >= value : found === value;
-    if (!isThere) wrong.push(`${key}: ${found} instead of ${value}`);
+    if (!isPresent) problems.push(`${key}: ${found} instead of ${value}`);
   }
-  if (counted > 0 && (held.get(`count/${life}`) ?? 0) < counted)
-    wrong.push(`count/${life}: ${held.get(`count/${life}`)} instead of at least ${counted}`);
+  if (increments > 0 && (contents.get(`count/${run}`) ?? 0) < increments)
+    problems.push(`count/${run}: ${contents.get(`count/${run}`)} instead of at least ${increments}`);
   for (const n of transactions)
-    for (let at = 0; at < TOGETHER; at += 1)
-      if (held.get(`together/${life}/${n}/${at}`) !== n) wrong.push(`together/${life}/${n}/${at} is missing`);
-  return wrong;
+    for (let at = 0; at < TRANSACTION_KEYS; at += 1)
+      if (contents.get(`together/${run}/${n}/${at}`) !== n) problems.push(`together/${run}/${n}/${at} is missing`);
+  return problems;
 }
 
 /** Returns the transactions that are only partly in the store. */
-function halves(held: Map<string, number>): string[] {
+function partialTransactions(contents: Map<string, number>): string[] {
   const parts = new Map<string, number>();
-  for (const key of held.keys()) {
+  for (const key of contents.keys()) {
     const [, transaction] = /^(together\/\d+\/\d+)\//.exec(key) ?? [];
     if (transaction) parts.set(transaction, (parts.get(transaction) ?? 0) + 1);
   }
-  return [...parts].filter(([, count]) => count !== TOGETHER).map(([transaction]) => transaction);
+  return [...parts].filter(([, count]) => count !== TRANSACTION_KEYS).map(([transaction]) => transaction);
 }
 
 /** Returns the path of the LevelDB log that holds the databases of a Chromium profile. */
@@ -156,15 +161,19 @@ class Profile {
   }
 
   /**
-   * Kills the browser while it writes, as soon as `isEnough` returns true for an acknowledgement.
+   * Kills the browser while it writes, as soon as `shouldKill` returns true for an acknowledgement.
    */
-  async killWithin(page: Page, life: number, isEnough: (acknowledgement: Acknowledgement) => boolean): Promise<void> {
+  async killWhileWriting(
+    page: Page,
+    run: number,
+    shouldKill: (acknowledgement: Acknowledgement) => boolean,
+  ): Promise<void> {
     const killed = new Promise<void>((resolve) => this.#context?.once('close', () => resolve()));
     await page.exposeBinding('acknowledge', (_, acknowledgement: Acknowledgement) => {
-      if (isEnough(acknowledgement)) killBrowser(this.#folder);
+      if (shouldKill(acknowledgement)) killBrowser(this.#folder);
     });
     // The call gets no answer, because the browser is dead.
-    page.evaluate(write, { life, together: TOGETHER }).catch(() => {});
+    page.evaluate(write, { run, transactionKeys: TRANSACTION_KEYS }).catch(() => {});
     await killed;
   }
 
@@ -186,47 +195,47 @@ test('a killed browser has all acknowledged writes when it is started again', as
 }) => {
   test.setTimeout(60_000 + KILLS * 45_000);
   const profile = new Profile((folder) => launchProfile(playwright, browsers[0] as BrowserName, folder));
-  const lives: Acknowledged[] = [];
-  const wrong: string[] = [];
+  const runs: Acknowledged[] = [];
+  const problems: string[] = [];
 
   /** Starts the browser and checks what it has stored. */
   const start = async (): Promise<Page> => {
     const page = await profile.start(`${origin}/#list=killed`);
-    const held = await stored(page);
+    const contents = await readContents(page);
     // A later run may have overwritten a key, so compare with the newest acknowledged value.
-    const newest = new Map(lives.flatMap(({ values }) => [...values]));
-    for (const [life, { counted, transactions }] of lives.entries())
-      wrong.push(...lost(life, { values: new Map(), counted, transactions }, held));
-    wrong.push(...lost(0, { values: newest, counted: 0, transactions: [] }, held));
-    wrong.push(...halves(held).map((transaction) => `${transaction} is only partly there`));
-    expect(wrong, `after ${lives.length} kills`).toEqual([]);
+    const newest = new Map(runs.flatMap(({ values }) => [...values]));
+    for (const [run, { increments, transactions }] of runs.entries())
+      problems.push(...lostWrites(run, { values: new Map(), increments, transactions }, contents));
+    problems.push(...lostWrites(0, { values: newest, increments: 0, transactions: [] }, contents));
+    problems.push(...partialTransactions(contents).map((transaction) => `${transaction} is only partly there`));
+    expect(problems, `after ${runs.length} kills`).toEqual([]);
     return page;
   };
 
   try {
-    for (let life = 0; life < KILLS; life += 1) {
+    for (let run = 0; run < KILLS; run += 1) {
       const page = await start();
-      const acknowledged: Acknowledged = { values: new Map(), counted: 0, transactions: [] };
-      lives.push(acknowledged);
+      const acknowledged: Acknowledged = { values: new Map(), increments: 0, transactions: [] };
+      runs.push(acknowledged);
       /**
        * After how many acknowledgements the browser is killed. It is a different number in each
        * run, from the first writes on.
        */
-      const until = 5 + ((life * 83) % 200);
-      let heard = 0;
-      await profile.killWithin(page, life, (acknowledgement) => {
-        if (acknowledgement.what === 'value') acknowledged.values.set(acknowledgement.key, acknowledgement.value);
-        else if (acknowledgement.what === 'counted') acknowledged.counted += 1;
+      const killAfter = 5 + ((run * 83) % 200);
+      let ackCount = 0;
+      await profile.killWhileWriting(page, run, (acknowledgement) => {
+        if (acknowledgement.kind === 'value') acknowledged.values.set(acknowledgement.key, acknowledgement.value);
+        else if (acknowledgement.kind === 'increment') acknowledged.increments += 1;
         else acknowledged.transactions.push(acknowledgement.n);
-        heard += 1;
-        return heard === until;
+        ackCount += 1;
+        return ackCount === killAfter;
       });
     }
     await start();
   } finally {
     await profile.remove();
   }
-  const writes = lives.map(({ values, counted, transactions }) => values.size + counted + transactions.length);
+  const writes = runs.map(({ values, increments, transactions }) => values.size + increments + transactions.length);
   console.log(`  acknowledged before each kill, none lost: ${writes.join(', ')}`);
 });
 
@@ -256,22 +265,22 @@ test('a torn record in the log of a killed browser causes no data loss later', a
         }),
     );
     const acknowledged = new Map<string, number | null>();
-    await profile.killWithin(first, 0, (acknowledgement) => {
-      if (acknowledgement.what !== 'value') return false;
+    await profile.killWhileWriting(first, 0, (acknowledgement) => {
+      if (acknowledgement.kind !== 'value') return false;
       acknowledged.set(acknowledgement.key, acknowledgement.value);
       return acknowledged.size === 60;
     });
-    const wrong = async (page: Page) =>
-      lost(0, { values: acknowledged, counted: 0, transactions: [] }, await stored(page));
+    const problems = async (page: Page) =>
+      lostWrites(0, { values: acknowledged, increments: 0, transactions: [] }, await readContents(page));
     // Append a torn LevelDB record: a checksum, a length of 1,000 and a type, without the contents.
     appendFileSync(profile.log, Uint8Array.of(1, 2, 3, 4, 0xe8, 3, 1));
     const torn = profile.log;
     const page = await profile.start(address);
-    expect(await wrong(page), 'the torn record is skipped').toEqual([]);
+    expect(await problems(page), 'the torn record is skipped').toEqual([]);
     await page.evaluate(() => window.gossipstore?.store.set('after', { n: 1 }));
     await expect.poll(() => profile.log).not.toBe(torn);
     await profile.close();
-    expect(await wrong(await profile.start(address)), 'the torn record is gone').toEqual([]);
+    expect(await problems(await profile.start(address)), 'the torn record is gone').toEqual([]);
   } finally {
     await profile.remove();
   }
@@ -287,11 +296,11 @@ test('a tab marks itself as a heavy writer, and removes the mark when it stops',
           const opening = indexedDB.open('gossipstore', 1);
           opening.onerror = () => reject(opening.error);
           opening.onsuccess = () => {
-            const asked = opening.result.transaction('upkeep').objectStore('upkeep').count();
-            asked.onerror = () => reject(asked.error);
-            asked.onsuccess = () => {
+            const request = opening.result.transaction('upkeep').objectStore('upkeep').count();
+            request.onerror = () => reject(request.error);
+            request.onsuccess = () => {
               opening.result.close();
-              resolve(asked.result);
+              resolve(request.result);
             };
           };
         }),
@@ -300,9 +309,9 @@ test('a tab marks itself as a heavy writer, and removes the mark when it stops',
   expect(await marks()).toBe(0);
   await ada.page.evaluate(() => {
     const store = window.gossipstore?.store as GossipStore;
-    const isOver = () => 'over' in window;
+    const isStopped = () => 'over' in window;
     const write = async () => {
-      for (let n = 0; !isOver(); n += 1) await store.set('key', n);
+      for (let n = 0; !isStopped(); n += 1) await store.set('key', n);
     };
     void write();
   });
@@ -330,17 +339,17 @@ test('reports data that the browser discarded as damaged, and keeps the id of th
     const log = readFileSync(profile.log);
     writeFileSync(profile.log, log.fill(0xff, 100, 200));
 
-    const again = await profile.start(address);
-    expect(await lostOf(again)).toMatch(/damaged/);
-    await expect(again.getByRole('alert')).toContainText('the stored data was lost');
-    expect((await stored(again)).size).toBe(0);
-    expect(await idOf(again)).toBe(id);
-    await again.evaluate(() => window.gossipstore?.store.set('key', { n: 2 }));
+    const reopened = await profile.start(address);
+    expect(await lostOf(reopened)).toMatch(/damaged/);
+    await expect(reopened.getByRole('alert')).toContainText('the stored data was lost');
+    expect((await readContents(reopened)).size).toBe(0);
+    expect(await idOf(reopened)).toBe(id);
+    await reopened.evaluate(() => window.gossipstore?.store.set('key', { n: 2 }));
     await profile.close();
 
     const later = await profile.start(address);
     expect(await lostOf(later)).toBeUndefined();
-    expect((await stored(later)).get('key')).toBe(2);
+    expect((await readContents(later)).get('key')).toBe(2);
   } finally {
     await profile.remove();
   }

@@ -8,7 +8,7 @@ const COUNT = 10_000;
  */
 const TASK_MS_MAX = 1_000;
 
-interface Watch {
+interface Recording {
   /**
    * The durations of all tasks longer than 50 ms, in milliseconds. Not every browser reports them.
    */
@@ -18,35 +18,35 @@ interface Watch {
   /** The values that the progress bar showed. */
   bar: number[];
   /** The texts of the topmost row, recorded whenever rows were drawn. */
-  tops: Set<string>;
+  topRows: Set<string>;
 }
 
 declare global {
   interface Window {
-    watch: Watch;
+    recording: Recording;
   }
 }
 
 /** Records what the page does, from the start on. Does not delay the page. */
-function watch(): void {
-  const noted: Watch = { longTasks: [], bar: [], tops: new Set() };
-  window.watch = noted;
+function startRecording(): void {
+  const recording: Recording = { longTasks: [], bar: [], topRows: new Set() };
+  window.recording = recording;
   if (PerformanceObserver.supportedEntryTypes.includes('longtask')) {
     new PerformanceObserver((entries) => {
-      for (const { duration } of entries.getEntries()) noted.longTasks.push(Math.round(duration));
+      for (const { duration } of entries.getEntries()) recording.longTasks.push(Math.round(duration));
     }).observe({ type: 'longtask', buffered: true });
   }
   document.addEventListener('DOMContentLoaded', () => {
     const list = document.querySelector('#list') as HTMLElement;
     new MutationObserver(() => {
-      noted.tops.add(list.querySelector('.text')?.textContent ?? '');
+      recording.topRows.add(list.querySelector('.text')?.textContent ?? '');
     }).observe(list, { childList: true, subtree: true });
     const bar = document.querySelector('progress') as HTMLProgressElement;
     new MutationObserver(() => {
-      if (!bar.hidden) noted.bar.push(bar.value);
+      if (!bar.hidden) recording.bar.push(bar.value);
     }).observe(bar, { attributes: true });
     document.querySelector('#new-text')?.addEventListener('input', () => {
-      noted.rowsWhenTyped ??= list.querySelectorAll('.row').length;
+      recording.rowsWhenTyped ??= list.querySelectorAll('.row').length;
     });
   });
 }
@@ -63,7 +63,7 @@ test(`the page stays responsive while ${COUNT} entries arrive`, async ({ join },
   }, COUNT);
   await expect(ada.page.locator('#count')).toHaveText(`${COUNT} of ${COUNT} open`, { timeout: 60_000 });
 
-  const ben = await join('Ben', { before: watch });
+  const ben = await join('Ben', { initScript: startRecording });
   const bar = ben.page.getByRole('progressbar');
   await ben.rows.first().waitFor();
   await ben.newText.press('x');
@@ -71,25 +71,25 @@ test(`the page stays responsive while ${COUNT} entries arrive`, async ({ join },
   await ben.page.evaluate(
     (count) =>
       new Promise<void>((resolve) => {
-        const counted = document.querySelector('#count') as HTMLElement;
-        const look = () => counted.textContent === `${count} of ${count} open` && resolve();
-        new MutationObserver(look).observe(counted, { childList: true, characterData: true, subtree: true });
-        look();
+        const countElement = document.querySelector('#count') as HTMLElement;
+        const check = () => countElement.textContent === `${count} of ${count} open` && resolve();
+        new MutationObserver(check).observe(countElement, { childList: true, characterData: true, subtree: true });
+        check();
       }),
     COUNT,
   );
-  const noted = await ben.page.evaluate(() => ({ ...window.watch, tops: [...window.watch.tops] }));
+  const recording = await ben.page.evaluate(() => ({ ...window.recording, topRows: [...window.recording.topRows] }));
   await expect(ben.rows).toHaveCount(COUNT);
   await expect(bar).toBeHidden();
 
-  info.annotations.push({ type: 'tasks of more than 50 ms', description: noted.longTasks.join(', ') || 'none' });
-  expect(Math.max(0, ...noted.longTasks)).toBeLessThan(TASK_MS_MAX);
-  expect(noted.rowsWhenTyped).toBeLessThan(COUNT);
-  expect(noted.bar.length).toBeGreaterThan(0);
+  info.annotations.push({ type: 'tasks of more than 50 ms', description: recording.longTasks.join(', ') || 'none' });
+  expect(Math.max(0, ...recording.longTasks)).toBeLessThan(TASK_MS_MAX);
+  expect(recording.rowsWhenTyped).toBeLessThan(COUNT);
+  expect(recording.bar.length).toBeGreaterThan(0);
   // The newest entries are drawn first, so that later ones do not push down what the user is
   // looking at. They may arrive in a few batches.
-  expect(noted.tops.at(-1)).toBe(`entry ${COUNT - 1}`);
-  expect(noted.tops.length).toBeLessThan(10);
+  expect(recording.topRows.at(-1)).toBe(`entry ${COUNT - 1}`);
+  expect(recording.topRows.length).toBeLessThan(10);
 });
 
 test('an open editor keeps the focus while many rows are inserted around it', async ({ join }) => {

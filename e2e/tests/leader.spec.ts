@@ -1,32 +1,32 @@
 // Which tab leads if the database is blocked or slow, a lock is late, or the leader is hidden.
 import type { GossipStore } from '@gossipstore/core';
 import type { Page } from '@playwright/test';
-import { moreWrites, startWriting, stopWriting } from '../load.ts';
+import { startWriting, stopWriting, waitForWrites } from '../load.ts';
 import { get, role, set } from '../store.ts';
 import { chromiumOnly, expect, RELAY_NOT_REACHED, test } from '../world.ts';
 
 declare global {
   interface Window {
     /** Makes the page believe that it is hidden, or visible again. */
-    hide?: (hidden: boolean) => void;
+    setHidden?: (hidden: boolean) => void;
     /**
      * The delay of each opened database in milliseconds, and how many databases of stores the page
      * has opened since it was set.
      */
-    opening?: { takes: number; count: number };
+    opening?: { delayMs: number; count: number };
   }
 }
 
 test('reports a blocked database, and only one tab opens it when it is released', async ({ browsers, join }) => {
   chromiumOnly(browsers);
   const ada = await join('Ada', { expectedErrors: [RELAY_NOT_REACHED] });
-  const tabs = [await ada.anotherTab(), await ada.anotherTab()];
+  const tabs = [await ada.newTab(), await ada.newTab()];
   const holder = await ada.page.context().newPage();
   await holder.goto(new URL('/manifest.webmanifest', ada.page.url()).href);
-  const asked = holder.waitForEvent('dialog');
+  const dialogOpened = holder.waitForEvent('dialog');
   // Hold a transaction open, like a tab that a debugger stops in a task that writes to the
   // database. Chromium does not end such a transaction by itself.
-  const held = holder.evaluate(async () => {
+  const released = holder.evaluate(async () => {
     const database = await new Promise<IDBDatabase>((resolve) => {
       const request = indexedDB.open('gossipstore/shopping');
       request.onsuccess = () => resolve(request.result);
@@ -35,10 +35,10 @@ test('reports a blocked database, and only one tab opens it when it is released'
     alert('nobody else reads or writes until this is closed');
     database.close();
   });
-  const dialog = await asked;
+  const dialog = await dialogOpened;
   await ada.page.close();
   const written = tabs.map((page, n) => set(page, `by ${n}`, 'kept'));
-  const holderOfLock = (page: Page) =>
+  const lockHolder = (page: Page) =>
     page.evaluate(async () => {
       const { held = [] } = await navigator.locks.query();
       return held.find(({ name }) => name === 'gossipstore/shopping')?.clientId;
@@ -47,10 +47,10 @@ test('reports a blocked database, and only one tab opens it when it is released'
   const [one, other] = tabs as [Page, Page];
   for (const page of tabs) await expect.poll(() => problem(page)).toContain('debugger');
   // Both tabs try in turn to lead. Each gives up its attempt when it is the other's turn.
-  const first = await holderOfLock(one);
-  await expect.poll(() => holderOfLock(one), { timeout: 40_000 }).not.toBe(first);
+  const first = await lockHolder(one);
+  await expect.poll(() => lockHolder(one), { timeout: 40_000 }).not.toBe(first);
   await dialog.accept();
-  await held;
+  await released;
   await Promise.all(written);
   for (const page of tabs) {
     for (const n of tabs.keys()) expect(await get(page, `by ${n}`)).toBe('kept');
@@ -69,18 +69,18 @@ function openSlowly(): void {
     return open.apply(this, args);
   };
   IDBOpenDBRequest.prototype.addEventListener = function (this: EventTarget, type: string, listener: EventListener) {
-    const heard: EventListener = (event) => setTimeout(() => listener(event), window.opening?.takes ?? 0);
-    listen.call(this, type, type === 'success' ? heard : listener);
+    const delayed: EventListener = (event) => setTimeout(() => listener(event), window.opening?.delayMs ?? 0);
+    listen.call(this, type, type === 'success' ? delayed : listener);
   } as EventTarget['addEventListener'];
 }
 
 test('a tab that opens the store slowly is not treated as unresponsive', async ({ join }) => {
-  const ada = await join('Ada', { before: openSlowly });
-  const tabs = [await ada.anotherTab(), await ada.anotherTab()];
+  const ada = await join('Ada', { initScript: openSlowly });
+  const tabs = [await ada.newTab(), await ada.newTab()];
   await set(ada.page, 'before', 'kept');
   for (const page of tabs) {
     await page.evaluate(() => {
-      window.opening = { takes: 4_000, count: 0 };
+      window.opening = { delayMs: 4_000, count: 0 };
     });
   }
   await ada.page.close();
@@ -93,7 +93,7 @@ test('a tab that opens the store slowly is not treated as unresponsive', async (
 });
 
 /** Delays the lock that shows that the page's tab is alive, by one and a half seconds. */
-function liveLate(): void {
+function delayTabLock(): void {
   // The empty page that comes first has no locks.
   if (!('locks' in navigator)) return;
   const { request } = LockManager.prototype;
@@ -108,17 +108,17 @@ function liveLate(): void {
 }
 
 test('a new tab without its lock is not treated as gone and does not take the lead', async ({ join }) => {
-  const ada = await join('Ada', { before: liveLate });
+  const ada = await join('Ada', { initScript: delayTabLock });
   await set(ada.page, 'before', 'kept');
-  const second = await ada.anotherTab();
+  const second = await ada.newTab();
   await set(second, 'after', 'by the second');
   expect([await role(ada.page), await role(second)]).toEqual(['leader', 'follower']);
   expect(await get(ada.page, 'after')).toBe('by the second');
   // The tab has its lock, so the others notice when it closes.
-  const presentHere = () => ada.page.evaluate(() => window.gossipstore?.store.presence.others.length);
-  await expect.poll(presentHere).toBe(1);
+  const presenceCount = () => ada.page.evaluate(() => window.gossipstore?.store.presence.others.length);
+  await expect.poll(presenceCount).toBe(1);
   await second.close();
-  await expect.poll(presentHere).toBe(0);
+  await expect.poll(presenceCount).toBe(0);
   expect(await role(ada.page)).toBe('leader');
 });
 
@@ -126,11 +126,11 @@ test('a new tab without its lock is not treated as gone and does not take the le
  * Lets the test set the visibility of the page. Headless browsers always report that pages are
  * visible.
  */
-function pretendVisibility(): void {
+function mockVisibility(): void {
   let isHidden = false;
   Object.defineProperty(document, 'hidden', { get: () => isHidden });
   Object.defineProperty(document, 'visibilityState', { get: () => (isHidden ? 'hidden' : 'visible') });
-  window.hide = (hidden) => {
+  window.setHidden = (hidden) => {
     isHidden = hidden;
     document.dispatchEvent(new Event('visibilitychange'));
   };
@@ -138,21 +138,21 @@ function pretendVisibility(): void {
 
 test('a leader that is hidden for a while hands over to a visible tab, and no call fails', async ({ join }) => {
   test.setTimeout(150_000);
-  const ada = await join('Ada', { before: pretendVisibility });
+  const ada = await join('Ada', { initScript: mockVisibility });
   const tabs = new Map([['first', ada.page]]);
   // The hidden tab is older. If tabs took the lead in the order in which they were opened, it would
   // be next.
-  for (const name of ['hidden', 'seen']) tabs.set(name, await ada.anotherTab());
-  const [first, hidden, seen] = [...tabs.values()] as [Page, Page, Page];
+  for (const name of ['hidden', 'visible']) tabs.set(name, await ada.newTab());
+  const [first, hidden, visible] = [...tabs.values()] as [Page, Page, Page];
   expect(await role(first)).toBe('leader');
-  await hidden.evaluate(() => window.hide?.(true));
+  await hidden.evaluate(() => window.setHidden?.(true));
   for (const [name, page] of tabs) await startWriting(page, name);
-  await Promise.all([...tabs.values()].map(moreWrites));
+  await Promise.all([...tabs.values()].map(waitForWrites));
 
-  await first.evaluate(() => window.hide?.(true));
-  await expect.poll(() => role(seen), { timeout: 45_000 }).toBe('leader');
-  await Promise.all([...tabs.values()].map(moreWrites));
-  await expect.poll(() => Promise.all([first, hidden, seen].map(role))).toEqual(['follower', 'follower', 'leader']);
+  await first.evaluate(() => window.setHidden?.(true));
+  await expect.poll(() => role(visible), { timeout: 45_000 }).toBe('leader');
+  await Promise.all([...tabs.values()].map(waitForWrites));
+  await expect.poll(() => Promise.all([first, hidden, visible].map(role))).toEqual(['follower', 'follower', 'leader']);
 
   const acknowledged = new Map<string, number>();
   const counters = new Map<string, number>();

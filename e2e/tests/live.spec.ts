@@ -8,28 +8,28 @@ const APPEARS_WITHIN_MS = 1_000;
  * Records when Enter is pressed, by the clock of the page. Both pages run on one machine and share
  * its clock.
  */
-async function whenEntered(person: Person): Promise<() => Promise<number>> {
+async function recordEnterTime(person: Person): Promise<() => Promise<number>> {
   await person.page.evaluate(() => {
-    const noted = new Promise<number>((resolve) => {
+    const time = new Promise<number>((resolve) => {
       document.addEventListener('keydown', (event) => event.key === 'Enter' && resolve(Date.now()), { capture: true });
     });
-    Object.assign(window, { entered: noted });
+    Object.assign(window, { entered: time });
   });
   return () => person.page.evaluate(() => (window as unknown as { entered: Promise<number> }).entered);
 }
 
 /** Records when a row with this text appears, by the clock of the page. */
-async function whenShown(person: Person, text: string): Promise<() => Promise<number>> {
+async function recordShownTime(person: Person, text: string): Promise<() => Promise<number>> {
   await person.page.evaluate((text) => {
-    const noted = new Promise<number>((resolve) => {
-      const look = () => [...document.querySelectorAll('#list .text')].some((shown) => shown.textContent === text);
-      new MutationObserver(() => look() && resolve(Date.now())).observe(document.querySelector('#list') as Element, {
+    const time = new Promise<number>((resolve) => {
+      const isShown = () => [...document.querySelectorAll('#list .text')].some((shown) => shown.textContent === text);
+      new MutationObserver(() => isShown() && resolve(Date.now())).observe(document.querySelector('#list') as Element, {
         childList: true,
         subtree: true,
         characterData: true,
       });
     });
-    Object.assign(window, { shown: noted });
+    Object.assign(window, { shown: time });
   }, text);
   return () => person.page.evaluate(() => (window as unknown as { shown: Promise<number> }).shown);
 }
@@ -39,17 +39,17 @@ test(
   { tag: '@browsers' },
   async ({ join }, info) => {
     const [ada, ben] = [await join('Ada'), await join('Ben')];
-    await ada.inSyncWith(1);
-    await ben.inSyncWith(1);
+    await ada.waitForSync(1);
+    await ben.waitForSync(1);
 
-    const entered = await whenEntered(ada);
-    const shown = await whenShown(ben, 'milk');
+    const entered = await recordEnterTime(ada);
+    const shown = await recordShownTime(ben, 'milk');
     await ada.newText.pressSequentially('milk');
     await ada.newText.press('Enter');
-    const took = (await shown()) - (await entered());
+    const latencyMs = (await shown()) - (await entered());
 
-    info.annotations.push({ type: 'time', description: `${took} ms` });
-    expect(took).toBeLessThan(APPEARS_WITHIN_MS);
+    info.annotations.push({ type: 'time', description: `${latencyMs} ms` });
+    expect(latencyMs).toBeLessThan(APPEARS_WITHIN_MS);
     await expect(ben.row('milk')).toBeVisible();
     await expect(ada.row('milk')).toBeVisible();
   },
@@ -57,7 +57,7 @@ test(
 
 test('an edit, a tick and a deletion appear in the other window', async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
-  await ada.inSyncWith(1);
+  await ada.waitForSync(1);
   await ada.add('milk');
   await expect(ben.row('milk')).toBeVisible();
 
@@ -75,7 +75,7 @@ test('an edit, a tick and a deletion appear in the other window', async ({ join 
 
 test('three people who write at the same time end with the same list', async ({ join }) => {
   const people = [await join('Ada'), await join('Ben'), await join('Cai')];
-  for (const person of people) await person.inSyncWith(2);
+  for (const person of people) await person.waitForSync(2);
 
   // All write at the same time: each their own entries, and one entry that all three write to.
   await Promise.all(
@@ -89,7 +89,7 @@ test('three people who write at the same time end with the same list', async ({ 
   );
   for (const person of people) {
     await expect(person.rows).toHaveCount(61);
-    await person.inSyncWith(2);
+    await person.waitForSync(2);
   }
   const [ada, ...others] = await Promise.all(people.map((person) => person.entries()));
   for (const other of others) expect(other).toEqual(ada);

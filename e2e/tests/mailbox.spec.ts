@@ -19,7 +19,7 @@ test('somebody who comes alone finds what others have left', { tag: '@browsers' 
     const { now } = Date;
     Date.now = () => now() + 3_600_000;
   };
-  const ben = await join('Ben', { before: anHourLater });
+  const ben = await join('Ben', { initScript: anHourLater });
   await synced(ben.page);
   console.log(
     `  from navigation until all entries are there: ${await ben.page.evaluate(() => Math.round(performance.now()))} ms`,
@@ -41,10 +41,10 @@ const leave = {
 };
 
 /** Makes a page write during an event, before the demo's own listener closes the store. */
-function writingIn(event: string): JoinOptions {
+function writeDuring(event: string): JoinOptions {
   const write = (event: string) =>
     window.addEventListener(event, () => void window.gossipstore?.store.set('last', 'words'));
-  return { arrange: async (page) => void (await page.addInitScript(write, event)) };
+  return { setUp: async (page) => void (await page.addInitScript(write, event)) };
 }
 
 for (const [how, go] of Object.entries(leave)) {
@@ -59,7 +59,7 @@ for (const [how, go] of Object.entries(leave)) {
 
   test(`the last write arrives if somebody ${how} a page whose service worker hangs`, async ({ browsers, join }) => {
     chromiumOnly(browsers);
-    const ada = await join('Ada', writingIn('pagehide'));
+    const ada = await join('Ada', writeDuring('pagehide'));
     await synced(ada.page);
     await ada.page.waitForFunction(() => navigator.serviceWorker.controller?.state === 'activated');
     const [worker] = ada.page.context().serviceWorkers() as [Worker];
@@ -79,7 +79,7 @@ for (const [how, go] of Object.entries(leave)) {
       join,
     }) => {
       test.skip(browsers[0] === 'firefox' && event === 'pagehide', 'Firefox often aborts the listener itself');
-      const ada = await join('Ada', writingIn(event));
+      const ada = await join('Ada', writeDuring(event));
       await synced(ada.page);
       await go(ada);
       const ben = await join('Ben');
@@ -103,10 +103,10 @@ test('`close` uploads writes that do not fit the last request of a page', async 
 test('writes are pending until a mailbox holds them, also those of another tab', async ({ join }) => {
   const ada = await join('Ada', { expectedErrors: [RELAY_NOT_REACHED] });
   await synced(ada.page);
-  await ada.goAway();
-  await set(await ada.anotherTab(), 'offline', 'write');
+  await ada.goOffline();
+  await set(await ada.newTab(), 'offline', 'write');
   await expect.poll(() => ada.status).toMatchObject({ pending: 1, mailboxes: [{ state: 'waiting' }] });
-  ada.comeBack();
+  ada.goOnline();
   await expect.poll(() => ada.status).toMatchObject({ pending: 0, mailboxes: [{ state: 'saved' }] });
 });
 

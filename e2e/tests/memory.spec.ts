@@ -6,7 +6,7 @@ import { expect, test } from '../world.ts';
 
 const MIB = 1024 * 1024;
 /** The memory limit for values. */
-const ROOM = MIB;
+const CACHE_BYTES = MIB;
 const SMALL = { count: 10_000, bytes: 1_000 };
 const LARGE = { count: 100, bytes: 100_000 };
 /**
@@ -18,14 +18,14 @@ const INDEX_BYTES = 280;
  * The most bytes that the engine may take besides values and index, while it reads and writes:
  * pages, transactions, the journal, and a WebAssembly memory that grows in steps.
  */
-const WORK = 5 * MIB;
+const WORKING_BYTES = 5 * MIB;
 
 interface Sizes {
   readonly small: typeof SMALL;
   readonly large: typeof LARGE;
-  readonly room: number;
+  readonly cacheBytes: number;
 }
-const SIZES: Sizes = { small: SMALL, large: LARGE, room: ROOM };
+const SIZES: Sizes = { small: SMALL, large: LARGE, cacheBytes: CACHE_BYTES };
 
 declare global {
   interface Window {
@@ -36,9 +36,9 @@ declare global {
 }
 
 /** Opens another store beside the demo's own. */
-async function open({ small, large, room }: Sizes): Promise<void> {
+async function open({ small, large, cacheBytes }: Sizes): Promise<void> {
   const Store = window.gossipstore?.store.constructor as typeof GossipStore;
-  window.bounded = await Store.open<Uint8Array>('bounded', { cache: { maxMemoryBytes: room } });
+  window.bounded = await Store.open<Uint8Array>('bounded', { cache: { maxMemoryBytes: cacheBytes } });
   window.expected = (key) => {
     const n = Number(key.slice(key.indexOf('/') + 1));
     const bytes = new Uint8Array(key.startsWith('large') ? large.bytes : small.bytes);
@@ -65,42 +65,44 @@ async function fill({ small, large }: Sizes): Promise<void> {
 async function readAll(): Promise<{ single: number; listed: number }> {
   const { bounded, expected } = window;
   if (!bounded || !expected) throw new Error('the store is not open');
-  const isRight = (key: string, value: unknown) => {
-    const right = expected(key);
+  const isCorrect = (key: string, value: unknown) => {
+    const expectedBytes = expected(key);
     return (
-      value instanceof Uint8Array && value.length === right.length && value.every((byte, at) => byte === right[at])
+      value instanceof Uint8Array &&
+      value.length === expectedBytes.length &&
+      value.every((byte, at) => byte === expectedBytes[at])
     );
   };
   const keys: string[] = [];
   let listed = 0;
   for await (const [key, value] of bounded.entries()) {
     keys.push(key);
-    if (isRight(key, value)) listed += 1;
+    if (isCorrect(key, value)) listed += 1;
   }
   let single = 0;
   // In an order that is unrelated to where the values are stored.
   for (let at = 0; at < keys.length; at += 10) {
     const key = keys[(at * 7_919) % keys.length] as string;
-    if (isRight(key, await bounded.get(key))) single += 10;
+    if (isCorrect(key, await bounded.get(key))) single += 10;
   }
   return { single, listed };
 }
 
 /** Records the engine's WebAssembly memory, whichever function instantiates it. */
-function noteMemory(): void {
-  const note = ({ exports }: WebAssembly.Instance) => {
+function captureMemory(): void {
+  const capture = ({ exports }: WebAssembly.Instance) => {
     if (exports.memory instanceof WebAssembly.Memory) window.engineMemory = exports.memory;
   };
   const { instantiate, instantiateStreaming } = WebAssembly;
   WebAssembly.instantiateStreaming = async (...args) => {
-    const made = await instantiateStreaming(...args);
-    note(made.instance);
-    return made;
+    const result = await instantiateStreaming(...args);
+    capture(result.instance);
+    return result;
   };
   WebAssembly.instantiate = (async (...args: Parameters<typeof instantiate>) => {
-    const made: WebAssembly.Instance | WebAssembly.WebAssemblyInstantiatedSource = await instantiate(...args);
-    note('instance' in made ? (made.instance as WebAssembly.Instance) : made);
-    return made;
+    const result: WebAssembly.Instance | WebAssembly.WebAssemblyInstantiatedSource = await instantiate(...args);
+    capture('instance' in result ? (result.instance as WebAssembly.Instance) : result);
+    return result;
   }) as typeof instantiate;
 }
 
@@ -116,7 +118,7 @@ async function memory(page: Page): Promise<number> {
 
 test('reads all values of a store much larger than its memory limit', async ({ join }, info) => {
   test.setTimeout(180_000);
-  const ada = await join('Ada', { fragment: '', before: noteMemory });
+  const ada = await join('Ada', { fragment: '', initScript: captureMemory });
   await ada.page.evaluate(open, SIZES);
   const before = await memory(ada.page);
   await ada.page.evaluate(fill, SIZES);
@@ -131,13 +133,13 @@ test('reads all values of a store much larger than its memory limit', async ({ j
   await ada.page.evaluate(open, SIZES);
   const opened = (await memory(ada.page)) - reloaded;
   expect(await ada.page.evaluate(readAll)).toEqual({ single: count, listed: count });
-  const again = (await memory(ada.page)) - reloaded;
+  const reread = (await memory(ada.page)) - reloaded;
 
   const stored = SMALL.count * SMALL.bytes + LARGE.count * LARGE.bytes;
-  expect(stored).toBeGreaterThan(18 * ROOM);
-  const figures = { stored, filled, read, opened, again };
-  const told = Object.entries(figures).map(([what, bytes]) => `${what} ${(bytes / MIB).toFixed(1)}`);
-  info.annotations.push({ type: 'MiB', description: told.join(', ') });
-  const bound = ROOM + count * INDEX_BYTES + WORK;
-  for (const bytes of [filled, read, opened, again]) expect(bytes, told.join(', ')).toBeLessThan(bound);
+  expect(stored).toBeGreaterThan(18 * CACHE_BYTES);
+  const figures = { stored, filled, read, opened, reread };
+  const summary = Object.entries(figures).map(([name, bytes]) => `${name} ${(bytes / MIB).toFixed(1)}`);
+  info.annotations.push({ type: 'MiB', description: summary.join(', ') });
+  const bound = CACHE_BYTES + count * INDEX_BYTES + WORKING_BYTES;
+  for (const bytes of [filled, read, opened, reread]) expect(bytes, summary.join(', ')).toBeLessThan(bound);
 });

@@ -1,7 +1,7 @@
 // Messages between the tabs of a browser: changes, and retransmission of lost messages.
 import type { GossipStore } from '@gossipstore/core';
 import type { Page } from '@playwright/test';
-import { moreWrites, startWriting, stopWriting } from '../load.ts';
+import { startWriting, stopWriting, waitForWrites } from '../load.ts';
 import { get, role, set } from '../store.ts';
 import { expect, test } from '../world.ts';
 
@@ -10,9 +10,9 @@ declare global {
     /** The changes that the store reported: key, value and origin. */
     changes?: [string, unknown, string][];
     /** Returns whether to lose a message of this kind that the tab sends or receives. */
-    loses?: ((type: string) => boolean) | undefined;
+    shouldDrop?: ((type: string) => boolean) | undefined;
     /** How many messages were lost. */
-    lost?: { sent: number; received: number };
+    dropped?: { sent: number; received: number };
   }
 }
 
@@ -20,14 +20,15 @@ test('a follower receives changes of the leader, of another follower, of itself 
   join,
 }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
-  const [one, another] = [await ada.anotherTab(), await ada.anotherTab()];
+  const [one, another] = [await ada.newTab(), await ada.newTab()];
   expect(await Promise.all([ada.page, one, another].map(role))).toEqual(['leader', 'follower', 'follower']);
-  await ada.inSyncWith(1);
+  await ada.waitForSync(1);
   await one.evaluate(() => {
-    const told: [string, unknown, string][] = [];
-    window.changes = told;
+    const changes: [string, unknown, string][] = [];
+    window.changes = changes;
     const follow = async (store: GossipStore) => {
-      for await (const { key, value, origin } of store.changes({ prefix: 'told/' })) told.push([key, value, origin]);
+      for await (const { key, value, origin } of store.changes({ prefix: 'watched/' }))
+        changes.push([key, value, origin]);
     };
     void follow((window.gossipstore as { store: GossipStore }).store);
   });
@@ -35,10 +36,10 @@ test('a follower receives changes of the leader, of another follower, of itself 
   for (const [key, page, origin] of [
     // The tab's own write comes first. With it the leader learns which changes the tab subscribes
     // to. Concurrent writes of others might otherwise come before that.
-    ['told/itself', one, 'local'],
-    ['told/leader', ada.page, 'local'],
-    ['told/another', another, 'local'],
-    ['told/elsewhere', ben.page, 'remote'],
+    ['watched/itself', one, 'local'],
+    ['watched/leader', ada.page, 'local'],
+    ['watched/another', another, 'local'],
+    ['watched/elsewhere', ben.page, 'remote'],
   ] as const) {
     await set(page, `not ${key}`, 'outside of the prefix');
     await set(page, key, `by ${key}`);
@@ -48,61 +49,61 @@ test('a follower receives changes of the leader, of another follower, of itself 
 });
 
 /** Lets the test choose which messages between tabs are lost. */
-function loseMessages(): void {
-  const lost = { sent: 0, received: 0 };
-  window.lost = lost;
-  const isLost = ({ name }: BroadcastChannel, message: unknown) =>
-    name.startsWith('gossipstore') && window.loses?.((message as { type: string }).type) === true;
+function allowMessageLoss(): void {
+  const dropped = { sent: 0, received: 0 };
+  window.dropped = dropped;
+  const isDropped = ({ name }: BroadcastChannel, message: unknown) =>
+    name.startsWith('gossipstore') && window.shouldDrop?.((message as { type: string }).type) === true;
   window.BroadcastChannel = class extends BroadcastChannel {
     constructor(name: string) {
       super(name);
       // This listener comes before all others.
       this.addEventListener('message', (event) => {
-        if (!isLost(this, event.data)) return;
-        lost.received += 1;
+        if (!isDropped(this, event.data)) return;
+        dropped.received += 1;
         event.stopImmediatePropagation();
       });
     }
 
     override postMessage(message: unknown): void {
-      if (isLost(this, message)) lost.sent += 1;
+      if (isDropped(this, message)) dropped.sent += 1;
       else super.postMessage(message);
     }
   };
 }
 
 /** Waits until at least this number of messages was lost. */
-async function lose(page: Page, least: { sent: number; received: number }): Promise<void> {
-  const areLost = (least: { sent: number; received: number }) => {
-    const { sent, received } = window.lost as { sent: number; received: number };
-    return sent >= least.sent && received >= least.received;
+async function waitForDrops(page: Page, min: { sent: number; received: number }): Promise<void> {
+  const hasDropped = (min: { sent: number; received: number }) => {
+    const { sent, received } = window.dropped as { sent: number; received: number };
+    return sent >= min.sent && received >= min.received;
   };
-  await page.waitForFunction(areLost, least, { polling: 50 });
+  await page.waitForFunction(hasDropped, min, { polling: 50 });
 }
 
 test('retransmits lost messages: each call runs once and in order, each change is delivered once', async ({ join }) => {
-  const ada = await join('Ada', { before: loseMessages });
-  const second = await ada.anotherTab();
+  const ada = await join('Ada', { initScript: allowMessageLoss });
+  const second = await ada.newTab();
   const tabs = new Map([
     ['leader', ada.page],
     ['follower', second],
   ]);
   await second.evaluate(() => {
-    const told: [string, unknown, string][] = [];
-    window.changes = told;
+    const changes: [string, unknown, string][] = [];
+    window.changes = changes;
     const follow = async (store: GossipStore) => {
       for await (const { key, value, origin } of store.changes({ prefix: 'w/leader/' }))
-        told.push([key, value, origin]);
+        changes.push([key, value, origin]);
     };
     void follow((window.gossipstore as { store: GossipStore }).store);
   });
   await set(second, 'first', 'tells the leader which changes the tab subscribes to');
   for (const [name, page] of tabs) await startWriting(page, name);
-  await Promise.all([...tabs.values()].map(moreWrites));
+  await Promise.all([...tabs.values()].map(waitForWrites));
 
   // Lose all messages except pings, so that the leader still counts as responsive.
   const read = second.evaluate(async () => {
-    window.loses = (type) => !['ping', 'pong'].includes(type);
+    window.shouldDrop = (type) => !['ping', 'pong'].includes(type);
     const store = window.gossipstore?.store as GossipStore<number>;
     const reads: Promise<number | undefined>[] = [];
     const writes: Promise<void>[] = [];
@@ -113,25 +114,25 @@ test('retransmits lost messages: each call runs once and in order, each change i
     await Promise.all(writes);
     return await Promise.all(reads);
   });
-  await lose(second, { sent: 300, received: 20 });
+  await waitForDrops(second, { sent: 300, received: 20 });
   // Then lose ten messages in a row, at random. At regular intervals, the same retransmitted
   // messages might be lost each time.
   await second.evaluate(() => {
-    let losing = 0;
-    window.loses = (type) => {
+    let burstLeft = 0;
+    window.shouldDrop = (type) => {
       if (['ping', 'pong'].includes(type)) return false;
-      if (losing === 0 && Math.random() < 0.01) losing = 10;
-      if (losing === 0) return false;
-      losing -= 1;
+      if (burstLeft === 0 && Math.random() < 0.01) burstLeft = 10;
+      if (burstLeft === 0) return false;
+      burstLeft -= 1;
       return true;
     };
   });
   expect(await read).toEqual(Array.from({ length: 100 }, (_, n) => n));
-  await Promise.all([...tabs.values()].map(moreWrites));
+  await Promise.all([...tabs.values()].map(waitForWrites));
   await second.evaluate(() => {
-    window.loses = undefined;
+    window.shouldDrop = undefined;
   });
-  await Promise.all([...tabs.values()].map(moreWrites));
+  await Promise.all([...tabs.values()].map(waitForWrites));
 
   for (const [name, page] of tabs) {
     const { failures, requested, counted } = await stopWriting(page);
@@ -143,29 +144,29 @@ test('retransmits lost messages: each call runs once and in order, each change i
     expect([counted, value], name).toEqual([requested, requested]);
   }
   const written = await ada.entries('w/leader/');
-  const told = async () => {
+  const received = async () => {
     const changes = await second.evaluate(() => window.changes ?? []);
     return changes.map(([key, value]) => [key, value]).sort(([a], [b]) => ((a as string) < (b as string) ? -1 : 1));
   };
-  await expect.poll(told).toEqual(written);
+  await expect.poll(received).toEqual(written);
   // Either tab may lead: if the machine stalls for a second, the follower takes over. All checks
   // above hold then, too.
   expect((await Promise.all([ada.page, second].map(role))).sort()).toEqual(['follower', 'leader']);
 });
 
 test('a tab that misses the announcement of a new leader asks for it', async ({ join }) => {
-  const ada = await join('Ada', { before: loseMessages });
-  const second = await ada.anotherTab();
-  const third = await ada.anotherTab();
+  const ada = await join('Ada', { initScript: allowMessageLoss });
+  const second = await ada.newTab();
+  const third = await ada.newTab();
   expect(await Promise.all([second, third].map(role))).toEqual(['follower', 'follower']);
   await third.evaluate(() => {
-    window.loses = (type) => type === 'leading';
+    window.shouldDrop = (type) => type === 'leading';
   });
   await ada.page.close();
   // The announcements that the new leader is about to lead, and that it leads.
-  await lose(third, { sent: 0, received: 2 });
+  await waitForDrops(third, { sent: 0, received: 2 });
   await third.evaluate(() => {
-    window.loses = undefined;
+    window.shouldDrop = undefined;
   });
   await set(third, 'key', 'by the third');
   expect(await get(second, 'key')).toBe('by the third');

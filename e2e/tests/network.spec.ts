@@ -2,7 +2,7 @@
 import { freePort } from '../../scripts/relay.mjs';
 import { expect, RELAY_NOT_REACHED, test } from '../world.ts';
 
-const SOMEBODY = '12D3KooWEyoppNCUx8Yx66oV9fJnriXwCcXwDDUA2kj6vnc6iDEp';
+const OTHER_PEER_ID = '12D3KooWEyoppNCUx8Yx66oV9fJnriXwCcXwDDUA2kj6vnc6iDEp';
 
 /** Invitations that the package refuses to make, by the address of their relay. */
 const WITH_MALFORMED_RELAY = {
@@ -26,7 +26,7 @@ test('reports a malformed relay address and opens the list on this device', asyn
 test('shows why a relay is unreachable and keeps working', async ({ invite, join }) => {
   const port = await freePort();
   const ada = await join('Ada', {
-    fragment: await invite(`/ip4/127.0.0.1/tcp/${port}/ws/p2p/${SOMEBODY}`),
+    fragment: await invite(`/ip4/127.0.0.1/tcp/${port}/ws/p2p/${OTHER_PEER_ID}`),
     expectedErrors: [RELAY_NOT_REACHED],
   });
   await expect(ada.badge).toHaveAttribute('data-network', 'offline');
@@ -44,7 +44,7 @@ test('shows why a relay is unreachable and keeps working', async ({ invite, join
 
 test('rejects a relay whose identity differs from its address', async ({ invite, join, relay }) => {
   const ada = await join('Ada', {
-    fragment: await invite(relay.address().replace(/[^/]+$/, SOMEBODY)),
+    fragment: await invite(relay.address().replace(/[^/]+$/, OTHER_PEER_ID)),
     expectedErrors: [RELAY_NOT_REACHED],
   });
   await expect(ada.badge).toHaveAttribute('data-network', 'offline');
@@ -53,13 +53,13 @@ test('rejects a relay whose identity differs from its address', async ({ invite,
 });
 
 test('uses the second relay if the first is unreachable', async ({ invite, join, relay }) => {
-  const dead = `/ip4/127.0.0.1/tcp/${await freePort()}/ws/p2p/${SOMEBODY}`;
+  const dead = `/ip4/127.0.0.1/tcp/${await freePort()}/ws/p2p/${OTHER_PEER_ID}`;
   const options = {
     fragment: await invite(dead, relay.address()),
     expectedErrors: [RELAY_NOT_REACHED],
   };
   const [ada, ben] = [await join('Ada', options), await join('Ben', options)];
-  await ada.inSyncWith(1);
+  await ada.waitForSync(1);
   await ada.add('milk');
   await expect(ben.row('milk')).toBeVisible();
 });
@@ -68,7 +68,7 @@ test('does not connect to someone without an invitation, even with the same list
   const [ada, ben] = [await join('Ada'), await join('Ben')];
   const eve = await join('Eve', { fragment: `#list=shopping&relay=${relay.address()}` });
   await expect(eve.badge).toHaveText('Online · nobody else here');
-  await ada.inSyncWith(1);
+  await ada.waitForSync(1);
   await ada.add('milk');
   await expect(ben.row('milk')).toBeVisible();
   await expect(eve.badge).toHaveAttribute('data-peers', '0');

@@ -22,7 +22,7 @@ test('a Node process takes part', async ({ invite, join, relay }) => {
   const args = ['--input-type=module', '--eval', BOT, invitation];
   const bot = promisify(execFile)(process.execPath, args, { cwd: path(ROOT, 'e2e'), timeout: 60_000 });
   const ada = await join('Ada');
-  await ada.inSyncWith(1);
+  await ada.waitForSync(1);
   await ada.add('milk');
   await expect(ada.row('You wrote milk')).toBeVisible();
   expect((await bot).stderr).toBe('');

@@ -42,7 +42,7 @@ class Site {
 }
 
 /** Builds the next version of the page in `folder`: a copy whose script is one byte longer. */
-async function nextVersion(folder: string): Promise<string> {
+async function buildNextVersion(folder: string): Promise<string> {
   cpSync(DEMO_DIST, folder, { recursive: true });
   const name = readdirSync(join(folder, 'assets')).find((file) => file.endsWith('.js')) as string;
   const script = join(folder, 'assets', name);
@@ -121,7 +121,7 @@ const test = base.extend<{
   // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's needs from its pattern.
   build: async ({}, use) => {
     const folder = mkdtempSync(join(tmpdir(), 'gossipstore-page-'));
-    await use(() => nextVersion(folder));
+    await use(() => buildNextVersion(folder));
     rmSync(folder, { recursive: true, force: true });
   },
 });
@@ -130,7 +130,7 @@ const READY = 'Ready to work offline: the page opens without a network.';
 const NEW_VERSION = 'A new version is ready';
 
 /** Opens the details behind the badge. */
-async function details(page: Page) {
+async function openDetails(page: Page) {
   const panel = page.locator('#details');
   if (!(await panel.isVisible())) await page.locator('#badge').click();
   return panel;
@@ -139,20 +139,20 @@ async function details(page: Page) {
 const versionOf = (page: Page) => page.locator('meta[name="version"]').getAttribute('content');
 
 /** The versions whose files are cached. */
-const kept = (page: Page) =>
+const cachedVersions = (page: Page) =>
   page.evaluate(async () => (await caches.keys()).map((name) => name.split(' ').at(-1)).sort());
 
 /** Opens the page and waits until it is ready to work offline. */
 async function visit(profile: Profile, query = ''): Promise<Page> {
   const page = await profile.open(query);
   await expect(page.getByText('Ready to work offline', { exact: true })).toBeVisible();
-  await expect(await details(page)).toContainText(READY);
+  await expect(await openDetails(page)).toContainText(READY);
   await page.keyboard.press('Escape');
   return page;
 }
 
 /** Checks for a new version, as the browser does when the page is opened again. */
-const lookForUpdate = (page: Page) =>
+const checkForUpdate = (page: Page) =>
   page.evaluate(async () => void (await (await navigator.serviceWorker.ready).update()));
 
 async function add(page: Page, text: string): Promise<void> {
@@ -178,7 +178,7 @@ test('after one visit the page works offline, even after the browser was restart
     await page.locator('.editor').fill(`bread ${query}`);
     await page.keyboard.press('Enter');
     await expect(row(page, `bread ${query}`)).toBeVisible();
-    await expect(await details(page)).toContainText(READY);
+    await expect(await openDetails(page)).toContainText(READY);
   }
 });
 
@@ -219,11 +219,11 @@ test('a browser restarted offline has its list, and merges all edits after recon
   await relay.start();
   line.restore();
   await profile.setOffline(false);
-  for (const there of [page, ben.page]) {
+  for (const tab of [page, ben.page]) {
     for (const text of ['oat milk', 'rye bread', 'by Ben, meanwhile', 'without a network'])
-      await expect(row(there, text)).toBeVisible({ timeout: 45_000 });
-    await expect(there.locator('#list .row')).toHaveCount(4);
-    await expect(there.locator('#list .mark:visible')).toHaveCount(0);
+      await expect(row(tab, text)).toBeVisible({ timeout: 45_000 });
+    await expect(tab.locator('#list .row')).toHaveCount(4);
+    await expect(tab.locator('#list .mark:visible')).toHaveCount(0);
   }
   await line.close();
 });
@@ -249,7 +249,7 @@ test('a new version is loaded after a click, and typed text is kept', async ({ p
   await page.evaluate(() => Object.assign(window, { sameDocument: true }));
 
   await site.serve(await build());
-  await lookForUpdate(page);
+  await checkForUpdate(page);
   await expect(page.getByText(NEW_VERSION)).toBeVisible();
   await page.locator('#new-text').pressSequentially('ght');
   expect(await versionOf(page)).toBe(old);
@@ -260,7 +260,7 @@ test('a new version is loaded after a click, and typed text is kept', async ({ p
   await expect(page.locator('#new-text')).toHaveValue('half a thought');
   await expect(page.getByText(NEW_VERSION)).toBeHidden();
   // No page has the old version open, so its cache is deleted.
-  await expect.poll(() => kept(page)).toEqual([await versionOf(page)]);
+  await expect.poll(() => cachedVersions(page)).toEqual([await versionOf(page)]);
 });
 
 test('an update accepted in one tab is offered in the others, which do not reload', async ({
@@ -272,7 +272,7 @@ test('an update accepted in one tab is offered in the others, which do not reloa
   const old = await versionOf(one);
   await other.locator('#new-text').fill('typing');
   await site.serve(await build());
-  await lookForUpdate(one);
+  await checkForUpdate(one);
   for (const page of [one, other]) await expect(page.getByText(NEW_VERSION)).toBeVisible();
 
   await one.getByRole('button', { name: 'Reload' }).click();
@@ -282,13 +282,13 @@ test('an update accepted in one tab is offered in the others, which do not reloa
   await expect(other.locator('#new-text')).toHaveValue('typing');
   await expect(other.getByText(NEW_VERSION)).toBeVisible();
   // The files of the old version are kept while a tab uses it, although the server has new ones.
-  expect(await kept(other)).toEqual([old, next].sort());
+  expect(await cachedVersions(other)).toEqual([old, next].sort());
   await other.locator('#new-text').press('Enter');
   await expect(other.locator('#list .row')).toHaveCount(1);
 
   await other.close({ runBeforeUnload: false });
   await one.reload();
-  await expect.poll(() => kept(one)).toEqual([next]);
+  await expect.poll(() => cachedVersions(one)).toEqual([next]);
 });
 
 test('an incomplete new version is not installed', async ({ profile, site, build }) => {
@@ -312,12 +312,12 @@ test('an incomplete new version is not installed', async ({ profile, site, build
     return state;
   });
   expect(await refused).toBe('redundant');
-  expect(await kept(page)).toEqual([old]);
+  expect(await cachedVersions(page)).toEqual([old]);
   await expect(page.getByText(NEW_VERSION)).toBeHidden();
 
   await profile.setOffline();
   await site.stop();
-  const again = await profile.open();
-  expect(await versionOf(again)).toBe(old);
-  await add(again, 'milk');
+  const reopened = await profile.open();
+  expect(await versionOf(reopened)).toBe(old);
+  await add(reopened, 'milk');
 });

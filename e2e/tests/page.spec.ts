@@ -20,7 +20,7 @@ test('a remote change does not disturb the editor and is kept as a conflict', as
   const [ada, ben] = [await join('Ada'), await join('Ben')];
   await ada.add('milk');
   await expect(ben.row('milk')).toBeVisible();
-  await ada.inSyncWith(1);
+  await ada.waitForSync(1);
 
   await ada.row('milk').locator('.text').click();
   const editor = ada.page.locator('.editor');
@@ -63,7 +63,7 @@ test('an entry deleted elsewhere during an edit can be kept or discarded', async
 
 test('shows markup from peers as text, and counts values that are not entries', async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
-  await ada.inSyncWith(1);
+  await ada.waitForSync(1);
   const markup = '<img src=x onerror="document.title=1"><b>bold</b>';
   await ada.page.evaluate(async (markup) => {
     const store = window.gossipstore?.store;

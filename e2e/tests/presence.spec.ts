@@ -4,18 +4,18 @@ import { expect, PEER_LEFT_EARLY, test } from '../world.ts';
 
 const people = (page: Page) => page.locator('#people .person-name');
 
-async function callOneself(page: Page, name: string): Promise<void> {
+async function setName(page: Page, name: string): Promise<void> {
   await page.locator('#own-name').fill(name);
   await page.locator('#own-name').press('Enter');
 }
 
 test('people see the names of the others and which entries they are editing', async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
-  await ada.inSyncWith(1);
+  await ada.waitForSync(1);
   await expect(people(ada.page)).toHaveText(['Somebody']);
   await expect(people(ben.page)).toHaveText(['Somebody']);
-  await callOneself(ada.page, '  Ada ');
-  await callOneself(ben.page, 'Ben');
+  await setName(ada.page, '  Ada ');
+  await setName(ben.page, 'Ben');
   await expect(people(ada.page)).toHaveText(['Ben']);
   await expect(people(ben.page)).toHaveText(['Ada']);
 
@@ -48,21 +48,21 @@ test('a tab keeps its presence id when it is reloaded and is never shown twice',
   const id = await idOf(ada.page);
   await ben.page.evaluate(() => {
     const { presence } = (window.gossipstore as NonNullable<typeof window.gossipstore>).store;
-    const seen = { most: 0 };
+    const seen = { max: 0 };
     Object.assign(window, { seen });
     presence.subscribe(() => {
-      seen.most = Math.max(seen.most, presence.others.length);
+      seen.max = Math.max(seen.max, presence.others.length);
     });
   });
   for (let n = 0; n < 3; n += 1) {
     await ada.page.reload();
-    await ada.inSyncWith(1);
+    await ada.waitForSync(1);
     await expect(people(ben.page)).toHaveCount(1);
     expect(await idOf(ada.page)).toBe(id);
   }
-  expect(await ben.page.evaluate(() => (window as unknown as { seen: { most: number } }).seen.most)).toBe(1);
+  expect(await ben.page.evaluate(() => (window as unknown as { seen: { max: number } }).seen.max)).toBe(1);
   // Another tab has another id.
-  const another = await ada.anotherTab();
+  const another = await ada.newTab();
   expect(await idOf(another)).not.toBe(id);
   await expect(people(ben.page)).toHaveCount(2);
 });
@@ -70,7 +70,7 @@ test('a tab keeps its presence id when it is reloaded and is never shown twice',
 test('each tab has its own presence, although only the leader has the network', async ({ browsers, join }) => {
   test.skip(browsers[0] !== 'chromium', 'crashing a tab needs the DevTools protocol');
   const [ada, ben] = [await join('Ada', { expectedErrors: [/the tab crashed/] }), await join('Ben')];
-  const tabs = [await ada.anotherTab(), await ada.anotherTab()] as const;
+  const tabs = [await ada.newTab(), await ada.newTab()] as const;
   await expect(people(ben.page)).toHaveCount(3);
   await expect(people(tabs[0])).toHaveCount(3);
   await expect(people(ada.page)).toHaveCount(3);
@@ -97,19 +97,19 @@ test('each tab has its own presence, although only the leader has the network', 
   cdp.send('Page.crash').catch(() => {});
   await crashed;
   const crashedAt = Date.now();
-  const leads = () =>
+  const isLeader = () =>
     tabs[0].evaluate(() => {
       const status = window.gossipstore?.store.status;
       return status?.role === 'leader' && status.peers.length > 0;
     });
-  await expect.poll(leads).toBe(true);
+  await expect.poll(isLeader).toBe(true);
   // Presences of a lost leader's tabs are kept for five seconds. A busy machine may take longer.
   const isInTime = Date.now() - crashedAt < 5_000;
   await expect(people(tabs[0])).toHaveCount(1);
   await expect(people(ben.page)).toHaveCount(1, { timeout: 45_000 });
   const lost = await ben.page.evaluate(() => (window as unknown as { seen: { lost: number } }).seen.lost);
   if (isInTime) expect(lost).toBe(0);
-  await callOneself(tabs[0], 'Ada');
+  await setName(tabs[0], 'Ada');
   await expect(people(ben.page)).toHaveText(['Ada']);
   await ada.page.close();
 });

@@ -64,7 +64,7 @@ function deleteMany(page: Page, keys: string[]): Promise<Outcome> {
  * Sets the storage quota of the page's origin, in bytes; `undefined` restores the browser's
  * default.
  */
-async function limit(cdp: CDPSession, origin: string, quotaSize: number | undefined): Promise<void> {
+async function setQuota(cdp: CDPSession, origin: string, quotaSize: number | undefined): Promise<void> {
   await cdp.send('Storage.overrideQuotaForOrigin', { origin, ...(quotaSize !== undefined && { quotaSize }) });
 }
 
@@ -73,15 +73,15 @@ test('a write that does not fit on the disk fails as a whole, and is retried whe
   join,
 }) => {
   chromiumOnly(browsers);
-  let unlimit = async () => {};
+  let resetQuota = async () => {};
   const ada = await join('Ada', {
     ...ALONE,
     // Set the quota before the browser measures the free space for the first time, because it
     // caches that value for a while.
-    arrange: async (page, origin) => {
+    setUp: async (page, origin) => {
       const cdp = await page.context().newCDPSession(page);
-      await limit(cdp, origin, QUOTA);
-      unlimit = () => limit(cdp, origin, undefined);
+      await setQuota(cdp, origin, QUOTA);
+      resetQuota = () => setQuota(cdp, origin, undefined);
     },
   });
   const { page } = ada;
@@ -92,10 +92,10 @@ test('a write that does not fit on the disk fails as a whole, and is retried whe
   expect(refused).toMatchObject({ code: 'QuotaExceeded', message: expect.stringContaining('visible') });
   // These are the browser's numbers and not the quota: Chromium does not tell pages how much space
   // is really free.
-  const numbers = expect.stringMatching(/there is no room left \(the system says that \d+ of \d+ bytes are in use\)/);
-  expect(refused.message).toEqual(numbers);
-  expect(await recordedErrors(page)).toEqual([{ code: 'QuotaExceeded', message: numbers }]);
-  await expect.poll(() => storageOf(ada)).toMatchObject({ kind: 'indexeddb', problem: numbers });
+  const diskFull = expect.stringMatching(/the storage is full \(the system reports \d+ of \d+ bytes in use\)/);
+  expect(refused.message).toEqual(diskFull);
+  expect(await recordedErrors(page)).toEqual([{ code: 'QuotaExceeded', message: diskFull }]);
+  await expect.poll(() => storageOf(ada)).toMatchObject({ kind: 'indexeddb', problem: diskFull });
   expect(await get(page, 'before')).toBe('kept');
   expect(await keys(page, 'large/')).toHaveLength(20);
 
@@ -111,12 +111,12 @@ test('a write that does not fit on the disk fails as a whole, and is retried whe
   expect((await storageOf(ada)).problem).toBeUndefined();
 
   expect(await setLarge(page, 'large/', 20)).toMatchObject({ code: 'QuotaExceeded' });
-  await expect.poll(async () => (await storageOf(ada)).problem).toEqual(numbers);
+  await expect.poll(async () => (await storageOf(ada)).problem).toEqual(diskFull);
   // Deletes are still applied, because they may free space. That can take a while: the browser does
   // not free the space of failed writes at once.
   expect(await deleteMany(page, ['large/0'])).toMatchObject({ code: 'QuotaExceeded' });
   expect(await keys(page, 'large/')).toHaveLength(19);
-  await unlimit();
+  await resetQuota();
   await expect.poll(async () => (await storageOf(ada)).problem, { timeout: RECOVERY_MS }).toBeUndefined();
   expect(await set(page, 'later', 'changed')).toMatchObject({ code: 'stored' });
   await expect.poll(async () => (await ada.status).pending).toBe(0);

@@ -10,7 +10,7 @@ import { get, synced } from '../store.ts';
 import { expect, RELAY_NOT_REACHED, test } from '../world.ts';
 
 let folder: string;
-let installedFrom: number;
+let installStartedAt: number;
 let relay: ChildProcessWithoutNullStreams;
 
 test.beforeEach(() => {
@@ -21,15 +21,15 @@ test.beforeEach(() => {
   const tarballs = npm('pack', '--silent', ...packages)
     .trim()
     .split('\n');
-  installedFrom = Date.now();
+  installStartedAt = Date.now();
   npm('install', '--offline', '--no-audit', '--no-fund', ...tarballs.map((name) => `./${name}`));
 });
 
 test.afterEach(async () => {
   // The launcher passes this signal on to the relay. `SIGKILL` would leave the relay running.
-  const ended = once(relay, 'exit');
+  const exited = once(relay, 'exit');
   relay.kill('SIGTERM');
-  await ended;
+  await exited;
   rmSync(folder, { recursive: true, force: true });
 });
 
@@ -37,13 +37,13 @@ test.afterEach(async () => {
 async function start(...args: string[]): Promise<string> {
   const { GOSSIPSTORE_RELAY: _, ...env } = process.env;
   relay = spawn('node_modules/.bin/gossipstore-relay', ['--identity', 'relay.key', ...args], { cwd: folder, env });
-  let printed = '';
+  let output = '';
   for await (const chunk of relay.stdout.setEncoding('utf8').iterator({ destroyOnReturn: false })) {
-    printed += chunk;
-    const url = /relays: \['(.+)'\]/.exec(printed)?.[1];
+    output += chunk;
+    const url = /relays: \['(.+)'\]/.exec(output)?.[1];
     if (url !== undefined) return url;
   }
-  throw new Error(`the relay printed no address: ${printed}`);
+  throw new Error(`the relay printed no address: ${output}`);
 }
 
 test('two people meet through the installed relay, at the address that it prints', async ({ invite, join }) => {
@@ -52,15 +52,15 @@ test('two people meet through the installed relay, at the address that it prints
   // The relay stops for a moment, and a page may dial it just then.
   const options = { fragment: await invite(url), expectedErrors: [RELAY_NOT_REACHED] };
   const people = [await join('Ada', options), await join('Ben', options)];
-  for (const person of people) await person.inSyncWith(1);
-  console.log(`  from \`npm install\` until two browsers are in sync: ${Date.now() - installedFrom} ms`);
+  for (const person of people) await person.waitForSync(1);
+  console.log(`  from \`npm install\` until two browsers are in sync: ${Date.now() - installStartedAt} ms`);
 
   const key = readFileSync(path(folder, 'relay.key'));
   relay.kill('SIGTERM');
   expect(await once(relay, 'exit')).toEqual([0, null]);
   expect(await start('--listen-ws', new URL(url).host.replace('localhost', '127.0.0.1'))).toBe(url);
   expect(readFileSync(path(folder, 'relay.key'))).toEqual(key);
-  for (const person of people) await person.inSyncWith(1);
+  for (const person of people) await person.waitForSync(1);
 });
 
 test('the installed command reads and writes the same values as a browser', async ({ invite, join }) => {

@@ -9,7 +9,7 @@ test('reconnects within five seconds after a long sleep, during which the others
 }) => {
   const machine = await launchSuspendable(playwright.chromium);
   const [ada, ben] = [await join('Ada', { browser: machine.browser }), await join('Ben')];
-  await Promise.all([ada.directlyWith(1), ben.directlyWith(1)]);
+  await Promise.all([ada.waitForDirect(1), ben.waitForDirect(1)]);
   machine.sleep();
   try {
     await expect(ben.badge).toHaveAttribute('data-peers', '0', { timeout: 45_000 });
@@ -18,7 +18,7 @@ test('reconnects within five seconds after a long sleep, during which the others
     machine.wake();
   }
   await expect(ada.row('while Ada slept')).toBeVisible({ timeout: 5_000 });
-  await Promise.all([ada.directlyWith(1), ben.directlyWith(1)]);
+  await Promise.all([ada.waitForDirect(1), ben.waitForDirect(1)]);
   await ada.add('awake');
   await expect(ben.row('awake')).toBeVisible();
 });

@@ -8,7 +8,7 @@ import { expect, test } from '../world.ts';
 declare global {
   interface Window {
     /** How often the page asked for persistent storage, and whether it was granted. */
-    persistence?: { asked: number; granted: boolean };
+    persistence?: { requests: number; granted: boolean };
   }
 }
 
@@ -28,13 +28,13 @@ test('a private window keeps its data until it is closed, and shares it with no 
   expect(storage.problem).toBeUndefined();
   await expect
     .poll(async () => {
-      const truth = await page.evaluate(async () => {
+      const actual = await page.evaluate(async () => {
         const [{ quota }, persisted] = await Promise.all([navigator.storage.estimate(), navigator.storage.persisted()]);
         return { quota: quota as number, persisted };
       });
       const { quotaBytes = 0, persisted } = await storageOf(ada);
       // The browser's quota changes with the free space on the disk.
-      return persisted === truth.persisted && Math.abs(quotaBytes / truth.quota - 1) < 0.1;
+      return persisted === actual.persisted && Math.abs(quotaBytes / actual.quota - 1) < 0.1;
     })
     .toBe(true);
 
@@ -46,14 +46,14 @@ test('a private window keeps its data until it is closed, and shares it with no 
  * Replaces the browser's answer to a request for persistent storage. Only the list named `granted`
  * gets it.
  */
-function answerPersist(): void {
+function mockPersist(): void {
   // An insecure page has no `StorageManager`, for example the empty page that comes first.
   if (!('StorageManager' in window)) return;
-  const persistence = { asked: 0, granted: false };
+  const persistence = { requests: 0, granted: false };
   window.persistence = persistence;
   StorageManager.prototype.persisted = async () => persistence.granted;
   StorageManager.prototype.persist = async () => {
-    persistence.asked += 1;
+    persistence.requests += 1;
     persistence.granted = location.hash === '#list=granted';
     return persistence.granted;
   };
@@ -61,27 +61,27 @@ function answerPersist(): void {
 
 for (const answer of ['granted', 'denied']) {
   test(`requests persistent storage at the first write and not before: ${answer}`, async ({ join }) => {
-    const ada = await join('Ada', { fragment: `#list=${answer}`, before: answerPersist });
-    const asked = () => ada.page.evaluate(() => window.persistence?.asked);
+    const ada = await join('Ada', { fragment: `#list=${answer}`, initScript: mockPersist });
+    const requests = () => ada.page.evaluate(() => window.persistence?.requests);
     expect(await get(ada.page, 'key')).toBeUndefined();
-    expect(await asked()).toBe(0);
+    expect(await requests()).toBe(0);
     expect((await storageOf(ada)).persisted).toBe(false);
     for (const value of ['first', 'second']) {
       expect(await set(ada.page, 'key', value)).toMatchObject({ code: 'stored' });
-      expect(await asked()).toBe(1);
+      expect(await requests()).toBe(1);
     }
     await expect.poll(async () => (await storageOf(ada)).persisted).toBe(answer === 'granted');
 
     await reload(ada);
     expect(await get(ada.page, 'key')).toBe('second');
-    expect(await asked()).toBe(0);
+    expect(await requests()).toBe(0);
   });
 }
 
 test('refuses data of a newer format and does not change it', async ({ join }) => {
   const ada = await join('Ada', ALONE);
   const { before, after, code, message } = await ada.page.evaluate(async () => {
-    const done = <T>(request: IDBRequest<T>) =>
+    const promisify = <T>(request: IDBRequest<T>) =>
       new Promise<T>((resolve, reject) => {
         request.onsuccess = () => resolve(request.result);
         request.onerror = () => reject(request.error);
@@ -91,7 +91,7 @@ test('refuses data of a newer format and does not change it', async ({ join }) =
       request.onupgradeneeded = () => {
         for (const store of ['records', 'terms']) request.result.createObjectStore(store);
       };
-      return done(request);
+      return promisify(request);
     };
     /** Returns the complete contents of the database as text. */
     const dump = async () => {
@@ -101,7 +101,10 @@ test('refuses data of a newer format and does not change it', async ({ join }) =
       const contents = await Promise.all(
         stores.flatMap((name) => {
           const store = transaction.objectStore(name);
-          return [done<unknown[]>(store.getAllKeys() as IDBRequest<unknown[]>), done<unknown[]>(store.getAll())];
+          return [
+            promisify<unknown[]>(store.getAllKeys() as IDBRequest<unknown[]>),
+            promisify<unknown[]>(store.getAll()),
+          ];
         }),
       );
       database.close();
@@ -114,7 +117,7 @@ test('refuses data of a newer format and does not change it', async ({ join }) =
     // contents.
     const record = new Uint8Array([200, 31, 6, 71, 140, 56, 206, 149, 218]);
     const database = await open();
-    await done(
+    await promisify(
       database
         .transaction('records', 'readwrite')
         .objectStore('records')
@@ -145,25 +148,25 @@ test('rescues the readable values of a damaged store, and imports them', async (
       GossipStore: typeof import('@gossipstore/core').GossipStore;
     };
     const none = await GossipStore.rescue('never there');
-    const isMade = (await indexedDB.databases()).some(({ name }) => name === 'gossipstore/never there');
+    const wasCreated = (await indexedDB.databases()).some(({ name }) => name === 'gossipstore/never there');
     const store = await GossipStore.open('damaged', { relays: [] });
     for (let n = 0; n < 5; n += 1) await store.set(`key ${n}`, { n });
     await store.close();
 
-    const done = <T>(request: IDBRequest<T>) =>
+    const promisify = <T>(request: IDBRequest<T>) =>
       new Promise<T>((resolve, reject) => {
         request.onsuccess = () => resolve(request.result);
         request.onerror = () => reject(request.error);
       });
-    const database = await done(indexedDB.open('gossipstore/damaged', 1));
+    const database = await promisify(indexedDB.open('gossipstore/damaged', 1));
     const records = database.transaction('records', 'readwrite').objectStore('records');
-    const keys = await done(records.getAllKeys());
+    const keys = await promisify(records.getAllKeys());
     // Damage a commit that has others before and after it.
     const commits = keys.filter((key) => new Uint8Array(key as ArrayBuffer)[0] === 1);
     const key = commits[2] as IDBValidKey;
-    const record = new Uint8Array((await done(records.get(key))) as ArrayBuffer);
+    const record = new Uint8Array((await promisify(records.get(key))) as ArrayBuffer);
     record[0] = (record[0] as number) ^ 1;
-    await done(records.put(record, key));
+    await promisify(records.put(record, key));
     database.close();
 
     const code = await GossipStore.open('damaged').then(
@@ -175,11 +178,11 @@ test('rescues the readable values of a damaged store, and imports them', async (
     const found: string[] = [];
     for await (const key of copy.keys()) found.push(key);
     await copy.close();
-    return { none, isMade, code, values: saved?.values, leftOut: saved?.leftOut, found };
+    return { none, wasCreated, code, values: saved?.values, leftOut: saved?.leftOut, found };
   });
   expect(rescued).toEqual({
     none: undefined,
-    isMade: false,
+    wasCreated: false,
     code: 'StorageUnreadable',
     values: 4,
     leftOut: ['a commit record is damaged'],

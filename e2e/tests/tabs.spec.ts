@@ -1,7 +1,7 @@
 // Several tabs of one browser share one replica, even if the leader fails.
 import type { GossipStore } from '@gossipstore/core';
 import type { Page } from '@playwright/test';
-import { longestGap, missing, moreWrites, startWriting, stopWriting } from '../load.ts';
+import { longestGap, missingWrites, startWriting, stopWriting, waitForWrites } from '../load.ts';
 import { get, role, set } from '../store.ts';
 import { injectFault, TAB_FAULTS, type TabFault } from '../tab-faults.ts';
 import { chromiumOnly, expect, RELAY_NOT_REACHED, test } from '../world.ts';
@@ -47,51 +47,51 @@ test('when the leader fails, no acknowledged write is lost or repeated', { tag: 
   const cat = await join('Cat', { expectedErrors: [RELAY_NOT_REACHED, /the tab crashed/] });
   const [ann, ben] = [await join('Ann'), await join('Ben')];
   const tabs = new Map([['Cat 0', cat.page]]);
-  for (let n = 1; n <= 2; n += 1) tabs.set(`Cat ${n}`, await cat.anotherTab());
-  let born = tabs.size;
-  const everything = {
+  for (let n = 1; n <= 2; n += 1) tabs.set(`Cat ${n}`, await cat.newTab());
+  let tabCount = tabs.size;
+  const totals = {
     acknowledged: new Map<string, number>(),
-    counters: new Map<string, { least: number; most: number }>(),
+    counters: new Map<string, { min: number; max: number }>(),
   };
-  const before = (tab: string) => everything.counters.get(`n/${tab}`) ?? { least: 0, most: 0 };
+  const previousCount = (tab: string) => totals.counters.get(`n/${tab}`) ?? { min: 0, max: 0 };
 
   for (let round = 0; round < rounds; round += 1) {
     const fault = faults[round % faults.length] as TabFault;
     const acknowledged = new Map<string, number>();
-    const counters = new Map<string, { least: number; most: number }>();
+    const counters = new Map<string, { min: number; max: number }>();
     // Wait until there is one leader. On a busy machine, a tab may not have noticed the others yet
     // and also believe that it leads. Its writes would then fail.
     await leaderOf(tabs);
     for (const [tab, page] of tabs) await startWriting(page, tab, KEYS, round * ROUND_WRITES);
-    for (const page of tabs.values()) await moreWrites(page);
+    for (const page of tabs.values()) await waitForWrites(page);
 
     const leader = await leaderOf(tabs);
-    const unlucky = tabs.get(leader) as Page;
+    const victim = tabs.get(leader) as Page;
     tabs.delete(leader);
-    const end = await injectFault(unlucky, fault);
-    await Promise.all([...tabs.values()].map(moreWrites));
+    const recover = await injectFault(victim, fault);
+    await Promise.all([...tabs.values()].map(waitForWrites));
     const gap = await Promise.all([...tabs.values()].map(longestGap));
-    await end?.();
-    if (end) tabs.set(leader, unlucky);
-    else counters.set(`n/${leader}`, { ...before(leader), most: Number.POSITIVE_INFINITY });
+    await recover?.();
+    if (recover) tabs.set(leader, victim);
+    else counters.set(`n/${leader}`, { ...previousCount(leader), max: Number.POSITIVE_INFINITY });
 
     for (const [tab, page] of tabs) {
       const load = await stopWriting(page);
       expect(load.failures, `round ${round}, ${fault}, ${tab}`).toEqual([]);
       for (const [key, value] of load.acknowledged) acknowledged.set(key, Math.max(value, acknowledged.get(key) ?? 0));
-      const { least, most } = before(tab);
-      counters.set(`n/${tab}`, { least: least + load.counted, most: most + load.requested });
+      const { min, max } = previousCount(tab);
+      counters.set(`n/${tab}`, { min: min + load.counted, max: max + load.requested });
     }
     // All tabs show the same, because they share one replica.
     for (const page of tabs.values()) {
-      expect(await missing(page, acknowledged, counters), `round ${round}, ${fault}`).toEqual([]);
+      expect(await missingWrites(page, acknowledged, counters), `round ${round}, ${fault}`).toEqual([]);
     }
-    for (const entry of acknowledged) everything.acknowledged.set(...entry);
-    for (const entry of counters) everything.counters.set(...entry);
-    if (!end) {
-      const tab = `Cat ${born}`;
-      born += 1;
-      tabs.set(tab, await cat.anotherTab());
+    for (const entry of acknowledged) totals.acknowledged.set(...entry);
+    for (const entry of counters) totals.counters.set(...entry);
+    if (!recover) {
+      const tab = `Cat ${tabCount}`;
+      tabCount += 1;
+      tabs.set(tab, await cat.newTab());
     }
     console.log(
       `  round ${round + 1}: ${fault}, longest time without an acknowledgement ${Math.round(Math.max(...gap))} ms`,
@@ -99,24 +99,24 @@ test('when the leader fails, no acknowledged write is lost or repeated', { tag: 
   }
   // After the last round, check the writes of all earlier rounds again.
   for (const page of tabs.values()) {
-    expect(await missing(page, everything.acknowledged, everything.counters)).toEqual([]);
+    expect(await missingWrites(page, totals.acknowledged, totals.counters)).toEqual([]);
   }
 
   // The two other browsers have the same entries, and each sees two members in all: the tabs count
   // as one replica.
   const [some] = [...tabs.values()] as [Page, ...Page[]];
-  const all = (page: Page) =>
+  const entriesOf = (page: Page) =>
     page.evaluate(async () => {
       const found: [string, unknown][] = [];
       const store = window.gossipstore?.store as GossipStore;
       for await (const entry of store.entries()) found.push(entry);
       return found;
     });
-  await ann.inSyncWith(2);
-  await ben.inSyncWith(2);
-  const [here, there, elsewhere] = [await all(some), await all(ann.page), await all(ben.page)];
-  expect(there).toEqual(here);
-  expect(elsewhere).toEqual(here);
+  await ann.waitForSync(2);
+  await ben.waitForSync(2);
+  const [ofCat, ofAnn, ofBen] = [await entriesOf(some), await entriesOf(ann.page), await entriesOf(ben.page)];
+  expect(ofAnn).toEqual(ofCat);
+  expect(ofBen).toEqual(ofCat);
 });
 
 test('a new tab takes the lead from an unresponsive one within seconds, and the old leader becomes its follower', async ({
@@ -126,17 +126,17 @@ test('a new tab takes the lead from an unresponsive one within seconds, and the 
   chromiumOnly(browsers);
   const ada = await join('Ada');
   await set(ada.page, 'before', 'kept');
-  const goOn = await injectFault(ada.page, 'stopped');
-  const begun = performance.now();
-  const second = await ada.anotherTab();
+  const resume = await injectFault(ada.page, 'stopped');
+  const startedAt = performance.now();
+  const second = await ada.newTab();
   // The leader counts as unresponsive after one second. The rest is time for a busy machine to load
   // the page.
-  expect(performance.now() - begun).toBeLessThan(8_000);
+  expect(performance.now() - startedAt).toBeLessThan(8_000);
   expect(await role(second)).toBe('leader');
   expect(await get(second, 'before')).toBe('kept');
   await set(second, 'meanwhile', 'by the second');
 
-  await goOn?.();
+  await resume?.();
   await expect.poll(() => role(ada.page)).toBe('follower');
   expect(await get(ada.page, 'meanwhile')).toBe('by the second');
   await set(ada.page, 'after', 'by the first');
@@ -147,18 +147,18 @@ test('a new tab takes the lead from an unresponsive one within seconds, and the 
 test('a follower continues after a debugger has paused it', async ({ browsers, join }) => {
   chromiumOnly(browsers);
   const ada = await join('Ada');
-  const second = await ada.anotherTab();
+  const second = await ada.newTab();
   for (const [page, name] of [
     [ada.page, 'leader'],
     [second, 'follower'],
   ] as const) {
     await startWriting(page, name);
-    await moreWrites(page);
+    await waitForWrites(page);
   }
-  const goOn = await injectFault(second, 'paused');
-  await moreWrites(ada.page);
-  await goOn?.();
-  await moreWrites(second);
+  const resume = await injectFault(second, 'paused');
+  await waitForWrites(ada.page);
+  await resume?.();
+  await waitForWrites(second);
   for (const page of [second, ada.page]) {
     const { failures, requested, counted } = await stopWriting(page);
     expect(failures).toEqual([]);
@@ -170,7 +170,7 @@ test('a follower continues after a debugger has paused it', async ({ browsers, j
 test('a backup of a large store does not move the lead to another tab', async ({ browsers, join }) => {
   chromiumOnly(browsers);
   const ada = await join('Ada');
-  const tabs = [ada.page, await ada.anotherTab()] as const;
+  const tabs = [ada.page, await ada.newTab()] as const;
   for (const tab of tabs) {
     await tab.evaluate(async () => {
       const Store = window.gossipstore?.store.constructor as typeof GossipStore;
@@ -195,11 +195,11 @@ test('a backup of a large store does not move the lead to another tab', async ({
 
 test('a new tab finds all data after all tabs were closed', { tag: '@browsers' }, async ({ join }) => {
   const ada = await join('Ada', { fragment: '#list=alone' });
-  const second = await ada.anotherTab();
+  const second = await ada.newTab();
   await ada.add('milk');
   await set(second, 'key', 'by the follower');
   for (const page of [ada.page, second]) await page.close();
-  const third = await ada.anotherTab();
+  const third = await ada.newTab();
   expect(await role(third)).toBe('leader');
   expect(await get(third, 'key')).toBe('by the follower');
   await expect(third.locator('#list .text', { hasText: 'milk' })).toBeVisible();

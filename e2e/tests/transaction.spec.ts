@@ -16,15 +16,15 @@ for (const { way, padding } of [
 ]) {
   test(`a transaction of 50 keys that arrives through ${way} is never partly visible`, async ({ join }) => {
     const [ada, ben] = [await join('Ada'), await join('Ben')];
-    await ada.inSyncWith(1);
-    await ben.inSyncWith(1);
+    await ada.waitForSync(1);
+    await ben.waitForSync(1);
 
     // Ben's page reads all keys over and over, as fast as it can, until the last round has arrived.
-    const seen = ben.page.evaluate(
+    const polling = ben.page.evaluate(
       async ({ keys, last }) => {
         const store = window.gossipstore?.store;
         const snapshots: { rounds: (number | undefined)[]; polls: number }[] = [];
-        const turn = new MessageChannel();
+        const channel = new MessageChannel();
         for (let latest = ''; ; ) {
           const values = (await store?.getMany(keys)) as ({ round: number } | undefined)[];
           const rounds = [...new Set(values.map((value) => value?.round))];
@@ -34,8 +34,8 @@ for (const { way, padding } of [
           if (rounds.length === 1 && rounds[0] === last) return snapshots;
           // Wait for a task, not a microtask, so that incoming messages are processed.
           await new Promise((resolve) => {
-            turn.port1.onmessage = resolve;
-            turn.port2.postMessage(null);
+            channel.port1.onmessage = resolve;
+            channel.port2.postMessage(null);
           });
         }
       },
@@ -54,7 +54,7 @@ for (const { way, padding } of [
       { keys: KEYS, rounds: ROUNDS, padding },
     );
 
-    const snapshots = await seen;
+    const snapshots = await polling;
     for (const { rounds } of snapshots) expect(rounds).toHaveLength(1);
     const rounds = snapshots.map(({ rounds: [round] }) => round ?? 0);
     expect(rounds[0]).toBe(0);

@@ -43,7 +43,7 @@ for (const { what, wipe, needsProtocol } of WIPES) {
     await recordErrors(page);
     await wipe(page);
     // The store notices it without a write.
-    const problem = expect.stringContaining('what was stored is gone');
+    const problem = expect.stringContaining('the stored data was lost');
     await expect.poll(() => storageOf(ada)).toMatchObject({ kind: 'memory', problem });
     expect(await recordedErrors(page)).toEqual([{ code: 'NotDurable', message: problem }]);
     expect(await get(page, 'key')).toBe('value');
@@ -57,7 +57,7 @@ test('a database deleted while no tab was open is restored from other members', 
   const [ada, ben] = [await join('Ada'), await join('Ben')];
   await ada.add('milk');
   await expect(ben.row('milk')).toBeVisible();
-  await ada.inSyncWith(1);
+  await ada.waitForSync(1);
   const { page } = ada;
   expect(page.url(), 'the address contains only the name').toContain('#list=');
   await page.evaluate(async (name) => {

@@ -64,14 +64,14 @@ export class WebKit {
   }
 
   /** Switches to another tab. */
-  show(tab) {
+  switchTo(tab) {
     return this.#send('POST', '/window', { handle: tab });
   }
 
   /** Opens a tab, which has a process of its own, and switches to it. */
   async newTab() {
     const { handle } = await this.#send('POST', '/window/new', { type: 'tab' });
-    await this.show(handle);
+    await this.switchTo(handle);
     return handle;
   }
 
@@ -155,11 +155,11 @@ function launch(command, args) {
 
 /** Kills a process and its group. */
 async function kill(leader) {
-  const ended = leader.exitCode === null && leader.signalCode === null ? once(leader, 'exit') : undefined;
+  const exited = leader.exitCode === null && leader.signalCode === null ? once(leader, 'exit') : undefined;
   try {
     process.kill(-leader.pid, 'SIGKILL');
   } catch {
     // All processes have ended already.
   }
-  await ended;
+  await exited;
 }

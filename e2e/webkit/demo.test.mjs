@@ -53,13 +53,13 @@ class Person {
     t.after(() => browser.close());
     const person = new Person(browser);
     await browser.goto(url);
-    await person.until('the store is open', () => window.gossipstore !== undefined);
+    await person.waitUntil('the store is open', () => window.gossipstore !== undefined);
     if (name !== undefined) await browser.type('#own-name', name + ENTER);
     return person;
   }
 
   /** Waits until a condition holds in the page. */
-  async until(description, condition, ...args) {
+  async waitUntil(description, condition, ...args) {
     const isMet = await this.#browser.run(
       `async (args) => {
         const deadline = Date.now() + 40_000;
@@ -80,30 +80,30 @@ class Person {
 
   async add(text) {
     await this.#browser.type('#new-text', text + ENTER);
-    await this.sees(text);
+    await this.waitForTexts(text);
   }
 
   async edit(text) {
     await this.#browser.click('#list .row .text');
     await this.#browser.run(() => document.querySelector('.row .editor').select());
     await this.#browser.type('.row .editor', text + ENTER);
-    await this.sees(text);
+    await this.waitForTexts(text);
   }
 
-  sees(...texts) {
-    const shows = (expected) => {
+  waitForTexts(...texts) {
+    const showsAll = (expected) => {
       const shown = Array.from(document.querySelectorAll('#list .row .text'), ({ textContent }) => textContent);
       return expected.every((text) => shown.includes(text));
     };
-    return this.until(`${texts} are in the list`, shows, texts);
+    return this.waitUntil(`${texts} are in the list`, showsAll, texts);
   }
 
-  inSyncWith(others) {
+  waitForSync(others) {
     const isInSync = (others) => {
       const { peers, inSync } = document.querySelector('#badge').dataset;
       return peers === String(others) && inSync === 'true';
     };
-    return this.until(`${others} others are in sync`, isInSync, others);
+    return this.waitUntil(`${others} others are in sync`, isInSync, others);
   }
 
   leave() {
@@ -111,7 +111,9 @@ class Person {
   }
 
   reload() {
-    return this.#browser.run(() => location.reload()).then(() => this.until('it is open', () => window.gossipstore));
+    return this.#browser
+      .run(() => location.reload())
+      .then(() => this.waitUntil('it is open', () => window.gossipstore));
   }
 }
 
@@ -120,18 +122,18 @@ async function newList(t) {
   const relay = await Relay.start(t);
   const server = await serve(DEMO_DIST);
   t.after(() => server.close());
-  const invited = await invitationToList(newSecret(), [relay.address]);
-  return { relay, url: `${server.origin}/#join=${invited}` };
+  const invitation = await invitationToList(newSecret(), [relay.address]);
+  return { relay, url: `${server.origin}/#join=${invitation}` };
 }
 
 test('somebody who comes alone finds the last write of a page that was left', TIMEOUT, async (t) => {
   const { url } = await newList(t);
   const ann = await Person.join(t, url, 'Ann');
-  await ann.until('the mailbox is read', () => window.gossipstore.store.status.mailboxes[0]?.state === 'saved');
+  await ann.waitUntil('the mailbox is read', () => window.gossipstore.store.status.mailboxes[0]?.state === 'saved');
   await ann.add('milk');
   await ann.leave();
   const ben = await Person.join(t, url, 'Ben');
-  await ben.sees('milk');
+  await ben.waitForTexts('milk');
 });
 
 test('two people share a list through the relay, also after they were apart', TIMEOUT, async (t) => {
@@ -139,22 +141,22 @@ test('two people share a list through the relay, also after they were apart', TI
   const ann = await Person.join(t, url, 'Ann');
   await ann.add('milk');
   const ben = await Person.join(t, url, 'Ben');
-  await ben.sees('milk');
+  await ben.waitForTexts('milk');
   await ben.add('bread');
-  await ann.sees('milk', 'bread');
-  for (const person of [ann, ben]) await person.inSyncWith(1);
-  await ben.until('Ann is there', () => document.querySelector('#people').textContent.includes('Ann'));
+  await ann.waitForTexts('milk', 'bread');
+  for (const person of [ann, ben]) await person.waitForSync(1);
+  await ben.waitUntil('Ann is there', () => document.querySelector('#people').textContent.includes('Ann'));
 
   await relay.stop();
   for (const person of [ann, ben]) {
-    await person.until('they are offline', () => document.querySelector('#badge').dataset.network === 'offline');
+    await person.waitUntil('they are offline', () => document.querySelector('#badge').dataset.network === 'offline');
   }
   await ann.edit('oat milk');
   await ben.edit('soy milk');
   await relay.restart();
   for (const person of [ann, ben]) {
-    await person.until('there is a conflict', () => document.querySelector('#list .row .mark') !== null);
-    await person.inSyncWith(1);
+    await person.waitUntil('there is a conflict', () => document.querySelector('#list .row .mark') !== null);
+    await person.waitForSync(1);
   }
 });
 
@@ -163,14 +165,14 @@ test('the page starts and takes entries without a network', TIMEOUT, async (t) =
   t.after(() => server.close().catch(() => {}));
   const ann = await Person.join(t, `${server.origin}/#list=home&relay=`);
   await ann.add('milk');
-  await ann.until('the page is cached', async () => {
+  await ann.waitUntil('the page is cached', async () => {
     await navigator.serviceWorker.ready;
     return navigator.serviceWorker.controller !== null;
   });
   await server.close();
   await ann.reload();
-  await ann.sees('milk');
+  await ann.waitForTexts('milk');
   await ann.add('bread');
   await ann.reload();
-  await ann.sees('milk', 'bread');
+  await ann.waitForTexts('milk', 'bread');
 });

@@ -62,7 +62,7 @@ async function listen(test, handler) {
 
 /** Receives reports from pages in browsers without WebDriver. */
 export class Reports {
-  #waiting = [];
+  #waiters = [];
 
   static async start(test) {
     const reports = new Reports();
@@ -70,13 +70,13 @@ export class Reports {
       let text = '';
       for await (const chunk of request) text += chunk;
       response.end();
-      reports.#take(JSON.parse(text));
+      reports.#dispatch(JSON.parse(text));
     });
     return reports;
   }
 
-  #take(report) {
-    this.#waiting = this.#waiting.filter(({ matches, resolve }) => {
+  #dispatch(report) {
+    this.#waiters = this.#waiters.filter(({ matches, resolve }) => {
       if (!matches(report)) return true;
       resolve(report);
       return false;
@@ -85,7 +85,7 @@ export class Reports {
 
   /** Returns the next report that matches. The test's time limit also ends this wait. */
   next(matches) {
-    return new Promise((resolve) => this.#waiting.push({ matches, resolve }));
+    return new Promise((resolve) => this.#waiters.push({ matches, resolve }));
   }
 }
 
@@ -93,7 +93,7 @@ export class Reports {
  * Starts a server that never answers. A page that calls `stopPage` with the returned address waits
  * for a synchronous request and does nothing else, like a hidden tab on iOS.
  */
-export function serveNothing(test) {
+export function startHangingServer(test) {
   return listen(test, () => {});
 }
 

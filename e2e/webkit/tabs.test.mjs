@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { WebKit } from './browser.mjs';
-import { newProfile, serveNothing, servePage, stopPage } from './page.mjs';
+import { newProfile, servePage, startHangingServer, stopPage } from './page.mjs';
 
 const TIMEOUT = { timeout: 90_000 };
 /** How long a write may take while another tab takes the lead. */
@@ -25,12 +25,12 @@ async function withBrowser(t, action) {
 
 /** Writes in the current tab. */
 async function write(browser) {
-  const end = await browser.run(async (timeout) => {
+  const outcome = await browser.run(async (timeout) => {
     const store = await window.opened();
-    const late = new Promise((resolve) => setTimeout(resolve, timeout, 'no answer'));
-    return Promise.race([store.set('key', Math.random()).then(() => 'written'), late]);
+    const timedOut = new Promise((resolve) => setTimeout(resolve, timeout, 'no answer'));
+    return Promise.race([store.set('key', Math.random()).then(() => 'written'), timedOut]);
   }, WRITE_TIMEOUT_MS);
-  assert.equal(end, 'written');
+  assert.equal(outcome, 'written');
 }
 
 /** Follows a link to another page. */
@@ -55,9 +55,9 @@ test('another tab takes over from a leader that returned from the back/forward c
     const second = await browser.newTab();
     await browser.goto(`${origin}/`);
     await write(browser);
-    await browser.show(first);
-    await browser.run(stopPage, await serveNothing(t));
-    await browser.show(second);
+    await browser.switchTo(first);
+    await browser.run(stopPage, await startHangingServer(t));
+    await browser.switchTo(second);
     await write(browser);
   }),
 );
@@ -68,15 +68,15 @@ test('two tabs that return from the back/forward cache can both write', TIMEOUT,
     await browser.goto(`${origin}/`);
     await write(browser);
     for (const tab of tabs) {
-      await browser.show(tab);
+      await browser.switchTo(tab);
       await leave(browser, origin);
     }
     for (const tab of tabs) {
-      await browser.show(tab);
+      await browser.switchTo(tab);
       await goBack(browser);
     }
     for (const tab of [...tabs, ...tabs]) {
-      await browser.show(tab);
+      await browser.switchTo(tab);
       await write(browser);
     }
   }),
@@ -88,17 +88,17 @@ test('a tab that returns from the back/forward cache does not take the lead', TI
     const second = await browser.newTab();
     await browser.goto(`${origin}/`);
     await write(browser);
-    await browser.show(first);
+    await browser.switchTo(first);
     await leave(browser, origin);
-    await browser.show(second);
+    await browser.switchTo(second);
     await write(browser);
-    const lead = () => window.store.status.role;
-    const before = await browser.run(lead);
-    await browser.show(first);
+    const role = () => window.store.status.role;
+    const before = await browser.run(role);
+    await browser.switchTo(first);
     await goBack(browser);
     await write(browser);
-    await browser.show(second);
+    await browser.switchTo(second);
     await write(browser);
-    assert.deepEqual(await browser.run(lead), before);
+    assert.deepEqual(await browser.run(role), before);
   }),
 );

@@ -258,14 +258,11 @@ impl fmt::Display for StorageError {
                 quota: Some(quota),
             } => write!(
                 f,
-                "there is no room left (the system says that {used} of {quota} bytes are in use); free some on the device, or delete what is not needed"
+                "the storage is full (the system reports {used} of {quota} bytes in use); free disk space, or delete unneeded entries"
             ),
-            Self::Full { .. } => write!(
-                f,
-                "there is no room left; free some on the device, or delete what is not needed"
-            ),
+            Self::Full { .. } => write!(f, "the storage is full; free disk space, or delete unneeded entries"),
             Self::Superseded => write!(f, "another process has taken over the store"),
-            Self::Gone { reason } => write!(f, "what was stored is gone: {reason}"),
+            Self::Gone { reason } => write!(f, "the stored data was lost: {reason}"),
             Self::Disconnected { reason } => write!(f, "the connection to the stored data was lost: {reason}"),
             Self::Failed { reason } => write!(f, "{reason}"),
         }

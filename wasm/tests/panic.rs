@@ -13,9 +13,9 @@ wasm_bindgen_test_configure!(run_in_browser);
 
 #[wasm_bindgen_test]
 fn reports_a_panic_to_the_page_before_the_trap() {
-    let words: Rc<RefCell<Option<String>>> = Rc::default();
-    let heard = words.clone();
-    let listener = Closure::<dyn FnMut(String)>::new(move |message| *heard.borrow_mut() = Some(message));
+    let reported: Rc<RefCell<Option<String>>> = Rc::default();
+    let recorder = reported.clone();
+    let listener = Closure::<dyn FnMut(String)>::new(move |message| *recorder.borrow_mut() = Some(message));
     gossipstore_wasm::on_panic(listener.into_js_value().unchecked_into());
 
     // Call the panicking function through JavaScript. The trap then unwinds only to the `catch`,
@@ -28,9 +28,9 @@ fn reports_a_panic_to_the_page_before_the_trap() {
     let trap = catch.call1(&JsValue::UNDEFINED, &defect).unwrap();
 
     assert_eq!(trap.as_string().as_deref(), Some("RuntimeError"));
-    let words = words.borrow().clone().expect("the listener was called");
+    let reported = reported.borrow().clone().expect("the listener was called");
     assert!(
-        words.contains("an invariant was broken") && words.contains("panic.rs"),
-        "{words}"
+        reported.contains("an invariant was broken") && reported.contains("panic.rs"),
+        "{reported}"
     );
 }

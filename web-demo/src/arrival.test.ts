@@ -1,14 +1,14 @@
 // The values that the progress bar shows, step by step. `undefined` means that it is hidden.
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { Arrival } from './arrival.js';
+import { ArrivalProgress } from './arrival.js';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-function arrivalOf(drawn: { done: number; expected: number }) {
+function createProgress(drawn: { done: number; expected: number }) {
   const shown: (number | undefined)[] = [];
   return {
-    arrival: new Arrival(
+    arrival: new ArrivalProgress(
       () => drawn,
       (fraction) => shown.push(fraction),
     ),
@@ -19,37 +19,37 @@ const peer = (id: string, inSync: boolean) => ({ id, path: 'direct' as const, in
 
 test('shows received entries, then drawn entries, then hides the bar', () => {
   const drawn = { done: 0, expected: 0 };
-  const { arrival, shown } = arrivalOf(drawn);
-  arrival.received('ada', { done: 250, expected: 1000 });
-  arrival.received('ada', { done: 1000, expected: 1000 });
+  const { arrival, shown } = createProgress(drawn);
+  arrival.onReceived('ada', { done: 250, expected: 1000 });
+  arrival.onReceived('ada', { done: 1000, expected: 1000 });
   expect(shown).toEqual([0.25, 0]);
   Object.assign(drawn, { done: 500, expected: 1000 });
-  arrival.drawing();
+  arrival.onBacklog();
   Object.assign(drawn, { done: 1000 });
   vi.runAllTimers();
   expect(shown).toEqual([0.25, 0, 0.5, undefined]);
 });
 
 test('shows no bar for a few entries', () => {
-  const { arrival, shown } = arrivalOf({ done: 40, expected: 50 });
-  arrival.received('ada', { done: 1, expected: 99 });
-  arrival.drawing();
+  const { arrival, shown } = createProgress({ done: 40, expected: 50 });
+  arrival.onReceived('ada', { done: 1, expected: 99 });
+  arrival.onBacklog();
   vi.runAllTimers();
   expect(shown).toEqual([]);
 });
 
 test('adds up all peers, without those that left or are in sync', () => {
-  const { arrival, shown } = arrivalOf({ done: 0, expected: 0 });
-  arrival.received('ada', { done: 100, expected: 400 });
-  arrival.received('ben', { done: 300, expected: 400 });
-  arrival.status({ peers: [peer('ada', false), peer('ben', true)] });
-  arrival.status({ peers: [] });
+  const { arrival, shown } = createProgress({ done: 0, expected: 0 });
+  arrival.onReceived('ada', { done: 100, expected: 400 });
+  arrival.onReceived('ben', { done: 300, expected: 400 });
+  arrival.onStatus({ peers: [peer('ada', false), peer('ben', true)] });
+  arrival.onStatus({ peers: [] });
   expect(shown).toEqual([0.25, 0.5, 0.25, undefined]);
 });
 
 test('hides the bar although some keys are not entries', () => {
-  const { arrival, shown } = arrivalOf({ done: 10, expected: 1000 });
-  arrival.drawing();
+  const { arrival, shown } = createProgress({ done: 10, expected: 1000 });
+  arrival.onBacklog();
   vi.runAllTimers();
   expect(shown).toEqual([0.01, undefined]);
 });

@@ -4,18 +4,18 @@ import type { Status } from '@gossipstore/core';
 import type { Progress } from './network.js';
 
 /** The bar is not shown for fewer entries than this: they are drawn before anyone could see it. */
-const REST_MIN = 100;
+const REMAINING_MIN = 100;
 /**
  * How long after the last entry was drawn the bar disappears. The store needs a moment between
  * receiving entries and making them visible, so more may follow.
  */
 const SETTLE_MS = 250;
 
-export class Arrival {
+export class ArrivalProgress {
   /** The progress of the transfer from each peer, by peer id. */
   readonly #receiving = new Map<string, Progress>();
-  #settling: ReturnType<typeof setTimeout> | undefined;
-  #visible = false;
+  #settleTimer: ReturnType<typeof setTimeout> | undefined;
+  #isVisible = false;
 
   /**
    * @param drawn returns how many entries there are, and how many of them are on the screen
@@ -26,44 +26,44 @@ export class Arrival {
     private readonly show: (fraction: number | undefined) => void,
   ) {}
 
-  received(peer: string, { done, expected }: Progress): void {
+  onReceived(peer: string, { done, expected }: Progress): void {
     this.#receiving.set(peer, { done, expected });
     // Received entries are drawn next.
     if (done >= expected) {
       this.#receiving.delete(peer);
-      this.drawing();
+      this.onBacklog();
     } else this.#update();
   }
 
   /** Stops waiting for peers that are gone or in sync: they send no more entries. */
-  status({ peers }: Pick<Status, 'peers'>): void {
+  onStatus({ peers }: Pick<Status, 'peers'>): void {
     const sending = new Set(peers.filter(({ inSync }) => !inSync).map(({ id }) => id));
     for (const peer of this.#receiving.keys()) if (!sending.has(peer)) this.#receiving.delete(peer);
     this.#update();
   }
 
   /** Reports that more entries wait than can be drawn in one slice. */
-  drawing(): void {
-    clearTimeout(this.#settling);
-    this.#settling = setTimeout(() => {
-      this.#settling = undefined;
+  onBacklog(): void {
+    clearTimeout(this.#settleTimer);
+    this.#settleTimer = setTimeout(() => {
+      this.#settleTimer = undefined;
       this.#update();
     }, SETTLE_MS);
     this.#update();
   }
 
   #update(): void {
-    const now = this.#now();
-    if (now === undefined) {
-      if (this.#visible) this.show(undefined);
-      this.#visible = false;
-    } else if (this.#visible || now.expected - now.done >= REST_MIN) {
-      this.#visible = true;
-      this.show(Math.min(1, now.done / Math.max(1, now.expected)));
+    const progress = this.#currentProgress();
+    if (progress === undefined) {
+      if (this.#isVisible) this.show(undefined);
+      this.#isVisible = false;
+    } else if (this.#isVisible || progress.expected - progress.done >= REMAINING_MIN) {
+      this.#isVisible = true;
+      this.show(Math.min(1, progress.done / Math.max(1, progress.expected)));
     }
   }
 
-  #now(): Progress | undefined {
+  #currentProgress(): Progress | undefined {
     if (this.#receiving.size > 0) {
       const sum = { done: 0, expected: 0 };
       for (const { done, expected } of this.#receiving.values()) {
@@ -72,6 +72,6 @@ export class Arrival {
       }
       return sum;
     }
-    return this.#settling === undefined ? undefined : this.drawn();
+    return this.#settleTimer === undefined ? undefined : this.drawn();
   }
 }

@@ -1,7 +1,7 @@
 // These tests use a clock that advances only when something is drawn, so it is known what is drawn
 // in which frame.
 import { expect, test } from 'vitest';
-import { Drawing, type Drawn } from './drawing.js';
+import { Drawing, type DrawRequest } from './drawing.js';
 import { Slices } from './slices.js';
 
 const DRAW_MS = 1;
@@ -20,9 +20,9 @@ function drawingOnAClock() {
       return { sliceMs: SLICE_MS };
     },
   });
-  const drawnEntries: Drawn[] = [];
+  const drawnEntries: DrawRequest[] = [];
   const seen = { progressCalls: 0 };
-  const draw = async (entry: Drawn) => {
+  const draw = async (entry: DrawRequest) => {
     now += DRAW_MS;
     drawnEntries.push(entry);
     frames.at(-1)?.push(entry.key);
@@ -64,7 +64,7 @@ test('draws the newest entries first, as many as fit into each frame', async () 
 test('draws a key once although it changed several times', async () => {
   const { drawing, drawnEntries, drained } = drawingOnAClock();
   const changes = Array.from({ length: 100 }, (_, n) => ({ key: key(n % 10), remote: n < 95 }));
-  await drawing.take(from(changes.map((_, n) => String(n))), (n) => changes[Number(n)] as Drawn);
+  await drawing.take(from(changes.map((_, n) => String(n))), (n) => changes[Number(n)] as DrawRequest);
   await drained();
   expect(drawnEntries.map(({ key }) => key)).toEqual(Array.from({ length: 10 }, (_, n) => key(9 - n)));
   expect(drawnEntries.filter(({ remote }) => remote)).toHaveLength(5);

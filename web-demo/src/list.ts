@@ -37,16 +37,16 @@ export class List {
 
   /**
    * @param root the element with the role `list`
-   * @param emptied receives the focus when the last row is removed
-   * @param changed called after each change, to update the counts
+   * @param fallbackFocus receives the focus when the last row is removed
+   * @param onChange called after each change, to update the counts
    */
   constructor(
     private readonly root: HTMLElement,
-    actions: Omit<RowActions, 'dropped'>,
-    private readonly emptied: HTMLElement,
-    private readonly changed: () => void,
+    actions: Omit<RowActions, 'onDropped'>,
+    private readonly fallbackFocus: HTMLElement,
+    private readonly onChange: () => void,
   ) {
-    this.#actions = { ...actions, dropped: (key) => this.#drop(key) };
+    this.#actions = { ...actions, onDropped: (key) => this.#drop(key) };
   }
 
   /** Adds or updates the row of `key`. */
@@ -62,13 +62,13 @@ export class List {
     }
     row.update(item, options.conflict);
     if (options.remote) this.#flash(row);
-    this.changed();
+    this.onChange();
   }
 
   /** Removes the row of `key`, or marks it as deleted if it is being edited here. */
   remove(key: string): void {
-    if (this.#rows.get(key)?.markGone() === true) this.#drop(key);
-    else this.changed();
+    if (this.#rows.get(key)?.markDeleted() === true) this.#drop(key);
+    else this.onChange();
   }
 
   /** Shows which entries are being edited elsewhere, and by whom. */
@@ -96,14 +96,14 @@ export class List {
   ticked(): string[] {
     return this.#keys.filter((key) => {
       const row = this.#rows.get(key);
-      return row?.item.done === true && !row.conflict && !row.gone;
+      return row?.item.done === true && !row.conflict && !row.isDeleted;
     });
   }
 
   counts(): Counts {
     const counts: Counts = { total: 0, open: 0, conflicts: 0 };
     for (const row of this.#rows.values()) {
-      if (row.gone) continue;
+      if (row.isDeleted) continue;
       counts.total += 1;
       if (!row.item.done) counts.open += 1;
       if (row.conflict) counts.conflicts += 1;
@@ -123,9 +123,9 @@ export class List {
     if (group?.childElementCount === 0) group.remove();
     if (hadFocus) {
       const neighbour = this.#keys[index - 1] ?? this.#keys[index];
-      (neighbour === undefined ? this.emptied : this.#rows.get(neighbour))?.focus();
+      (neighbour === undefined ? this.fallbackFocus : this.#rows.get(neighbour))?.focus();
     }
-    this.changed();
+    this.onChange();
   }
 
   #flash(row: Row): void {

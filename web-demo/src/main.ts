@@ -2,7 +2,7 @@
 // the store into changes on the screen. Nothing here waits for the network, so the list also works
 // offline.
 import { GossipStore, GossipStoreError, type Status } from '@gossipstore/core';
-import { Arrival } from './arrival.js';
+import { ArrivalProgress } from './arrival.js';
 import { byId, element, setText } from './dom.js';
 import { persistDraft } from './draft.js';
 import { Drawing } from './drawing.js';
@@ -10,10 +10,10 @@ import { cleanText, type Item, newKey, PREFIX, parseItem } from './item.js';
 import { formatList, OWN_LIST, parseLink } from './link.js';
 import { List } from './list.js';
 import { details, type Progress, showBadge } from './network.js';
-import { describeOffline, enableOffline, holdVersion, type Offline, pageVersion } from './offline.js';
+import { describeOffline, enableOffline, lockVersion, type OfflineState, pageVersion } from './offline.js';
 import { addRelays, openList } from './opening.js';
 import { People } from './people.js';
-import { offerLink, takeLinks } from './sharing.js';
+import { enableJoinForm, enableShareButton } from './sharing.js';
 import { showError, showInfo } from './toast.js';
 import { Update } from './update.js';
 
@@ -27,14 +27,14 @@ declare global {
   }
 }
 
-holdVersion();
+lockVersion();
 
 const input = byId('new-text', HTMLInputElement);
 
 /** How many calls caused by the user are still running. */
 let pendingWrites = 0;
-let opened: GossipStore | undefined;
-let offline: Offline = { state: 'preparing' };
+let openStore: GossipStore | undefined;
+let offline: OfflineState = { state: 'preparing' };
 /** Updates the offline state where it is shown. */
 let showOffline = () => {};
 
@@ -46,7 +46,7 @@ const update = new Update({
     button.addEventListener('click', () => update.accept());
     notice.append(element('div', { class: 'toast' }, element('span', {}, 'A new version is ready'), button));
   },
-  isSaving: () => pendingWrites > 0 || (opened?.status.storage.unsaved ?? 0) > 0,
+  isSaving: () => pendingWrites > 0 || (openStore?.status.storage.unsaved ?? 0) > 0,
   reload: () => location.reload(),
 });
 
@@ -58,7 +58,7 @@ function showNotice(text: string, problem = false): void {
 }
 
 /** Explains that a list without relays stays on this device. */
-function showAlone(problem: string | undefined): void {
+function showLocalOnly(problem: string | undefined): void {
   setText(byId('empty-text', HTMLElement), 'Add the first entry above. It stays on this device.');
   const reason =
     problem ??
@@ -67,7 +67,7 @@ function showAlone(problem: string | undefined): void {
 }
 
 function run(store: GossipStore): void {
-  opened = store;
+  openStore = store;
   window.gossipstore = { store, GossipStore };
   /** Runs an action of the user, and shows an error message if it fails. */
   const attempt = async (title: string, action: () => Promise<unknown>): Promise<boolean> => {
@@ -80,7 +80,7 @@ function run(store: GossipStore): void {
       return false;
     } finally {
       pendingWrites -= 1;
-      update.saved();
+      update.onSaved();
     }
   };
 
@@ -118,10 +118,10 @@ function run(store: GossipStore): void {
           run: () => void attempt('Not restored', () => store.set(key, item)),
         });
       },
-      editing: (key) => people.edits(key),
+      onEditing: (key) => people.setEditing(key),
     },
     input,
-    countSoon,
+    scheduleCount,
   );
 
   const people = new People(
@@ -145,20 +145,20 @@ function run(store: GossipStore): void {
       list.remove(key);
       if (values.length > 0) unreadable.add(key);
       else unreadable.delete(key);
-      countSoon();
+      scheduleCount();
     } else {
       unreadable.delete(key);
       list.put(key, item, { conflict: values.length > 1, remote });
     }
   }
 
-  let counting = false;
+  let isCountScheduled = false;
   /** Updates the counts, once for all changes of a slice. */
-  function countSoon(): void {
-    if (counting) return;
-    counting = true;
+  function scheduleCount(): void {
+    if (isCountScheduled) return;
+    isCountScheduled = true;
     setTimeout(() => {
-      counting = false;
+      isCountScheduled = false;
       const { total, open, conflicts } = list.counts();
       const parts = total === 0 ? [] : [`${open} of ${total} open`];
       if (conflicts > 0) parts.push(`${conflicts} in conflict`);
@@ -175,7 +175,7 @@ function run(store: GossipStore): void {
   // ── Changes of the store ──
 
   const bar = byId('arrival', HTMLProgressElement);
-  const arrival = new Arrival(
+  const arrival = new ArrivalProgress(
     () => ({ done: list.size, expected: list.size + drawing.waiting }),
     (fraction) => {
       bar.hidden = fraction === undefined;
@@ -185,17 +185,17 @@ function run(store: GossipStore): void {
 
   const drawing = new Drawing(
     ({ key, remote }) => refresh(key, remote).catch(showUnlessClosed),
-    () => arrival.drawing(),
+    () => arrival.onBacklog(),
   );
 
   /** Shows all entries and then every change, until the store is closed. */
-  async function follow(): Promise<void> {
+  async function followChanges(): Promise<void> {
     const changes = store.changes({ prefix: PREFIX });
     // Subscribe before the first read, so that no change is missed between the two. If the store
     // fails, both reject.
     await Promise.all([
       drawing.take(changes, ({ key, origin }) => ({ key, remote: origin === 'remote' })),
-      drawing.take(store.keys({ prefix: PREFIX }), (key) => ({ key, remote: false })).then(countSoon),
+      drawing.take(store.keys({ prefix: PREFIX }), (key) => ({ key, remote: false })).then(scheduleCount),
     ]);
   }
 
@@ -216,10 +216,10 @@ function run(store: GossipStore): void {
     const removed = await attempt('Not removed', () => store.deleteMany(ticked.map(([key]) => key)));
     if (!removed) return;
     input.focus();
-    const back = ticked.filter((entry): entry is [string, Item] => entry[1] !== undefined);
-    showInfo(back.length === 1 ? 'Removed 1 entry' : `Removed ${back.length} entries`, {
+    const restorable = ticked.filter((entry): entry is [string, Item] => entry[1] !== undefined);
+    showInfo(restorable.length === 1 ? 'Removed 1 entry' : `Removed ${restorable.length} entries`, {
       label: 'Undo',
-      run: () => void attempt('Not restored', () => store.setMany(back)),
+      run: () => void attempt('Not restored', () => store.setMany(restorable)),
     });
   });
 
@@ -235,26 +235,26 @@ function run(store: GossipStore): void {
     const lines = [describeOffline(offline), ...(pageVersion() === '' ? [] : [`Version ${pageVersion()}.`])];
     panel.replaceChildren(...details(store.status, lines));
   };
-  let notKept: string | undefined;
+  let shownProblem: string | undefined;
   /**
    * Warns if the list is not saved. Users expect their entries to be stored, so the page says so
    * before anything is lost.
    */
-  const showNotKept = ({ storage: { kind, problem } }: Status) => {
-    if (kind !== 'memory' || problem === undefined || problem === notKept) return;
-    notKept = problem;
+  const warnIfNotSaved = ({ storage: { kind, problem } }: Status) => {
+    if (kind !== 'memory' || problem === undefined || problem === shownProblem) return;
+    shownProblem = problem;
     showNotice(`This list is only kept while this tab is open: ${problem}`, true);
   };
-  showNotKept(store.status);
+  warnIfNotSaved(store.status);
   store.addEventListener('status', ({ status }) => {
     showStatus();
-    showNotKept(status);
-    arrival.status(status);
-    update.saved();
+    warnIfNotSaved(status);
+    arrival.onStatus(status);
+    update.onSaved();
   });
   store.addEventListener('progress', (progress) => {
     showStatus(progress);
-    arrival.received(progress.peer, progress);
+    arrival.onReceived(progress.peer, progress);
   });
   panel.addEventListener('beforetoggle', showDetails);
   showStatus();
@@ -270,8 +270,8 @@ function run(store: GossipStore): void {
   // Ask before closing if the entries exist in this tab only, because they would be lost.
   window.addEventListener('beforeunload', (event) => {
     const { storage, peers } = store.status;
-    const elsewhere = storage.kind !== 'memory' || peers.some((peer) => peer.inSync);
-    if (store.size > 0 && !elsewhere) event.preventDefault();
+    const hasCopy = storage.kind !== 'memory' || peers.some((peer) => peer.inSync);
+    if (store.size > 0 && !hasCopy) event.preventDefault();
   });
   // Close the store, so that other members see at once that this tab is gone.
   window.addEventListener('pagehide', () => void store.close());
@@ -280,7 +280,7 @@ function run(store: GossipStore): void {
     if (event.persisted) location.reload();
   });
 
-  follow().catch((error) => showUnlessClosed(error, 'The list stopped updating; reload the page'));
+  followChanges().catch((error) => showUnlessClosed(error, 'The list stopped updating; reload the page'));
 }
 
 /**
@@ -319,7 +319,7 @@ if ('name' in link) showName(link.name);
 // Until the list is open, submitting keeps the text and does not reload the page.
 byId('add', HTMLFormElement).addEventListener('submit', (event) => event.preventDefault());
 
-takeLinks();
+enableJoinForm();
 
 try {
   const { store, problem, offered } = await openList(link);
@@ -328,11 +328,11 @@ try {
   // Remove the invitation from the address bar, because anyone who reads it can join. From here on
   // the list is opened by its name.
   if ('invitation' in link) history.replaceState(null, '', formatList(store.name));
-  if (store.status.relays.length === 0) showAlone(problem);
+  if (store.status.relays.length === 0) showLocalOnly(problem);
   if (offered) offerRelays(store, offered);
   run(store);
   input.focus();
-  await offerLink(store);
+  await enableShareButton(store);
 } catch (error) {
   byId('add', HTMLFormElement).inert = true;
   setText(byId('badge-text', HTMLElement), 'Could not start');
@@ -340,9 +340,9 @@ try {
 }
 
 void enableOffline(update, {
-  changed(now) {
-    offline = now;
+  onChange(state) {
+    offline = state;
     showOffline();
   },
-  firstReady: () => showInfo('Ready to work offline'),
+  onFirstReady: () => showInfo('Ready to work offline'),
 });

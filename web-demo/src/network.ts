@@ -20,10 +20,10 @@ export function describe(status: Status, progress?: Progress): string {
   const { network, peers, relays } = status;
   if (relays.length === 0 && peers.length === 0) return 'Only on this device';
   if (peers.length > 0) {
-    const who = peers.length === 1 ? '1 other' : `${peers.length} others`;
-    if (peers.every((peer) => peer.unresponsive)) return `${who} · not answering`;
+    const others = peers.length === 1 ? '1 other' : `${peers.length} others`;
+    if (peers.every((peer) => peer.unresponsive)) return `${others} · not answering`;
     const path = peers.every((peer) => peer.path === 'direct') ? 'direct' : 'via relay';
-    return `${who} · ${path} · ${inSync(status) ? 'in sync' : syncing(progress)}`;
+    return `${others} · ${path} · ${inSync(status) ? 'in sync' : syncing(progress)}`;
   }
   if (network === 'connecting') return 'Connecting…';
   if (network === 'offline') return relays.some((relay) => relay.error) ? 'Offline · relay unreachable' : 'Offline';
@@ -96,8 +96,8 @@ function relayLine(relay: Status['relays'][number]): HTMLElement {
   );
   if (relay.clockAheadMs !== undefined) {
     const hours = Math.round(relay.clockAheadMs / 3_600_000);
-    const off = `${Math.abs(hours)} hours ${hours > 0 ? 'behind' : 'ahead of'}`;
-    line.append(element('span', { class: 'problem' }, `This device's clock is ${off} the relay's. Is it right?`));
+    const offset = `${Math.abs(hours)} hours ${hours > 0 ? 'behind' : 'ahead of'}`;
+    line.append(element('span', { class: 'problem' }, `This device's clock is ${offset} the relay's. Is it right?`));
   }
   if (relay.error) line.append(element('span', { class: 'problem' }, relay.error));
   return line;
@@ -105,15 +105,15 @@ function relayLine(relay: Status['relays'][number]): HTMLElement {
 
 function storageLine({ storage, mailboxes, pending }: Status): string {
   const quota = storage.quotaBytes === undefined ? '' : ` of ${bytes(storage.quotaBytes)} allowed`;
-  const where =
+  const summary =
     storage.kind === 'memory'
       ? 'Not saved: the list is lost when the last tab that has it open is closed.'
       : `Saved on this device (${bytes(storage.usedBytes)}${quota}).`;
-  if (storage.problem) return `${where} ${storage.problem}.`;
+  if (storage.problem) return `${summary} ${storage.problem}.`;
   if (pending === 0)
-    return mailboxes.some(({ state }) => state === 'saved') ? `${where} The relay has an encrypted copy.` : where;
+    return mailboxes.some(({ state }) => state === 'saved') ? `${summary} The relay has an encrypted copy.` : summary;
   const changes = `${pending} ${pending === 1 ? 'change is' : 'changes are'}`;
-  return `${where} ${changes} ${storage.unsaved ? 'being saved' : 'not at the relay yet'}.`;
+  return `${summary} ${changes} ${storage.unsaved ? 'being saved' : 'not at the relay yet'}.`;
 }
 
 /** Formats a number of bytes for people, in powers of 1,000. */

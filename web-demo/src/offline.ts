@@ -3,23 +3,23 @@
 import { versionName, type WorkerInfo, type WorkerRequest } from '../worker/messages.js';
 import type { Update } from './update.js';
 
-export type Offline =
-  /** Service workers cannot be used here. `why` is the reason. */
-  | { state: 'unavailable'; why: string }
+export type OfflineState =
+  /** Service workers cannot be used here. */
+  | { state: 'unavailable'; reason: string }
   | { state: 'preparing' }
   | { state: 'ready' }
-  | { state: 'failed'; why: string };
+  | { state: 'failed'; reason: string };
 
-export function describeOffline(offline: Offline): string {
+export function describeOffline(offline: OfflineState): string {
   switch (offline.state) {
     case 'unavailable':
-      return `Does not work offline: ${offline.why}.`;
+      return `Does not work offline: ${offline.reason}.`;
     case 'preparing':
       return 'Preparing to work offline…';
     case 'ready':
       return 'Ready to work offline: the page opens without a network.';
     case 'failed':
-      return `Not ready to work offline: ${offline.why}.`;
+      return `Not ready to work offline: ${offline.reason}.`;
   }
 }
 
@@ -53,16 +53,16 @@ function unsupportedReason(): string | undefined {
  * loads anything else. Until then the worker deletes no files at all, because it sees a page
  * without a lock.
  */
-export function holdVersion(): void {
+export function lockVersion(): void {
   if (unsupportedReason() !== undefined) return;
   const name = versionName(document.baseURI, pageVersion());
   navigator.locks.request(name, { mode: 'shared' }, () => new Promise<never>(() => {})).catch(() => {});
 }
 
 export interface OfflineListener {
-  changed(offline: Offline): void;
+  onChange(offline: OfflineState): void;
   /** Called when the page can start offline for the first time in this browser. */
-  firstReady(): void;
+  onFirstReady(): void;
 }
 
 /**
@@ -70,40 +70,40 @@ export interface OfflineListener {
  * loaded: the worker downloads all files again, which must not slow down the first visit.
  */
 export async function enableOffline(update: Update, listener: OfflineListener): Promise<void> {
-  const why = unsupportedReason();
-  if (why !== undefined) {
-    listener.changed({ state: 'unavailable', why });
+  const reason = unsupportedReason();
+  if (reason !== undefined) {
+    listener.onChange({ state: 'unavailable', reason });
     return;
   }
-  const workers = navigator.serviceWorker;
+  const container = navigator.serviceWorker;
   /**
-   * Calls `then` if the worker belongs to another version than this page. A worker whose
+   * Calls `callback` if the worker belongs to another version than this page. A worker whose
    * installation failed never answers.
    */
   const ifOtherVersion = async (worker: ServiceWorker, callback: () => void) => {
     if ((await queryWorker(worker)).version !== pageVersion()) callback();
   };
-  workers.addEventListener('controllerchange', () => {
-    if (workers.controller !== null) void ifOtherVersion(workers.controller, () => update.tookOver());
+  container.addEventListener('controllerchange', () => {
+    if (container.controller !== null) void ifOtherVersion(container.controller, () => update.onActivated());
   });
 
-  listener.changed({ state: 'preparing' });
+  listener.onChange({ state: 'preparing' });
   let registration: ServiceWorkerRegistration;
   try {
     // Bypass the HTTP cache for the worker's script. A stale script would hide every new version.
-    registration = await workers.register(WORKER, { updateViaCache: 'none' });
+    registration = await container.register(WORKER, { updateViaCache: 'none' });
   } catch (error) {
-    listener.changed({ state: 'failed', why: error instanceof Error ? error.message : String(error) });
+    listener.onChange({ state: 'failed', reason: error instanceof Error ? error.message : String(error) });
     return;
   }
 
   const showActive = async (active: ServiceWorker) => {
     const { complete } = await queryWorker(active);
-    const lost = 'the browser has deleted some of its files';
-    listener.changed(complete ? { state: 'ready' } : { state: 'failed', why: lost });
+    const reason = 'the browser has deleted some of its files';
+    listener.onChange(complete ? { state: 'ready' } : { state: 'failed', reason });
   };
   const offer = (waiting: ServiceWorker) =>
-    ifOtherVersion(waiting, () => update.waits(() => postToWorker(waiting, 'take over')));
+    ifOtherVersion(waiting, () => update.onWaiting(() => postToWorker(waiting, 'take over')));
   const watched = new WeakSet<ServiceWorker>();
   const watch = (worker: ServiceWorker | null) => {
     if (worker === null || watched.has(worker)) return;
@@ -113,10 +113,10 @@ export async function enableOffline(update: Update, listener: OfflineListener): 
       if (worker.state === 'installed' && !isFirst) void offer(worker);
       if (worker.state === 'activated') {
         void showActive(worker);
-        if (isFirst) listener.firstReady();
+        if (isFirst) listener.onFirstReady();
       }
       if (worker.state === 'redundant' && isFirst && registration.active === null) {
-        listener.changed({ state: 'failed', why: 'some of its files could not be downloaded' });
+        listener.onChange({ state: 'failed', reason: 'some of its files could not be downloaded' });
       }
     });
   };
@@ -128,10 +128,10 @@ export async function enableOffline(update: Update, listener: OfflineListener): 
     postToWorker(registration.active, 'tidy');
   }
 
-  let checked = performance.now();
+  let lastCheckAt = performance.now();
   const check = () => {
-    if (document.hidden || performance.now() - checked < CHECK_INTERVAL_MS) return;
-    checked = performance.now();
+    if (document.hidden || performance.now() - lastCheckAt < CHECK_INTERVAL_MS) return;
+    lastCheckAt = performance.now();
     // Fails without a network. The next check tries again.
     registration.update().catch(() => {});
   };

@@ -36,7 +36,7 @@ export async function openList(link: Link): Promise<OpenedList> {
  */
 async function openOwn({ name, relays = [] }: OwnLink): Promise<OpenedList> {
   const store = await GossipStore.open(name);
-  const used = usedBy(store);
+  const used = relaysOf(store);
   const offered = relays.filter((relay) => !used.includes(relay));
   if (offered.length === 0) return { store };
   if (used.length > 0 || store.size > 0) return { store, offered };
@@ -46,12 +46,12 @@ async function openOwn({ name, relays = [] }: OwnLink): Promise<OpenedList> {
 
 /** Adds relays to a list, for its next opening. Closes the store. */
 export async function addRelays(store: GossipStore, relays: readonly string[]): Promise<void> {
-  const all = [...usedBy(store), ...relays];
+  const all = [...relaysOf(store), ...relays];
   await store.close();
   await (await GossipStore.open(store.name, { relays: all })).close();
 }
 
-function usedBy(store: GossipStore): string[] {
+function relaysOf(store: GossipStore): string[] {
   return store.status.relays.map(({ address }) => address);
 }
 

@@ -4,38 +4,38 @@ import type { Presence } from '@gossipstore/core';
 import { element } from './dom.js';
 import { cleanName, displayName, hueOf, type Person, parsePerson } from './person.js';
 
-const STORED_NAME = 'gossipstore-demo name';
+const NAME_STORAGE_KEY = 'gossipstore-demo name';
 
 /** More people than this are shown as a number, so that the row stays readable. */
 const CHIPS_MAX = 8;
 
 export class People {
-  #name = storage()?.getItem(STORED_NAME) ?? '';
+  #name = storage()?.getItem(NAME_STORAGE_KEY) ?? '';
   #editing: string | undefined;
 
   /**
    * @param list the element that shows the chips
    * @param field the input for the user's own name
-   * @param edited called with the people who are editing, by key of the entry
+   * @param onEditorsChange called with the people who are editing, by key of the entry
    */
   constructor(
     private readonly presence: Presence,
     private readonly list: HTMLElement,
     field: HTMLInputElement,
-    private readonly edited: (editors: Map<string, Person[]>) => void,
+    private readonly onEditorsChange: (editors: Map<string, Person[]>) => void,
   ) {
     field.value = this.#name;
-    const take = () => {
+    const commitName = () => {
       this.#name = cleanName(field.value);
       field.value = this.#name;
       saveName(this.#name);
       this.#publish();
     };
-    field.addEventListener('blur', take);
+    field.addEventListener('blur', commitName);
     field.addEventListener('keydown', ({ key }) => {
       if (key !== 'Enter') return;
       // Call this directly: a window without the focus gets no `blur` event.
-      take();
+      commitName();
       field.blur();
     });
     presence.subscribe(() => this.#show());
@@ -44,7 +44,7 @@ export class People {
   }
 
   /** Publishes which entry this user is editing; `undefined` means none. */
-  edits(key: string | undefined): void {
+  setEditing(key: string | undefined): void {
     this.#editing = key;
     this.#publish();
   }
@@ -68,13 +68,13 @@ export class People {
     for (const person of others) {
       if (person.editing !== undefined) editors.set(person.editing, [...(editors.get(person.editing) ?? []), person]);
     }
-    this.edited(editors);
+    this.onEditorsChange(editors);
   }
 }
 
 function saveName(name: string): void {
   try {
-    storage()?.setItem(STORED_NAME, name);
+    storage()?.setItem(NAME_STORAGE_KEY, name);
   } catch {
     // The storage is full. The user has to enter the name again next time.
   }

@@ -9,20 +9,20 @@ export class Queue {
    * added.
    */
   #order: string[] = [];
-  #ordered = true;
+  #isSorted = true;
 
   get size(): number {
     return this.#waiting.size;
   }
 
   add(key: string, remote: boolean): void {
-    if (!this.#waiting.has(key)) this.#ordered = false;
+    if (!this.#waiting.has(key)) this.#isSorted = false;
     this.#waiting.set(key, remote);
   }
 
   take(): { key: string; remote: boolean } | undefined {
-    if (!this.#ordered) this.#order = [...this.#waiting.keys()].sort();
-    this.#ordered = true;
+    if (!this.#isSorted) this.#order = [...this.#waiting.keys()].sort();
+    this.#isSorted = true;
     const key = this.#order.pop();
     if (key === undefined) return undefined;
     const remote = this.#waiting.get(key) === true;

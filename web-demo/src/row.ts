@@ -26,9 +26,9 @@ export interface RowActions {
   /**
    * Called with the key of the entry that is being edited, or with `undefined` when editing ends.
    */
-  editing(key: string | undefined): void;
+  onEditing(key: string | undefined): void;
   /** Called when editing ends and the entry was deleted elsewhere in the meantime. */
-  dropped(key: string): void;
+  onDropped(key: string): void;
 }
 
 export class Row {
@@ -36,7 +36,7 @@ export class Row {
   #item: Item;
   #conflict = false;
   /** Deleted elsewhere, but still on the screen because it is being edited here. */
-  #gone = false;
+  #isDeleted = false;
   #editor: HTMLInputElement | undefined;
   #choice: HTMLElement | undefined;
 
@@ -72,8 +72,8 @@ export class Row {
     return this.#conflict;
   }
 
-  get gone(): boolean {
-    return this.#gone;
+  get isDeleted(): boolean {
+    return this.#isDeleted;
   }
 
   /**
@@ -84,7 +84,7 @@ export class Row {
     const before = this.#item;
     this.#item = item;
     this.#conflict = conflict;
-    this.#gone = false;
+    this.#isDeleted = false;
     this.#show();
     if (this.#editor !== undefined && item.text !== before.text) this.#showHint(`Changed elsewhere to “${item.text}”`);
     if (this.#choice !== undefined) {
@@ -94,9 +94,9 @@ export class Row {
   }
 
   /** Handles the deletion of the entry. Returns whether the row can be removed at once. */
-  markGone(): boolean {
+  markDeleted(): boolean {
     if (this.#editor === undefined) return true;
-    this.#gone = true;
+    this.#isDeleted = true;
     this.#showHint('Deleted elsewhere. Press Enter to keep your version, or Escape to discard it.');
     return false;
   }
@@ -142,8 +142,8 @@ export class Row {
     if (this.#editor !== undefined) return;
     // The edit supersedes the siblings that exist now. If others write before it is saved, their
     // writes stay beside it.
-    const seen = this.actions.siblings(this.key);
-    seen.catch(() => {}); // Handled when the edit is saved.
+    const baseSiblings = this.actions.siblings(this.key);
+    baseSiblings.catch(() => {}); // Handled when the edit is saved.
     const before = this.#item.text;
     const editor = element('input', {
       type: 'text',
@@ -157,7 +157,7 @@ export class Row {
     this.#text.replaceWith(editor);
     editor.focus();
     editor.select();
-    this.actions.editing(this.key);
+    this.actions.onEditing(this.key);
 
     // Removing the editor from the page triggers `blur`, which would call `end` again.
     let ended = false;
@@ -167,14 +167,14 @@ export class Row {
       const text = cleanText(editor.value);
       // If the entry was deleted elsewhere, Enter saves it again, even if the text is the same.
       const shouldSave =
-        trigger !== 'escape' && text !== '' && (text !== before || (this.#gone && trigger === 'enter'));
+        trigger !== 'escape' && text !== '' && (text !== before || (this.#isDeleted && trigger === 'enter'));
       this.#editor = undefined;
-      this.actions.editing(undefined);
+      this.actions.onEditing(undefined);
       editor.replaceWith(this.#text);
       this.#showHint(undefined);
       if (trigger !== 'blur') this.#text.focus();
-      if (shouldSave) void this.#saveEdit(text, seen);
-      else if (this.#gone) this.actions.dropped(this.key);
+      if (shouldSave) void this.#saveEdit(text, baseSiblings);
+      else if (this.#isDeleted) this.actions.onDropped(this.key);
     };
     editor.addEventListener('keydown', (event) => {
       if (event.isComposing) return;
@@ -186,8 +186,8 @@ export class Row {
     editor.addEventListener('blur', () => end('blur'));
   }
 
-  async #saveEdit(text: string, seen: Promise<Siblings>): Promise<void> {
-    const context = await seen.then(
+  async #saveEdit(text: string, baseSiblings: Promise<Siblings>): Promise<void> {
+    const context = await baseSiblings.then(
       ({ context }) => context,
       () => undefined,
     );
@@ -200,7 +200,7 @@ export class Row {
    */
   async #save(item: Item, context?: Siblings['context']): Promise<void> {
     if (await this.actions.save(this.key, item, context)) return;
-    if (this.#gone) this.actions.dropped(this.key);
+    if (this.#isDeleted) this.actions.onDropped(this.key);
     else this.#show();
   }
 

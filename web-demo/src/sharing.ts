@@ -16,7 +16,7 @@ const DAY_MS = 24 * 60 * 60 * 1_000;
  * Enables the button that copies an invitation link. A list without relays cannot be shared,
  * because nobody could connect to it.
  */
-export async function offerLink(store: GossipStore): Promise<void> {
+export async function enableShareButton(store: GossipStore): Promise<void> {
   const button = byId('share', HTMLButtonElement);
   if (store.status.relays.length === 0) {
     button.title = 'This list cannot be shared, because it has no relay';
@@ -25,15 +25,15 @@ export async function offerLink(store: GossipStore): Promise<void> {
   let address = '';
   // The link is created before the click. Browsers allow a page to use the clipboard only for a
   // moment after a click.
-  const make = async () => {
+  const createLink = async () => {
     // If this device's clock is behind, correct the expiry by the relay's clock. Otherwise the link
     // would already have expired for everyone else.
-    const behind = Math.max(0, ...store.status.relays.map(({ clockAheadMs = 0 }) => clockAheadMs));
-    const expires = new Date(Date.now() + behind + VALID_DAYS * DAY_MS);
+    const clockBehindMs = Math.max(0, ...store.status.relays.map(({ clockAheadMs = 0 }) => clockAheadMs));
+    const expires = new Date(Date.now() + clockBehindMs + VALID_DAYS * DAY_MS);
     address = new URL(formatInvitation(await store.invite({ expires })), location.href).href;
   };
-  await make();
-  for (const type of ['pointerenter', 'focus']) button.addEventListener(type, () => void make().catch(() => {}));
+  await createLink();
+  for (const type of ['pointerenter', 'focus']) button.addEventListener(type, () => void createLink().catch(() => {}));
   button.addEventListener('click', async () => {
     try {
       await navigator.clipboard.writeText(address);
@@ -60,7 +60,7 @@ export async function offerLink(store: GossipStore): Promise<void> {
  * Joins the list of a pasted link. Pasted links never appear in the address bar, so the browser's
  * history does not contain the invitation.
  */
-export function takeLinks(): void {
+export function enableJoinForm(): void {
   const field = byId('join-link', HTMLInputElement);
   byId('join', HTMLFormElement).addEventListener('submit', async (event) => {
     event.preventDefault();

@@ -12,15 +12,15 @@ test('a slice ends after its time, and all callers share the next one', async ()
     },
   });
   // No slice has begun yet.
-  expect(slices.over).toBe(true);
+  expect(slices.isExpired).toBe(true);
   await Promise.all([slices.next(), slices.next()]);
   expect(frames).toBe(1);
-  expect(slices.over).toBe(false);
+  expect(slices.isExpired).toBe(false);
   now += 7;
-  expect(slices.over).toBe(false);
+  expect(slices.isExpired).toBe(false);
   now += 1;
-  expect(slices.over).toBe(true);
+  expect(slices.isExpired).toBe(true);
   await slices.next();
   expect(frames).toBe(2);
-  expect(slices.over).toBe(false);
+  expect(slices.isExpired).toBe(false);
 });

@@ -21,21 +21,21 @@ export interface Clock {
 }
 
 export class Slices {
-  #ends = 0;
+  #deadline = 0;
   /** One promise for all callers, since they share the slice. */
   #next: Promise<void> | undefined;
 
   constructor(private readonly clock: Clock = pageClock) {}
 
   /** Whether the slice is used up, so that callers must wait for the next one. */
-  get over(): boolean {
-    return this.clock.now() >= this.#ends;
+  get isExpired(): boolean {
+    return this.clock.now() >= this.#deadline;
   }
 
   next(): Promise<void> {
     this.#next ??= this.clock.nextFrame().then(({ sliceMs }) => {
       this.#next = undefined;
-      this.#ends = this.clock.now() + sliceMs;
+      this.#deadline = this.clock.now() + sliceMs;
     });
     return this.#next;
   }

@@ -14,15 +14,15 @@ export interface UpdatePage {
 
 export class Update {
   /** Activates the new version's worker. Until then a reload would load the old version again. */
-  #takeOver: (() => void) | undefined;
+  #activate: (() => void) | undefined;
   /** The user has accepted the reload, which has not happened yet. */
   #accepted = false;
 
   constructor(private readonly page: UpdatePage) {}
 
   /** Handles a new version that is downloaded and waits to be activated. */
-  waits(takeOver: () => void): void {
-    this.#takeOver = takeOver;
+  onWaiting(activate: () => void): void {
+    this.#activate = activate;
     this.page.offer();
   }
 
@@ -31,8 +31,8 @@ export class Update {
    * accepted it here or in another tab. In the latter case this page keeps running the old version
    * until its own user accepts.
    */
-  tookOver(): void {
-    this.#takeOver = undefined;
+  onActivated(): void {
+    this.#activate = undefined;
     this.page.offer();
     this.#reload();
   }
@@ -40,13 +40,13 @@ export class Update {
   /** Handles the user's click on “Reload”. */
   accept(): void {
     this.#accepted = true;
-    if (this.#takeOver === undefined) this.#reload();
-    else this.#takeOver();
+    if (this.#activate === undefined) this.#reload();
+    else this.#activate();
   }
 
   /** Called after something was saved: a reload may have waited for it. */
-  saved(): void {
-    if (this.#takeOver === undefined) this.#reload();
+  onSaved(): void {
+    if (this.#activate === undefined) this.#reload();
   }
 
   #reload(): void {

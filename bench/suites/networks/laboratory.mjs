@@ -3,7 +3,7 @@
 import { errors } from '@playwright/test';
 import { DOMAIN, INTERNET } from '../../../e2e/netlab/addresses.mjs';
 import { Network } from '../../../e2e/netlab/network.mjs';
-import { couple } from '../../../e2e/netlab/people.mjs';
+import { openPair } from '../../../e2e/netlab/people.mjs';
 import { npmBin, PACKAGE_DIST } from '../../../scripts/paths.mjs';
 import { OURS } from '../../harness/rows.mjs';
 
@@ -15,17 +15,17 @@ const TLS_PROXY = `tls.createServer({ key: fs.readFileSync('privkey.pem'), cert:
 const SERVERS = {
   [OURS]: async (harness, network) => ({ site: PACKAGE_DIST, relays: [await network.startRelay(harness.relayBinary)] }),
   async Yjs(harness, network) {
-    network.certify();
+    network.createCertificate();
     network.server.start(npmBin('y-webrtc-signaling'));
     network.server.start(`node -e "${TLS_PROXY}"`);
-    for (const port of [443, 4444]) await network.server.listening(port);
+    for (const port of [443, 4444]) await network.server.waitForPort(port);
     const site = await harness.bundle('networks/y-webrtc.mjs');
     return { site, relays: [`wss://${DOMAIN}`], ice: [(await network.startTurn()).stun] };
   },
 };
 
 /**
- * Calls `measure` with a function like `couple`, the network and the options for a store. Returns
+ * Calls `measure` with a function like `openPair`, the network and the options for a store. Returns
  * its result, or `undefined` if a tab has timed out.
  */
 export async function inLaboratory(harness, contender, measure) {
@@ -33,7 +33,7 @@ export async function inLaboratory(harness, contender, measure) {
   try {
     const { site, ...options } = await SERVERS[contender](harness, network);
     const connect = async (scene = {}) => {
-      const people = await couple(network, { ...scene, site, options: { ...options, ...scene.options } });
+      const people = await openPair(network, { ...scene, site, options: { ...options, ...scene.options } });
       harness.versions.add(`Chromium ${people.ada.page.context().browser().version()}`);
       return people;
     };

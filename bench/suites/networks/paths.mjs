@@ -45,12 +45,12 @@ export async function countDocumentedPaths(harness) {
       const { ada, ben } = await connect(scene);
       const readers = [ben];
       while (readers.length <= others) {
-        readers.push(await Tab.on(network, network.router({ line: LINE }).computer()));
+        readers.push(await Tab.launch(network, network.router({ line: LINE }).computer()));
         await readers.at(-1).open(options);
       }
-      const settled = await Promise.all([ada, ...readers].map((tab) => tab.settled(readers.length)));
+      const settled = await Promise.all([ada, ...readers].map((tab) => tab.waitForPaths(readers.length)));
       await ada.fill(1);
-      for (const tab of readers) await tab.holding(1);
+      for (const tab of readers) await tab.waitForEntries(1);
       return settled.flat();
     });
     const cell = (field) => (peers ? [...new Set(peers.map((peer) => peer[field]))].join(' / ') : 'no data');

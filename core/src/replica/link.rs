@@ -181,7 +181,7 @@ impl Link {
             if vector.len() > AUTHORS_MAX {
                 let (length, max) = (vector.len() as u64, AUTHORS_MAX as u64);
                 return Err(WireError::TooLong {
-                    what: "authors of a vector",
+                    field: "authors of a vector",
                     length,
                     max,
                 }

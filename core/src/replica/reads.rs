@@ -78,11 +78,11 @@ impl Replica {
         let mut values: Vec<Sibling> = siblings.collect();
         // The first of several equal values counts. `distinct` does not compare every pair, as
         // there may be thousands.
-        let mut firsts = distinct(values.iter().map(|sibling| &sibling.value))
+        let mut first_indexes = distinct(values.iter().map(|sibling| &sibling.value))
             .into_iter()
             .peekable();
         let mut at = 0..;
-        values.retain(|_| firsts.next_if_eq(&at.next().unwrap_or(usize::MAX)).is_some());
+        values.retain(|_| first_indexes.next_if_eq(&at.next().unwrap_or(usize::MAX)).is_some());
         Siblings {
             values,
             context: self.store.context(key),

@@ -230,7 +230,7 @@ impl World<'_> {
         if self.is_predictable()
             && let [(author, n)] = batch.vector[..]
             && self.nodes[at].authors.contains(&author)
-            && !self.oracle.knows(&Dot::new(author, n))
+            && !self.oracle.contains_event(&Dot::new(author, n))
         {
             let moment = Moment {
                 step: self.step,

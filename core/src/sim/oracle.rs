@@ -185,7 +185,7 @@ impl Oracle {
     }
 
     /// Returns whether the event is known.
-    pub fn knows(&self, dot: &Dot) -> bool {
+    pub fn contains_event(&self, dot: &Dot) -> bool {
         self.events.contains_key(dot)
     }
 
@@ -362,13 +362,13 @@ impl Oracle {
 
     /// Returns the frontier of a version vector: the last dots of the maximal transactions.
     pub fn frontier(&self, vector: &VersionVector) -> Vec<Dot> {
-        let lasts: Vec<_> = vector.iter().map(|(author, n)| Dot::new(author, n)).collect();
+        let last_dots: Vec<_> = vector.iter().map(|(author, n)| Dot::new(author, n)).collect();
         let followed = |dot: &Dot| {
-            let others = lasts.iter().filter(|last| *last != dot);
+            let others = last_dots.iter().filter(|last| *last != dot);
             let mut event = others.filter_map(|last| self.events.get(last));
             event.any(|event| event.past.covers(dot))
         };
-        lasts.iter().filter(|dot| !followed(dot)).copied().collect()
+        last_dots.iter().filter(|dot| !followed(dot)).copied().collect()
     }
 
     /// Describes where an event was made, and where it became visible or was removed.

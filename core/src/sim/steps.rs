@@ -461,7 +461,7 @@ fn describe(command: &Command) -> String {
     let Command::Transact(writes) = command else {
         return "clear".to_owned();
     };
-    let words = writes.iter().map(|write| match write {
+    let descriptions = writes.iter().map(|write| match write {
         Write::Put { key, value, context } => {
             let suffix = context.as_ref().map_or("", |_| " with a stale context");
             format!("put {key:?} ({} bytes){suffix}", value.len())
@@ -472,5 +472,5 @@ fn describe(command: &Command) -> String {
         }
         Write::Add { key, amount } => format!("add {amount} to {key:?}"),
     });
-    words.collect::<Vec<_>>().join(", ")
+    descriptions.collect::<Vec<_>>().join(", ")
 }

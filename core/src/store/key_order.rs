@@ -14,7 +14,7 @@ const CHUNK_MAX: usize = 256;
 #[derive(Clone, Debug, Default)]
 pub(super) struct KeyOrder {
     /// The first number of each chunk, to find a chunk by binary search.
-    firsts: Chunk,
+    first_keys: Chunk,
     /// The chunks in order. None of them is empty.
     #[allow(clippy::vec_box, reason = "inserting a chunk among thousands moves pointers only")]
     chunks: Vec<Box<Chunk>>,
@@ -47,8 +47,8 @@ impl KeyOrder {
         };
         self.chunks[at].insert(offset, number, new, &text);
         if offset == 0 {
-            self.firsts.remove(at, &text);
-            self.firsts.insert(at, number, new, &text);
+            self.first_keys.remove(at, &text);
+            self.first_keys.insert(at, number, new, &text);
         }
     }
 
@@ -65,8 +65,8 @@ impl KeyOrder {
         }
         if offset == 0 {
             let first = chunk.items[0].number;
-            self.firsts.remove(at, &text);
-            self.firsts.insert(at, first, text(first), &text);
+            self.first_keys.remove(at, &text);
+            self.first_keys.insert(at, first, text(first), &text);
         }
         // Join small chunks, so that a store that shrinks releases memory.
         if self.chunks[at].len() < CHUNK_MAX / 4 && !self.merge_with_next(at, &text) && at > 0 {
@@ -115,17 +115,17 @@ impl KeyOrder {
     /// Returns the index of the chunk in which a text belongs: the last chunk whose first text is
     /// not greater.
     fn chunk<'a>(&self, bound: &str, text: &impl Fn(KeyNumber) -> &'a Key) -> usize {
-        self.firsts.position(bound, true, text).saturating_sub(1)
+        self.first_keys.position(bound, true, text).saturating_sub(1)
     }
 
     fn insert_chunk<'a>(&mut self, at: usize, chunk: Chunk, text: &impl Fn(KeyNumber) -> &'a Key) {
-        self.firsts.insert(at, chunk.items[0].number, &chunk.first, text);
-        self.firsts.extend_prefix(text);
+        self.first_keys.insert(at, chunk.items[0].number, &chunk.first, text);
+        self.first_keys.extend_prefix(text);
         self.chunks.insert(at, Box::new(chunk));
     }
 
     fn remove_chunk<'a>(&mut self, at: usize, text: &impl Fn(KeyNumber) -> &'a Key) -> Box<Chunk> {
-        self.firsts.remove(at, text);
+        self.first_keys.remove(at, text);
         let chunk = self.chunks.remove(at);
         if self.chunks.len() < self.chunks.capacity() / 4 {
             self.chunks.shrink_to(self.chunks.len() * 2);

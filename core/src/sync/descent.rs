@@ -332,14 +332,14 @@ mod tests {
                 items: map.iter().map(|(key, n)| (*key, *n)).collect(),
             };
             let (found, bytes, rounds) = descend(trie(&theirs), trie(&ours), true);
-            let mut learnt = ours.clone();
+            let mut reconciled = ours.clone();
             for (key, item) in found {
                 match item {
-                    Some(n) => drop(learnt.insert(key, n)),
-                    None => drop(learnt.remove(&key)),
+                    Some(n) => drop(reconciled.insert(key, n)),
+                    None => drop(reconciled.remove(&key)),
                 }
             }
-            assert_eq!(learnt, theirs);
+            assert_eq!(reconciled, theirs);
             assert!(rounds <= 4, "{rounds} rounds");
             if differing == 0 {
                 assert!(bytes < 1_100, "{bytes} bytes for equal vectors of {count}");

@@ -239,14 +239,14 @@ impl Incoming {
         self.end.vector.extend(part.vector);
         self.end.frontier.extend(part.frontier);
         self.end.forks.extend(part.forks);
-        for (what, count, max) in [
+        for (field, count, max) in [
             ("forks", self.end.forks.len(), FORKS_MAX),
             ("authors of a vector", self.end.vector.len(), AUTHORS_MAX),
             ("dots of a frontier", self.end.frontier.len(), FRONTIER_MAX),
         ] {
             if count > max {
                 return Err(WireError::TooLong {
-                    what,
+                    field,
                     length: count as u64,
                     max: max as u64,
                 }

@@ -103,7 +103,7 @@ impl AuthorTable {
         let count = self.known.len() + self.added.len();
         if count >= AUTHORS_MAX {
             return Err(WireError::TooLong {
-                what: "authors",
+                field: "authors",
                 length: count as u64 + 1,
                 max: AUTHORS_MAX as u64,
             });

@@ -25,7 +25,7 @@ pub enum WireError {
     /// A length or count exceeds its bound.
     TooLong {
         /// The part of the frame that is too long.
-        what: &'static str,
+        field: &'static str,
         /// The length that the frame announces.
         length: u64,
         /// The greatest length allowed.
@@ -59,8 +59,8 @@ impl fmt::Display for WireError {
                 "the peer is in epoch {epoch}, this replica in epoch {}",
                 super::EPOCH
             ),
-            Self::TooLong { what, length, max } => write!(f, "{what}: {length} exceeds the bound of {max}"),
-            Self::OutOfRange(what) => write!(f, "{what} is out of range"),
+            Self::TooLong { field, length, max } => write!(f, "{field}: {length} exceeds the bound of {max}"),
+            Self::OutOfRange(field) => write!(f, "{field} is out of range"),
             Self::UnknownKey(dot) => write!(
                 f,
                 "an event omits its key, and this replica does not know the key of {dot}"
@@ -78,11 +78,7 @@ impl From<DecodeError> for WireError {
         match error {
             DecodeError::Truncated => Self::Truncated,
             DecodeError::Trailing { bytes } => Self::Trailing { bytes },
-            DecodeError::TooLong { field, length, max } => Self::TooLong {
-                what: field,
-                length,
-                max,
-            },
+            DecodeError::TooLong { field, length, max } => Self::TooLong { field, length, max },
             DecodeError::OutOfRange(field) => Self::OutOfRange(field),
         }
     }

@@ -98,7 +98,7 @@ fn names_the_damage_in_stored_batches() {
             "a key above the size limit",
             |batches| batches[0].entries[0].key = Key::from("k".repeat(KEY_BYTES_MAX + 1)),
             damaged(WireError::TooLong {
-                what: "key",
+                field: "key",
                 length: KEY_BYTES_MAX as u64 + 1,
                 max: KEY_BYTES_MAX as u64,
             }),

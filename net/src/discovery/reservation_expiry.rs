@@ -28,17 +28,17 @@ use crate::{runtime::clock, status::Services, transport::known_relays::KnownRela
 
 /// For how many seconds relays grant a reservation (PROTOCOL.md, section 6). The client renews it
 /// after three quarters of that time.
-const HELD_FOR: u64 = 60 * 60;
+const LIFETIME_SECS: u64 = 60 * 60;
 
 /// A relay of another vendor may grant less time. A shorter remaining time by this device's clock
 /// is therefore accepted if it is at least this many seconds.
-const HELD_FOR_MIN: u64 = 2 * 60;
+const LIFETIME_SECS_MIN: u64 = 2 * 60;
 
 /// The first bytes on a stream whose other end agrees to the reservation protocol
 /// (multistream-select 1.0).
-const AGREED: &[u8] = b"\x13/multistream/1.0.0\n\x20/libp2p/circuit/relay/0.2.0/hop\n";
+const NEGOTIATION: &[u8] = b"\x13/multistream/1.0.0\n\x20/libp2p/circuit/relay/0.2.0/hop\n";
 
-/// The length of the first line of [`AGREED`]. libp2p also accepts the second line alone.
+/// The length of the first line of [`NEGOTIATION`]. libp2p also accepts the second line alone.
 const HEADER_BYTES: usize = 20;
 
 /// The longest answer in bytes. libp2p's client reads no longer ones.
@@ -82,7 +82,7 @@ impl StreamMuxer for Connection {
     fn poll_outbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<Stream>> {
         let inner = ready!(Pin::new(&mut self.inner).poll_outbound(cx))?;
         let relays = self.relays.clone();
-        let state = State::Agreeing {
+        let state = State::Negotiating {
             matched: 0,
             relay: (self.peer, relays),
         };
@@ -115,8 +115,8 @@ pub(crate) struct Stream<S = SubstreamBox> {
 type Relay = (PeerId, KnownRelays);
 
 enum State {
-    /// The first `matched` bytes of [`AGREED`] have arrived, and nothing else.
-    Agreeing { matched: usize, relay: Relay },
+    /// The first `matched` bytes of [`NEGOTIATION`] have arrived, and nothing else.
+    Negotiating { matched: usize, relay: Relay },
     /// The answer is being received.
     Answering { bytes: Vec<u8>, relay: Relay },
     /// The client is reading the rewritten answer.
@@ -131,16 +131,16 @@ impl<S: AsyncRead + Unpin> AsyncRead for Stream<S> {
         loop {
             match state {
                 State::Passing => return Pin::new(inner).poll_read(cx, buffer),
-                State::Agreeing { matched, relay } => {
+                State::Negotiating { matched, relay } => {
                     // Read no byte of the answer yet, so that all of it ends up in one buffer.
                     let most = buffer
                         .len()
-                        .min(if *matched == 0 { 1 } else { AGREED.len() - *matched });
+                        .min(if *matched == 0 { 1 } else { NEGOTIATION.len() - *matched });
                     let count = ready!(Pin::new(inner).poll_read(cx, &mut buffer[..most]))?;
-                    if *matched == 0 && buffer[..count] == [AGREED[HEADER_BYTES]] {
+                    if *matched == 0 && buffer[..count] == [NEGOTIATION[HEADER_BYTES]] {
                         *matched = HEADER_BYTES;
                     }
-                    let expected = &AGREED[*matched..];
+                    let expected = &NEGOTIATION[*matched..];
                     if buffer[..count] != expected[..count] || count == 0 {
                         *state = State::Passing;
                     } else if count == expected.len() {
@@ -220,18 +220,18 @@ fn rewritten(bytes: &[u8], (peer, relays): &Relay) -> Option<Vec<u8>> {
     let reservation = answer.reservation.as_mut()?;
     let expire = reservation.expire?;
     // The relay's time now is the date of expiry minus the usual duration.
-    let time = Timestamp(expire.saturating_sub(HELD_FOR).saturating_mul(1_000));
+    let time = Timestamp(expire.saturating_sub(LIFETIME_SECS).saturating_mul(1_000));
     relays.set_time(peer, time, Instant::now());
     let extensions = Extensions::decode_length_delimited(bytes).unwrap_or_default();
     relays.set_services(peer, extensions.services.unwrap_or_default());
     let now = clock::wall().0 / 1_000;
     let left = expire.saturating_sub(now);
-    let held_for = if (HELD_FOR_MIN..HELD_FOR).contains(&left) {
+    let lifetime = if (LIFETIME_SECS_MIN..LIFETIME_SECS).contains(&left) {
         left
     } else {
-        HELD_FOR
+        LIFETIME_SECS
     };
-    reservation.expire = Some(now + held_for);
+    reservation.expire = Some(now + lifetime);
     Some(answer.encode_length_delimited_to_vec())
 }
 
@@ -276,16 +276,16 @@ mod tests {
 
     const DAY: u64 = 24 * 60 * 60;
 
-    /// Returns the bytes that a client reads if a relay sends `said` and the client reads `at_once`
-    /// bytes at a time, and the time at the relay after that.
-    fn read(said: &[u8], at_once: usize) -> (Vec<u8>, Option<Timestamp>) {
+    /// Returns the bytes that a client reads if a relay sends `input` and the client reads
+    /// `chunk_bytes` bytes at a time, and the time at the relay after that.
+    fn read(input: &[u8], chunk_bytes: usize) -> (Vec<u8>, Option<Timestamp>) {
         let peer = PeerId::random();
         let relays = KnownRelays::of(peer);
         let relay = (peer, relays.clone());
-        let state = State::Agreeing { matched: 0, relay };
-        let inner = Cursor::new(said.to_vec());
+        let state = State::Negotiating { matched: 0, relay };
+        let inner = Cursor::new(input.to_vec());
         let mut stream = Stream { inner, state };
-        let (mut all, mut some) = (Vec::new(), vec![0; at_once]);
+        let (mut all, mut some) = (Vec::new(), vec![0; chunk_bytes]);
         loop {
             match block_on(stream.read(&mut some)).unwrap() {
                 0 => break,
@@ -309,34 +309,38 @@ mod tests {
         }
     }
 
-    fn said(answer: &Answer) -> Vec<u8> {
-        [AGREED, &answer.encode_length_delimited_to_vec(), b"what follows"].concat()
+    fn encode(answer: &Answer) -> Vec<u8> {
+        [NEGOTIATION, &answer.encode_length_delimited_to_vec(), b"trailing bytes"].concat()
     }
 
     #[test]
     fn a_reservation_lasts_an_hour_whatever_the_relays_clock_shows() {
         let now = clock::wall().0 / 1_000;
-        for (clock, at_once) in [
+        for (clock, chunk_bytes) in [
             (now, 1),
             (now + 2 * 3_600, 7),
             (now - 3 * DAY, 4_096),
             (now + 400 * DAY, 64),
             (5, 64),
         ] {
-            let (bytes, time) = read(&said(&answer(Some(clock + HELD_FOR))), at_once);
-            let rest = bytes.strip_prefix(AGREED).expect("the first bytes are unchanged");
+            let (bytes, time) = read(&encode(&answer(Some(clock + LIFETIME_SECS))), chunk_bytes);
+            let rest = bytes.strip_prefix(NEGOTIATION).expect("the first bytes are unchanged");
             let mut seen = Answer::decode_length_delimited(rest).unwrap();
             let expire = seen
                 .reservation
                 .as_mut()
                 .and_then(|reservation| reservation.expire.as_mut());
-            let expire = std::mem::replace(expire.unwrap(), clock + HELD_FOR);
+            let expire = std::mem::replace(expire.unwrap(), clock + LIFETIME_SECS);
             assert!(
-                (now + HELD_FOR - 1..now + HELD_FOR + 60).contains(&expire),
+                (now + LIFETIME_SECS - 1..now + LIFETIME_SECS + 60).contains(&expire),
                 "{clock}: {expire}"
             );
-            assert_eq!(seen, answer(Some(clock + HELD_FOR)), "all other fields are unchanged");
-            assert!(bytes.ends_with(b"what follows"));
+            assert_eq!(
+                seen,
+                answer(Some(clock + LIFETIME_SECS)),
+                "all other fields are unchanged"
+            );
+            assert!(bytes.ends_with(b"trailing bytes"));
             assert_eq!(time.map(|time| time.0 / 1_000), Some(clock));
         }
     }
@@ -344,8 +348,8 @@ mod tests {
     #[test]
     fn accepts_a_shorter_reservation() {
         let now = clock::wall().0 / 1_000;
-        let (bytes, _) = read(&said(&answer(Some(now + 600))), 64);
-        let seen = Answer::decode_length_delimited(&bytes[AGREED.len()..]).unwrap();
+        let (bytes, _) = read(&encode(&answer(Some(now + 600))), 64);
+        let seen = Answer::decode_length_delimited(&bytes[NEGOTIATION.len()..]).unwrap();
         assert!(seen.reservation.unwrap().expire.unwrap() <= now + 660);
     }
 
@@ -354,7 +358,10 @@ mod tests {
         let message = answer(Some(u64::MAX)).encode_to_vec();
         // Field 1000 as a number instead of a message.
         let malformed_services = &[0xc0, 0x3e, 1][..];
-        for (prefix, suffix) in [(&AGREED[HEADER_BYTES..], &[][..]), (AGREED, malformed_services)] {
+        for (prefix, suffix) in [
+            (&NEGOTIATION[HEADER_BYTES..], &[][..]),
+            (NEGOTIATION, malformed_services),
+        ] {
             let mut input = prefix.to_vec();
             prost::encode_length_delimiter(message.len() + suffix.len(), &mut input).unwrap();
             input.extend(message.iter().chain(suffix));
@@ -362,28 +369,28 @@ mod tests {
                 let (output, _) = read(&input, buffer_size);
                 let rewritten = Answer::decode_length_delimited(&output[prefix.len()..]).unwrap();
                 let expire = rewritten.reservation.unwrap().expire.unwrap();
-                assert!(expire <= clock::wall().0 / 1_000 + HELD_FOR, "{expire}");
+                assert!(expire <= clock::wall().0 / 1_000 + LIFETIME_SECS, "{expire}");
             }
         }
     }
 
     #[test]
     fn passes_everything_else_unchanged() {
-        let long = [AGREED, &[0xff; 9_000][..]].concat();
-        let too_long = [AGREED, &[0xff, 0x7f][..], &[0; 20_000]].concat();
+        let long = [NEGOTIATION, &[0xff; 9_000][..]].concat();
+        let too_long = [NEGOTIATION, &[0xff, 0x7f][..], &[0; 20_000]].concat();
         for bytes in [
-            said(&answer(None)),
-            said(&answer(Some(0)))[..AGREED.len() + 20].to_vec(),
-            AGREED.to_vec(),
-            AGREED[..30].to_vec(),
-            [&AGREED[..30], b"another"].concat(),
+            encode(&answer(None)),
+            encode(&answer(Some(0)))[..NEGOTIATION.len() + 20].to_vec(),
+            NEGOTIATION.to_vec(),
+            NEGOTIATION[..30].to_vec(),
+            [&NEGOTIATION[..30], b"another"].concat(),
             b"\x13/multistream/1.0.0\n\x03na\n".to_vec(),
             long,
             too_long,
             Vec::new(),
         ] {
-            for at_once in [1, 50, 4_096] {
-                assert_eq!(read(&bytes, at_once), (bytes.clone(), None));
+            for chunk_bytes in [1, 50, 4_096] {
+                assert_eq!(read(&bytes, chunk_bytes), (bytes.clone(), None));
             }
         }
     }

@@ -42,11 +42,11 @@ async fn read_v1(socket: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Option<
     let mut line = Vec::new();
     socket.take(LINE_BYTES_MAX).read_until(b'\n', &mut line).await?;
     let line = line.strip_prefix(PREFIX_V1).and_then(|line| line.strip_suffix(b"\r\n"));
-    let mut words = line
+    let mut fields = line
         .and_then(|line| str::from_utf8(line).ok())
         .ok_or_else(invalid)?
         .split(' ');
-    match (words.next(), words.next().map(str::parse)) {
+    match (fields.next(), fields.next().map(str::parse)) {
         (Some("UNKNOWN"), _) => Ok(None),
         (Some("TCP4"), Some(Ok(client @ IpAddr::V4(_)))) => Ok(Some(client)),
         (Some("TCP6"), Some(Ok(client @ IpAddr::V6(_)))) => Ok(Some(client)),

@@ -17,7 +17,7 @@ async fn open(store: &str) -> IndexedDb {
     IndexedDb::open(store).await.expect("the database opens")
 }
 
-fn one(key: &[u8], record: &[u8]) -> Arc<Transaction> {
+fn single_put(key: &[u8], record: &[u8]) -> Arc<Transaction> {
     Arc::new(Transaction {
         changes: [(key.to_vec(), Some(record.to_vec()))].into(),
         guard: None,
@@ -32,7 +32,7 @@ async fn fulfils_the_storage_contract() {
 
 /// Returns a function that closes the connections to all databases opened after this call. A
 /// browser does that when its database process ends, with or without a `close` event.
-fn closer(with_event: bool) -> Function {
+fn connection_closer(with_event: bool) -> Function {
     let body = "const opened = new Set();
         const { transaction } = IDBDatabase.prototype;
         IDBDatabase.prototype.transaction = function (...args) {
@@ -46,14 +46,14 @@ fn closer(with_event: bool) -> Function {
             }
             opened.clear();
         };";
-    let made = Function::new_with_args("withEvent", body).call1(&JsValue::NULL, &with_event.into());
-    made.expect("this is a browser").unchecked_into()
+    let closer = Function::new_with_args("withEvent", body).call1(&JsValue::NULL, &with_event.into());
+    closer.expect("this is a browser").unchecked_into()
 }
 
 #[wasm_bindgen_test]
 async fn fulfils_the_contract_when_the_browser_closes_the_connection() {
-    for (name, with_event) in [("closed with a word", true), ("closed without", false)] {
-        let close = closer(with_event);
+    for (name, with_event) in [("closed with an event", true), ("closed without", false)] {
+        let close = connection_closer(with_event);
         contract::check_connection(open(name).await, || {
             close.call0(&JsValue::NULL).expect("it closes");
         })
@@ -63,25 +63,34 @@ async fn fulfils_the_contract_when_the_browser_closes_the_connection() {
 
 #[wasm_bindgen_test]
 async fn detects_that_a_database_was_deleted_and_created_again() {
-    let mut store = open("made anew").await;
-    store.write(one(b"key", b"record")).await.expect("it is written");
-    let recreated = join(IndexedDb::delete("made anew"), open("made anew"));
-    let (deleted, mut again) = recreated.await;
+    let mut store = open("recreated").await;
+    store.write(single_put(b"key", b"record")).await.expect("it is written");
+    let recreated = join(IndexedDb::delete("recreated"), open("recreated"));
+    let (deleted, mut reopened) = recreated.await;
     deleted.expect("it is deleted");
-    assert_eq!(again.read(None).await, Ok(Vec::new()));
-    again.write(one(b"key", b"another")).await.expect("it is written");
+    assert_eq!(reopened.read(None).await, Ok(Vec::new()));
+    reopened
+        .write(single_put(b"key", b"another"))
+        .await
+        .expect("it is written");
     assert!(matches!(store.read(None).await, Err(StorageError::Gone { .. })));
     assert!(matches!(
-        store.write(one(b"key", b"again")).await,
+        store.write(single_put(b"key", b"again")).await,
         Err(StorageError::Gone { .. })
     ));
-    assert_eq!(again.read(None).await, Ok(vec![(b"key".to_vec(), b"another".to_vec())]));
+    assert_eq!(
+        reopened.read(None).await,
+        Ok(vec![(b"key".to_vec(), b"another".to_vec())])
+    );
 }
 
 #[wasm_bindgen_test]
 async fn separates_the_data_of_different_stores() {
     let (mut one_store, mut other) = (open("one").await, open("other").await);
-    one_store.write(one(b"key", b"record")).await.expect("it is written");
+    one_store
+        .write(single_put(b"key", b"record"))
+        .await
+        .expect("it is written");
     assert_eq!(other.read(None).await, Ok(Vec::new()));
     assert_eq!(one_store.read(None).await.expect("it is read").len(), 1);
 }
@@ -89,15 +98,15 @@ async fn separates_the_data_of_different_stores() {
 #[wasm_bindgen_test]
 async fn reports_a_deleted_database_and_does_not_create_it_again() {
     let mut store = open("wiped").await;
-    store.write(one(b"key", b"record")).await.expect("it is written");
+    store.write(single_put(b"key", b"record")).await.expect("it is written");
     IndexedDb::delete("wiped")
         .await
         .expect("deleting does not wait for the open connection");
     assert!(matches!(store.read(None).await, Err(StorageError::Gone { .. })));
-    let written = store.write(one(b"key", b"again")).await;
+    let written = store.write(single_put(b"key", b"again")).await;
     assert!(matches!(written, Err(StorageError::Gone { .. })), "{written:?}");
-    let mut again = open("wiped").await;
-    assert_eq!(again.read(None).await, Ok(Vec::new()));
+    let mut reopened = open("wiped").await;
+    assert_eq!(reopened.read(None).await, Ok(Vec::new()));
 }
 
 #[wasm_bindgen_test]
@@ -119,28 +128,28 @@ async fn only_one_of_two_writes_with_the_same_guard_succeeds() {
 
 #[wasm_bindgen_test]
 async fn a_cancelled_long_transaction_writes_nothing() {
-    let mut store = open("let go").await;
+    let mut store = open("cancelled write").await;
     let long = (0..8_u8).map(|n| (vec![n], Some(vec![n; 1_000_000])));
     let changes = long.collect();
     drop(store.write(Arc::new(Transaction { changes, guard: None })));
-    store.write(one(b"key", b"record")).await.expect("it is written");
+    store.write(single_put(b"key", b"record")).await.expect("it is written");
     let records = store.read(None).await.expect("it is read");
     assert_eq!(records, [(b"key".to_vec(), b"record".to_vec())]);
 }
 
 /// Keeps the database of a store busy until the returned function is called. The returned promise
 /// resolves when someone else requests a transaction on it.
-async fn hold(store: &str) -> (Function, Promise) {
+async fn block_database(store: &str) -> (Function, Promise) {
     let body = "return new Promise((resolve) => {
         const opening = indexedDB.open(`gossipstore/${store}`, 1);
         opening.onupgradeneeded = () => opening.result.createObjectStore('records');
         opening.onsuccess = () => {
             let held = true;
             const records = opening.result.transaction('records', 'readwrite').objectStore('records');
-            const goOn = () => { if (held) records.get('').onsuccess = goOn; };
-            goOn();
+            const keepAlive = () => { if (held) records.get('').onsuccess = keepAlive; };
+            keepAlive();
             const { transaction } = IDBDatabase.prototype;
-            const asked = new Promise((resolve) => {
+            const requested = new Promise((resolve) => {
                 IDBDatabase.prototype.transaction = function (...args) {
                     if (this.name === opening.result.name) resolve();
                     return transaction.apply(this, args);
@@ -151,23 +160,23 @@ async fn hold(store: &str) -> (Function, Promise) {
                 opening.result.close();
                 IDBDatabase.prototype.transaction = transaction;
             };
-            resolve([release, asked]);
+            resolve([release, requested]);
         };
     });";
-    let holding = Function::new_with_args("store", body).call1(&JsValue::NULL, &store.into());
-    let holding: Promise = holding.expect("the script starts").unchecked_into();
-    let held: Array = JsFuture::from(holding)
+    let promise = Function::new_with_args("store", body).call1(&JsValue::NULL, &store.into());
+    let promise: Promise = promise.expect("the script starts").unchecked_into();
+    let pair: Array = JsFuture::from(promise)
         .await
         .expect("the database is held")
         .unchecked_into();
-    (held.get(0).unchecked_into(), held.get(1).unchecked_into())
+    (pair.get(0).unchecked_into(), pair.get(1).unchecked_into())
 }
 
 #[wasm_bindgen_test]
 async fn a_cancelled_opening_writes_nothing() {
-    let (release, requested) = hold("given up").await;
+    let (release, requested) = block_database("cancelled opening").await;
     let open = |superseding: &AbortController| {
-        let options = JSON::parse(r#"{ "name": "given up", "relays": [] }"#).expect("JSON");
+        let options = JSON::parse(r#"{ "name": "cancelled opening", "relays": [] }"#).expect("JSON");
         WasmStore::open_stored(options, true, superseding.signal(), Function::new_no_args(""))
     };
     let code = |opened: Result<WasmStore, _>| {
@@ -188,5 +197,5 @@ async fn a_cancelled_opening_writes_nothing() {
         "cancelled before it starts"
     );
     release.call0(&JsValue::NULL).expect("the database is released");
-    assert_eq!(self::open("given up").await.read(None).await, Ok(Vec::new()));
+    assert_eq!(self::open("cancelled opening").await.read(None).await, Ok(Vec::new()));
 }

@@ -72,7 +72,7 @@ async fn settled(promise: Promise) -> Result<JsValue, JsValue> {
 }
 
 /// Waits until a write is durable. In memory, it is at once.
-async fn written(write: Result<Option<Promise>, impl Into<JsValue>>) -> Result<(), JsValue> {
+async fn durable(write: Result<Option<Promise>, impl Into<JsValue>>) -> Result<(), JsValue> {
     match write.map_err(Into::into)? {
         Some(promise) => settled(promise).await.map(drop),
         None => Ok(()),
@@ -81,7 +81,7 @@ async fn written(write: Result<Option<Promise>, impl Into<JsValue>>) -> Result<(
 
 impl Store {
     /// Waits until `count` events with changes have arrived.
-    async fn until_changed(&self, count: usize) {
+    async fn wait_for_changes(&self, count: usize) {
         while self.events("changed").len() < count {
             let timer = js_sys::Function::new_no_args("return new Promise((resolve) => setTimeout(resolve))");
             let promise = timer.call0(&JsValue::UNDEFINED).expect("a promise");
@@ -91,7 +91,7 @@ impl Store {
 
     async fn write(&self, keys: &[&str], items: &[Option<&[u8]>]) {
         let write = self.wasm.transact(&strings(keys), &values(items), None, None, None);
-        written(write).await.expect("stored");
+        durable(write).await.expect("stored");
     }
 
     fn read(&self, keys: &[&str]) -> String {
@@ -126,7 +126,7 @@ async fn reads_a_write_at_once_and_after_it_is_durable() {
     );
     assert_eq!(store.read(&["a", "b", "c"]), "[[1,2],[],null]");
     assert_eq!(store.wasm.size(), 2);
-    written(write).await.unwrap();
+    durable(write).await.unwrap();
     assert_eq!(json(&store.wasm.get("a".into()).unwrap()), "[1,2]");
     assert!(store.wasm.get("c".into()).unwrap().is_undefined());
     assert_eq!(
@@ -138,7 +138,7 @@ async fn reads_a_write_at_once_and_after_it_is_durable() {
     assert_eq!(store.read(&["a", "b"]), "[null,[]]");
     assert_eq!(store.wasm.size(), 1);
 
-    written(store.wasm.clear(None, None)).await.unwrap();
+    durable(store.wasm.clear(None, None)).await.unwrap();
     assert_eq!(store.wasm.size(), 0);
 }
 
@@ -204,8 +204,8 @@ async fn a_write_with_a_stale_context_keeps_newer_siblings() {
             None,
         )
     };
-    written(write(1, &before)).await.unwrap();
-    written(write(2, &before)).await.unwrap();
+    durable(write(1, &before)).await.unwrap();
+    durable(write(2, &before)).await.unwrap();
 
     let siblings = store.wasm.siblings("k".into()).unwrap();
     let found: Array = get(&siblings, "values").unchecked_into();
@@ -222,7 +222,7 @@ async fn a_write_with_a_stale_context_keeps_newer_siblings() {
         .unwrap();
     assert_eq!(json(&get(&conflicts, "keys")), r#"["k"]"#);
 
-    written(write(3, &get(&siblings, "context"))).await.unwrap();
+    durable(write(3, &get(&siblings, "context"))).await.unwrap();
     assert_eq!(
         json(&get(
             &get(&store.wasm.siblings("k".into()).unwrap(), "values"),
@@ -254,15 +254,15 @@ async fn reports_a_transaction_as_one_event_with_only_watched_keys() {
     let store = open("events");
     store.wasm.watch(vec!["a".into(), "c/".into()]);
     store.write(&["a", "b"], &[Some(&[1]), Some(&[2])]).await;
-    store.until_changed(1).await;
+    store.wait_for_changes(1).await;
     store
         .write(&["a", "b", "c/1"], &[Some(&[3]), Some(&[4]), Some(&[5])])
         .await;
-    store.until_changed(2).await;
+    store.wait_for_changes(2).await;
     // Nobody watches these. They are reported together, with the size only.
     store.write(&["d"], &[Some(&[6])]).await;
     store.write(&["e"], &[Some(&[7])]).await;
-    store.until_changed(3).await;
+    store.wait_for_changes(3).await;
 
     let changed: Vec<_> = store.events("changed").iter().map(rows).collect();
     let rows = |rows: &[&str]| rows.iter().map(|row| row.to_string()).collect::<Vec<_>>();
@@ -289,7 +289,7 @@ async fn rejects_invalid_entries_with_a_code_and_stores_nothing() {
         (vec!["good", "k"], vec![Some(small)], "Internal"),
     ] {
         let write = store.wasm.transact(&strings(&keys), &values(&items), None, None, None);
-        assert_eq!(code(written(write).await.expect_err(expected)), expected);
+        assert_eq!(code(durable(write).await.expect_err(expected)), expected);
         assert_eq!(store.wasm.size(), 0);
     }
     assert_eq!(code(store.wasm.get(String::new()).unwrap_err()), "KeyEmpty");
@@ -332,7 +332,7 @@ async fn a_closed_store_refuses_writes() {
     let refused = store
         .wasm
         .transact(&strings(&["k"]), &values(&[Some(&[2])]), None, None, None);
-    assert_eq!(code(written(refused).await.unwrap_err()), "Closed");
-    assert_eq!(code(written(store.wasm.clear(None, None)).await.unwrap_err()), "Closed");
+    assert_eq!(code(durable(refused).await.unwrap_err()), "Closed");
+    assert_eq!(code(durable(store.wasm.clear(None, None)).await.unwrap_err()), "Closed");
     settled(store.wasm.close().unwrap()).await.unwrap();
 }

@@ -18,7 +18,7 @@ impl<'a> Frame<'a> {
         if bytes.len() > FRAME_BYTES_MAX {
             let (length, max) = (bytes.len() as u64, FRAME_BYTES_MAX as u64);
             return Err(WireError::TooLong {
-                what: "frame",
+                field: "frame",
                 length,
                 max,
             });

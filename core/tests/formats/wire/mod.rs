@@ -234,7 +234,7 @@ fn refuses_a_truncated_or_oversized_presence() {
     long[0].value = Some(Value::from(vec![0; PRESENCE_BYTES_MAX + 1]));
     assert!(matches!(
         Gossip::decode(&Gossip::encode_presences(long, 10_000).remove(0)),
-        Err(WireError::TooLong { what: "presence", .. })
+        Err(WireError::TooLong { field: "presence", .. })
     ));
 }
 
