@@ -2,7 +2,7 @@
 // the store into changes on the screen. Nothing here waits for the network, so the list also works
 // offline.
 import { GossipStore, GossipStoreError, type Status } from '@gossipstore/core';
-import { ArrivalProgress } from './arrival.js';
+import { ArrivalProgress } from './arrival-progress.js';
 import { byId, element, setText } from './dom.js';
 import { persistDraft } from './draft.js';
 import { Drawing } from './drawing.js';

@@ -1,6 +1,6 @@
 // The values that the progress bar shows, step by step. `undefined` means that it is hidden.
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { ArrivalProgress } from './arrival.js';
+import { ArrivalProgress } from './arrival-progress.js';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
