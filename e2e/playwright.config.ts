@@ -6,10 +6,10 @@ import type { Settings } from './world.ts';
  * Tags of tests:
  * - `@alone`: measures time or memory, so no other test may run beside it.
  * - `@long`: runs only in `npm run test:long`.
- * - `@browsers`: runs in Firefox in the short form, too. The long form runs all tests there.
+ * - `@smoke`: the only tests that the short form runs in Firefox or in network namespaces.
  * - `@published`: also runs on the published engine, in every CI run.
  */
-const inOtherBrowsers = isLong() ? {} : { grep: /@browsers/ };
+const smokeOnly = isLong() ? {} : { grep: /@smoke/ };
 const LONG = isLong() ? [] : [/@long/];
 const IN_NAMESPACES = ['deploy.spec.ts', 'routers.spec.ts'];
 
@@ -29,19 +29,20 @@ export default defineConfig<object, Settings>({
   expect: { timeout: 20_000 },
   // A test that passes only on a retry has found a bug.
   retries: 0,
-  workers: 3,
+  // More would only wait for two cores.
+  workers: 2,
   fullyParallel: true,
   forbidOnly: Boolean(process.env.CI),
   reporter: [['list']],
   projects: [
     { name: 'chromium', use: chromium, testIgnore: IN_NAMESPACES, grepInvert: [/@alone/, ...LONG] },
     { name: 'chromium-alone', use: chromium, testIgnore: IN_NAMESPACES, grep: /@alone/, grepInvert: LONG, workers: 1 },
-    { name: 'netlab', use: chromium, testMatch: IN_NAMESPACES, grepInvert: LONG, workers: 1 },
+    { name: 'netlab', use: chromium, testMatch: IN_NAMESPACES, workers: 1, ...smokeOnly },
     {
       name: 'firefox',
       use: { browsers: ['firefox'] },
       testIgnore: [...IN_NAMESPACES, 'sleep.spec.ts'],
-      ...inOtherBrowsers,
+      ...smokeOnly,
     },
     // Projects with two browsers test that they are compatible. The person who joins later starts
     // the exchange and the earlier one answers, so each browser must do both.
@@ -49,13 +50,13 @@ export default defineConfig<object, Settings>({
       name: 'chromium-first',
       use: { browsers: ['chromium', 'firefox'] },
       testMatch: ['catch-up.spec.ts', 'conflict.spec.ts', 'direct.spec.ts'],
-      ...inOtherBrowsers,
+      ...smokeOnly,
     },
     {
       name: 'firefox-first',
       use: { browsers: ['firefox', 'chromium'] },
       testMatch: 'direct.spec.ts',
-      ...inOtherBrowsers,
+      ...smokeOnly,
     },
   ],
 });

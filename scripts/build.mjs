@@ -24,7 +24,8 @@ const PARTS = {
   programs: (profile) =>
     cargoBuild('relay and command line', profile, '-p', 'gossipstore-relay', '-p', 'gossipstore-cli'),
   // The same programs with the features of the Rust tests, so that no crate is compiled twice.
-  testPrograms: () => run('relay and command line', 'cargo', ['test', '--locked', '--workspace', '--no-run']),
+  testPrograms: () =>
+    run('relay, command line and Rust tests', 'cargo', ['test', '--locked', '--workspace', '--no-run']),
   demo: buildDemo,
   interop: buildInterop,
 };

@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { isLong } from './form.mjs';
 
 export const ROOT = fileURLToPath(new URL('..', import.meta.url)).replace(/[\\/]$/, '');
 
@@ -76,6 +77,8 @@ export function childEnv(extra = {}) {
   return { ...process.env, ...target, PATH: path, ...extra };
 }
 
+const HEADLESS_SHELL = '/usr/bin/chromium-headless-shell';
+
 /** Returns the first of `candidates` that exists on this machine. */
 export function firstExisting(candidates) {
   return candidates.find((path) => path && existsSync(path));
@@ -83,11 +86,13 @@ export function firstExisting(candidates) {
 
 /**
  * Returns the path of a Chromium for the tests. `GOSSIPSTORE_CHROMIUM` can name one in an unusual
- * place.
+ * place. The short form prefers the headless shell: the same engine without the browser's own user
+ * interface, which costs a third of the time.
  */
 export function findChromium() {
   return firstExisting([
     process.env.GOSSIPSTORE_CHROMIUM,
+    !isLong() && HEADLESS_SHELL,
     '/usr/bin/chromium',
     '/usr/bin/chromium-browser',
     '/usr/bin/google-chrome',

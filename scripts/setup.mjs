@@ -25,7 +25,7 @@ const SYSTEM_PACKAGES = {
   compiler: { packages: ['gcc', 'libc6-dev'], isInstalled: () => allRun('cc --version') },
   fuzz: { packages: ['g++'], isInstalled: () => allRun('c++ --version') },
   chromium: {
-    packages: ['chromium', 'chromium-driver', 'fonts-liberation'],
+    packages: ['chromium', 'chromium-headless-shell', 'chromium-driver', 'fonts-liberation'],
     isInstalled: () => findChromium() && findChromedriver(),
     variables: 'GOSSIPSTORE_CHROMIUM and CHROMEDRIVER',
   },

@@ -23,7 +23,7 @@ const DEMO_AND_RELAY = ['package', 'testPrograms', 'demo'];
 export const KINDS = {
   scripts: { title: 'scripts', run: () => nodeTests(['scripts', 'wasm/scripts']) },
   bare: { title: 'core without an OS', tools: ['bare'], run: bare },
-  rust: { title: 'Rust', takesFilters: true, run: rust },
+  rust: { title: 'Rust', parts: ['testPrograms'], takesFilters: true, run: rust },
   fuzz: { title: 'fuzzing', tools: ['fuzz'], run: fuzzBriefly },
   facade: { title: 'API', tools: ['chromium'], parts: ['package'], ...vitest('wasm') },
   demo: { title: 'demo', parts: ['package'], ...vitest('web-demo') },
@@ -64,7 +64,7 @@ export const KINDS = {
       title: 'e2e in WebKit',
       tools: ['webkit'],
       parts: DEMO_AND_RELAY,
-      run: () => nodeTests(['e2e/webkit'], ['xvfb-run', '-a']),
+      run: () => nodeTests(['e2e/webkit'], ['xvfb-run', '-a'], isLong() ? '' : 'two people share a list'),
     },
   }),
 };
@@ -86,8 +86,12 @@ function bare() {
   return run(`core for ${BARE_TARGET}`, 'cargo', args).then(passed);
 }
 
-function rust(filters) {
-  return runner(['cargo', 'test', '--locked', '--workspace', '--no-fail-fast', '--', ...filters], {}, readLibtest);
+/** The tests of networks mostly wait for timeouts, so they run beside the others. */
+async function rust(filters) {
+  const test = (...args) =>
+    runner(['cargo', 'test', '--locked', '--workspace', '--no-fail-fast', '--', ...args], {}, readLibtest);
+  if (filters.length > 0) return test(...filters);
+  return sum(await Promise.all([test('network::', '--test-threads=4'), test('--skip', 'network::')]));
 }
 
 /**
@@ -121,12 +125,15 @@ function wasm() {
   });
 }
 
-/** Runs the tests of folders with Node's runner, which `launcher` starts if there is one. */
-function nodeTests(folders, launcher = []) {
+/**
+ * Runs the tests of folders with Node's runner, which `launcher` starts if there is one. `pattern`
+ * selects tests by their name.
+ */
+function nodeTests(folders, launcher = [], pattern = '') {
   const files = folders.flatMap((folder) => readdirSync(join(ROOT, folder)).map((name) => join(folder, name)));
   return withJUnit((report) => ({
     command: [
-      ...[...launcher, process.execPath, '--test'],
+      ...[...launcher, process.execPath, '--test', ...(pattern ? [`--test-name-pattern=${pattern}`] : [])],
       ...['--test-reporter=spec', '--test-reporter-destination=stdout'],
       ...['--test-reporter=junit', `--test-reporter-destination=${report}`],
       ...files.filter((file) => file.endsWith('.test.mjs')),

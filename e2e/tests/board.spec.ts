@@ -6,7 +6,7 @@ import { expect } from '../world.ts';
 const title = (page: Page) => page.getByPlaceholder('Title');
 const keepButtons = (page: Page) => page.getByRole('button', { name: /Keep title/ });
 
-test('two people edit one board @browsers', async ({ openExample, browsers }) => {
+test('two people edit one board', async ({ openExample, browsers }) => {
   const { ann, follow } = await openExample('board');
   await ann.getByRole('region', { name: 'To do' }).getByRole('button', { name: 'Add card' }).click();
   await title(ann).pressSequentially('Buy milk');

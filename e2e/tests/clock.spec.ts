@@ -15,7 +15,7 @@ const clockAhead = (hours: number): JoinOptions => ({
   },
 });
 
-for (const hours of isLong() ? [-72, -25, -2, 2, 25, 72] : [-25, 25]) {
+for (const hours of isLong() ? [-72, -25, -2, 2, 25, 72] : [-25]) {
   test(`people find each other although some clocks are ${hours} hours ahead`, async ({ join }) => {
     // For these two people, the relay's clock is the wrong one.
     const [ada, ben] = [await join('Ada', clockAhead(hours)), await join('Ben', clockAhead(hours))];

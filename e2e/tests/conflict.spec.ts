@@ -18,9 +18,7 @@ async function twoInConflict(join: TestFixtures['join']): Promise<[Person, Perso
   return [ada, ben];
 }
 
-test('concurrent edits are shown in both windows until one window resolves them', { tag: '@browsers' }, async ({
-  join,
-}) => {
+test('concurrent edits are shown in both windows until one window resolves them', async ({ join }) => {
   const expectedErrors = [RELAY_NOT_REACHED];
   const [ada, ben] = [await join('Ada', { expectedErrors }), await join('Ben', { expectedErrors })];
   await ada.add('milk');
@@ -59,7 +57,9 @@ test('concurrent edits are shown in both windows until one window resolves them'
   }
 });
 
-test('choosing the version already shown also resolves the conflict in both windows', async ({ join }) => {
+test('choosing the version already shown also resolves the conflict in both windows', { tag: '@long' }, async ({
+  join,
+}) => {
   const [ada, ben] = await twoInConflict(join);
   for (const person of [ada, ben]) await person.versions(person.rows.first());
 
@@ -71,7 +71,7 @@ test('choosing the version already shown also resolves the conflict in both wind
   }
 });
 
-test('keeps all versions as separate entries', async ({ join }) => {
+test('keeps all versions as separate entries', { tag: '@long' }, async ({ join }) => {
   const [ada, ben] = await twoInConflict(join);
   await ada.versions(ada.rows.first());
   await ada.page.getByRole('button', { name: 'Keep all as separate entries' }).click();

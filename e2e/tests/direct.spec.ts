@@ -18,7 +18,7 @@ async function exchange(people: readonly Person[], label: string): Promise<void>
   }
 }
 
-test('data is sent directly and not through the relay', { tag: ['@browsers', '@published'] }, async ({ join }) => {
+test('data is sent directly and not through the relay', { tag: ['@smoke', '@published'] }, async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
   await Promise.all([ada.waitForDirect(1), ben.waitForDirect(1)]);
   expect((await ada.status).network).toBe('direct');
@@ -38,7 +38,9 @@ test('data is sent directly and not through the relay', { tag: ['@browsers', '@p
   expect(ben.line.bytes - (before[1] as number)).toBeLessThan(IDLE_BYTES_MAX);
 });
 
-test('four peers keep in sync without the relay, and a fifth joins when it returns', async ({ join, relay }) => {
+test('four peers keep in sync without the relay, and a fifth joins when it returns', {
+  tag: ['@alone', '@long'],
+}, async ({ join, relay }) => {
   const people = [await join('Ada'), await join('Ben'), await join('Cyd'), await join('Dee')];
   for (const person of people) await person.waitForDirect(3);
   expect(
@@ -65,7 +67,7 @@ test('four peers keep in sync without the relay, and a fifth joins when it retur
   await exchange([...people, eve], 'with Eve');
 });
 
-test('a newcomer connects to a peer without a relay through another peer', async ({ join }) => {
+test('a newcomer connects to a peer without a relay through another peer', { tag: '@long' }, async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
   await Promise.all([ada.waitForDirect(1), ben.waitForDirect(1)]);
   ada.expectedErrors.push(RELAY_NOT_REACHED);
@@ -78,7 +80,7 @@ test('a newcomer connects to a peer without a relay through another peer', async
   await exchange(people, 'all three');
 });
 
-test('a closed tab disappears from the badge of the others', async ({ join }) => {
+test('a closed tab disappears from the badge of the others', { tag: '@long' }, async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
   await ada.waitForSync(1);
   await expect(ada.badge).toContainText('1 other');

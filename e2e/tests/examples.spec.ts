@@ -3,7 +3,7 @@ import type { Page } from '@playwright/test';
 import { replace, test } from '../example.ts';
 import { expect } from '../world.ts';
 
-test('chat: messages arrive, and others see who is typing', async ({ openExample }) => {
+test('chat: messages arrive, and others see who is typing', { tag: '@long' }, async ({ openExample }) => {
   const { ann, follow } = await openExample('chat');
   await replace(ann.getByLabel('My name'), 'Ann');
   const ben = await follow();
@@ -17,7 +17,7 @@ test('chat: messages arrive, and others see who is typing', async ({ openExample
   for (const page of [ann, ben]) await expect(page.getByRole('listitem')).toHaveText(['Ben: Hello', 'Ann: Hi Ben']);
 });
 
-test('poll: votes of two people add up', async ({ openExample }) => {
+test('poll: votes of two people add up', { tag: '@long' }, async ({ openExample }) => {
   const { ann, follow } = await openExample('poll');
   await ann.getByLabel('Question').pressSequentially('Lunch?');
   await ann.getByPlaceholder('Option').pressSequentially('Soup');
@@ -54,7 +54,7 @@ test('editor: two people write into one text, and see each other', async ({ open
   await expect.poll(() => editorText(ann)).toBe('1. Hello world, and all');
 });
 
-test('document: two people format one text, online and offline', async ({ openExample }) => {
+test('document: two people format one text, online and offline', { tag: '@long' }, async ({ openExample }) => {
   const { ann, follow } = await openExample('document');
   const text = (page: Page) => page.locator('.tiptap');
   await text(ann).pressSequentially('Hello ');

@@ -131,9 +131,7 @@ function allowConnectionLoss(): void {
 
 for (const withEvent of [true, false]) {
   const how = withEvent ? 'with' : 'without';
-  test(`reopens the database after a lost connection ${how} a close event, and loses nothing`, {
-    tag: '@browsers',
-  }, async ({ join }) => {
+  test(`reopens the database after a lost connection ${how} a close event, and loses nothing`, async ({ join }) => {
     const ada = await join('Ada', { ...ALONE, initScript: allowConnectionLoss });
     const { page } = ada;
     await recordErrors(page);

@@ -41,7 +41,10 @@ test('a joined list is opened by its name and keeps the relays of the invitation
   await expect(ben.row('milk')).toBeVisible();
 });
 
-test('a list whose name is taken gets a number, and keeps it when opened again', async ({ join, relay }) => {
+test('a list whose name is taken gets a number, and keeps it when opened again', { tag: '@long' }, async ({
+  join,
+  relay,
+}) => {
   const ada = await join('Ada', { fragment: `#list=shopping&relay=${relay.address()}` });
   await ada.add('hers');
   const link = await inviteToOtherList(relay.address());
@@ -78,7 +81,10 @@ test('reports a truncated or altered link', async ({ invite, join, relay }) => {
   }
 });
 
-test('a link changes the relays of an existing list only if the user agrees', async ({ join, relay }) => {
+test('a link changes the relays of an existing list only if the user agrees', { tag: '@long' }, async ({
+  join,
+  relay,
+}) => {
   const own = relay.address();
   const stranger = '/ip4/127.0.0.1/tcp/1/ws/p2p/12D3KooWEyoppNCUx8Yx66oV9fJnriXwCcXwDDUA2kj6vnc6iDEp';
   const ada = await join('Ada', { fragment: `#list=shopping&relay=${own}`, expectedErrors: [RELAY_NOT_REACHED] });
@@ -100,7 +106,11 @@ test('a link changes the relays of an existing list only if the user agrees', as
   await expect.poll(() => relays(page)).toEqual([own, stranger]);
 });
 
-test('a pasted link does not appear in the history of the browser', async ({ invite, join, relay }) => {
+test('a pasted link does not appear in the history of the browser', { tag: '@long' }, async ({
+  invite,
+  join,
+  relay,
+}) => {
   const ada = await join('Ada', { fragment: '#list=alone' });
   const visited: string[] = [];
   ada.page.on('framenavigated', (frame) => visited.push(frame.url()));

@@ -239,7 +239,7 @@ test('a killed browser has all acknowledged writes when it is started again', as
   console.log(`  acknowledged before each kill, none lost: ${writes.join(', ')}`);
 });
 
-test('a torn record in the log of a killed browser causes no data loss later', async ({
+test('a torn record in the log of a killed browser causes no data loss later', { tag: '@long' }, async ({
   browsers,
   origin,
   playwright,
@@ -286,7 +286,10 @@ test('a torn record in the log of a killed browser causes no data loss later', a
   }
 });
 
-test('a tab marks itself as a heavy writer, and removes the mark when it stops', async ({ browsers, join }) => {
+test('a tab marks itself as a heavy writer, and removes the mark when it stops', { tag: '@long' }, async ({
+  browsers,
+  join,
+}) => {
   test.skip(browsers[0] !== 'chromium', 'it is about LevelDB');
   const ada = await join('Ada', { fragment: '#list=restless' });
   const marks = () =>
@@ -320,7 +323,7 @@ test('a tab marks itself as a heavy writer, and removes the mark when it stops',
   await expect.poll(marks).toBe(0);
 });
 
-test('reports data that the browser discarded as damaged, and keeps the id of the store', async ({
+test('reports data that the browser discarded as damaged, and keeps the id of the store', { tag: '@long' }, async ({
   browsers,
   origin,
   playwright,

@@ -51,48 +51,52 @@ function startRecording(): void {
   });
 }
 
-test(`the page stays responsive while ${COUNT} entries arrive`, async ({ join }, info) => {
-  test.setTimeout(180_000);
-  const ada = await join('Ada');
-  await ada.page.evaluate(async (count) => {
-    const entries = Array.from({ length: count }, (_, n): [string, unknown] => [
-      `item/${String(n).padStart(5, '0')}`,
-      { text: `entry ${n}`, done: false },
-    ]);
-    await window.gossipstore?.store.setMany(entries);
-  }, COUNT);
-  await expect(ada.page.locator('#count')).toHaveText(`${COUNT} of ${COUNT} open`, { timeout: 60_000 });
+test(
+  `the page stays responsive while ${COUNT} entries arrive`,
+  { tag: ['@alone', '@long'] },
+  async ({ join }, info) => {
+    test.setTimeout(180_000);
+    const ada = await join('Ada');
+    await ada.page.evaluate(async (count) => {
+      const entries = Array.from({ length: count }, (_, n): [string, unknown] => [
+        `item/${String(n).padStart(5, '0')}`,
+        { text: `entry ${n}`, done: false },
+      ]);
+      await window.gossipstore?.store.setMany(entries);
+    }, COUNT);
+    await expect(ada.page.locator('#count')).toHaveText(`${COUNT} of ${COUNT} open`, { timeout: 60_000 });
 
-  const ben = await join('Ben', { initScript: startRecording });
-  const bar = ben.page.getByRole('progressbar');
-  await ben.rows.first().waitFor();
-  await ben.newText.press('x');
-  // Wait inside the page: polling from outside would add work to the page.
-  await ben.page.evaluate(
-    (count) =>
-      new Promise<void>((resolve) => {
-        const countElement = document.querySelector('#count') as HTMLElement;
-        const check = () => countElement.textContent === `${count} of ${count} open` && resolve();
-        new MutationObserver(check).observe(countElement, { childList: true, characterData: true, subtree: true });
-        check();
-      }),
-    COUNT,
-  );
-  const recording = await ben.page.evaluate(() => ({ ...window.recording, topRows: [...window.recording.topRows] }));
-  await expect(ben.rows).toHaveCount(COUNT);
-  await expect(bar).toBeHidden();
+    const ben = await join('Ben', { initScript: startRecording });
+    const bar = ben.page.getByRole('progressbar');
+    await ben.rows.first().waitFor();
+    await ben.newText.press('x');
+    // Wait inside the page: polling from outside would add work to the page.
+    await ben.page.evaluate(
+      (count) =>
+        new Promise<void>((resolve) => {
+          const countElement = document.querySelector('#count') as HTMLElement;
+          const check = () => countElement.textContent === `${count} of ${count} open` && resolve();
+          new MutationObserver(check).observe(countElement, { childList: true, characterData: true, subtree: true });
+          check();
+        }),
+      COUNT,
+    );
+    const recording = await ben.page.evaluate(() => ({ ...window.recording, topRows: [...window.recording.topRows] }));
+    await expect(ben.rows).toHaveCount(COUNT);
+    await expect(bar).toBeHidden();
 
-  info.annotations.push({ type: 'tasks of more than 50 ms', description: recording.longTasks.join(', ') || 'none' });
-  expect(Math.max(0, ...recording.longTasks)).toBeLessThan(TASK_MS_MAX);
-  expect(recording.rowsWhenTyped).toBeLessThan(COUNT);
-  expect(recording.bar.length).toBeGreaterThan(0);
-  // The newest entries are drawn first, so that later ones do not push down what the user is
-  // looking at. They may arrive in a few batches.
-  expect(recording.topRows.at(-1)).toBe(`entry ${COUNT - 1}`);
-  expect(recording.topRows.length).toBeLessThan(10);
-});
+    info.annotations.push({ type: 'tasks of more than 50 ms', description: recording.longTasks.join(', ') || 'none' });
+    expect(Math.max(0, ...recording.longTasks)).toBeLessThan(TASK_MS_MAX);
+    expect(recording.rowsWhenTyped).toBeLessThan(COUNT);
+    expect(recording.bar.length).toBeGreaterThan(0);
+    // The newest entries are drawn first, so that later ones do not push down what the user is
+    // looking at. They may arrive in a few batches.
+    expect(recording.topRows.at(-1)).toBe(`entry ${COUNT - 1}`);
+    expect(recording.topRows.length).toBeLessThan(10);
+  },
+);
 
-test('an open editor keeps the focus while many rows are inserted around it', async ({ join }) => {
+test('an open editor keeps the focus while many rows are inserted around it', { tag: '@long' }, async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
   for (const [key, text] of [
     ['item/a', 'lowest'],

@@ -17,7 +17,10 @@ declare global {
   }
 }
 
-test('reports a blocked database, and only one tab opens it when it is released', async ({ browsers, join }) => {
+test('reports a blocked database, and only one tab opens it when it is released', { tag: '@long' }, async ({
+  browsers,
+  join,
+}) => {
   chromiumOnly(browsers);
   const ada = await join('Ada', { expectedErrors: [RELAY_NOT_REACHED] });
   const tabs = [await ada.newTab(), await ada.newTab()];
@@ -136,7 +139,9 @@ function mockVisibility(): void {
   };
 }
 
-test('a leader that is hidden for a while hands over to a visible tab, and no call fails', async ({ join }) => {
+test('a leader that is hidden for a while hands over to a visible tab, and no call fails', { tag: '@long' }, async ({
+  join,
+}) => {
   test.setTimeout(150_000);
   const ada = await join('Ada', { initScript: mockVisibility });
   const tabs = new Map([['first', ada.page]]);

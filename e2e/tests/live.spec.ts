@@ -34,26 +34,22 @@ async function recordShownTime(person: Person, text: string): Promise<() => Prom
   return () => person.page.evaluate(() => (window as unknown as { shown: Promise<number> }).shown);
 }
 
-test(
-  'an entry typed in one window appears in another within a second',
-  { tag: '@browsers' },
-  async ({ join }, info) => {
-    const [ada, ben] = [await join('Ada'), await join('Ben')];
-    await ada.waitForSync(1);
-    await ben.waitForSync(1);
+test('an entry typed in one window appears in another within a second', { tag: '@alone' }, async ({ join }, info) => {
+  const [ada, ben] = [await join('Ada'), await join('Ben')];
+  await ada.waitForSync(1);
+  await ben.waitForSync(1);
 
-    const entered = await recordEnterTime(ada);
-    const shown = await recordShownTime(ben, 'milk');
-    await ada.newText.pressSequentially('milk');
-    await ada.newText.press('Enter');
-    const latencyMs = (await shown()) - (await entered());
+  const entered = await recordEnterTime(ada);
+  const shown = await recordShownTime(ben, 'milk');
+  await ada.newText.pressSequentially('milk');
+  await ada.newText.press('Enter');
+  const latencyMs = (await shown()) - (await entered());
 
-    info.annotations.push({ type: 'time', description: `${latencyMs} ms` });
-    expect(latencyMs).toBeLessThan(APPEARS_WITHIN_MS);
-    await expect(ben.row('milk')).toBeVisible();
-    await expect(ada.row('milk')).toBeVisible();
-  },
-);
+  info.annotations.push({ type: 'time', description: `${latencyMs} ms` });
+  expect(latencyMs).toBeLessThan(APPEARS_WITHIN_MS);
+  await expect(ben.row('milk')).toBeVisible();
+  await expect(ada.row('milk')).toBeVisible();
+});
 
 test('an edit, a tick and a deletion appear in the other window', async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
@@ -73,7 +69,7 @@ test('an edit, a tick and a deletion appear in the other window', async ({ join 
   await expect(ada.page.locator('#empty')).toBeVisible();
 });
 
-test('three people who write at the same time end with the same list', async ({ join }) => {
+test('three people who write at the same time end with the same list', { tag: '@long' }, async ({ join }) => {
   const people = [await join('Ada'), await join('Ben'), await join('Cai')];
   for (const person of people) await person.waitForSync(2);
 

@@ -6,7 +6,7 @@ import { chromiumOnly, expect, type JoinOptions, type Person, RELAY_NOT_REACHED,
 
 const ENTRIES = 1_000;
 
-test('somebody who comes alone finds what others have left', { tag: '@browsers' }, async ({ join }) => {
+test('somebody who comes alone finds what others have left', async ({ join }) => {
   const ada = await join('Ada');
   await ada.page.evaluate(async (count) => {
     const store = window.gossipstore?.store as GossipStore;
@@ -48,7 +48,7 @@ function writeDuring(event: string): JoinOptions {
 }
 
 for (const [how, go] of Object.entries(leave)) {
-  test(`the last write arrives if somebody ${how} the page at once`, { tag: '@browsers' }, async ({ join }) => {
+  test(`the last write arrives if somebody ${how} the page at once`, async ({ join }) => {
     const ada = await join('Ada');
     await synced(ada.page);
     await ada.page.evaluate(() => void window.gossipstore?.store.set('last', 'words'));
@@ -74,10 +74,7 @@ for (const [how, go] of Object.entries(leave)) {
   });
 
   for (const event of ['beforeunload', 'pagehide']) {
-    test(`a write in ${event} arrives if somebody ${how} the page`, { tag: '@browsers' }, async ({
-      browsers,
-      join,
-    }) => {
+    test(`a write in ${event} arrives if somebody ${how} the page`, async ({ browsers, join }) => {
       test.skip(browsers[0] === 'firefox' && event === 'pagehide', 'Firefox often aborts the listener itself');
       const ada = await join('Ada', writeDuring(event));
       await synced(ada.page);

@@ -116,30 +116,34 @@ async function memory(page: Page): Promise<number> {
   return bytes;
 }
 
-test('reads all values of a store much larger than its memory limit', async ({ join }, info) => {
-  test.setTimeout(180_000);
-  const ada = await join('Ada', { fragment: '', initScript: captureMemory });
-  await ada.page.evaluate(open, SIZES);
-  const before = await memory(ada.page);
-  await ada.page.evaluate(fill, SIZES);
-  const filled = (await memory(ada.page)) - before;
-  const count = SMALL.count + LARGE.count;
-  expect(await ada.page.evaluate(readAll)).toEqual({ single: count, listed: count });
-  const read = (await memory(ada.page)) - before;
+test(
+  'reads all values of a store much larger than its memory limit',
+  { tag: ['@alone', '@long'] },
+  async ({ join }, info) => {
+    test.setTimeout(180_000);
+    const ada = await join('Ada', { fragment: '', initScript: captureMemory });
+    await ada.page.evaluate(open, SIZES);
+    const before = await memory(ada.page);
+    await ada.page.evaluate(fill, SIZES);
+    const filled = (await memory(ada.page)) - before;
+    const count = SMALL.count + LARGE.count;
+    expect(await ada.page.evaluate(readAll)).toEqual({ single: count, listed: count });
+    const read = (await memory(ada.page)) - before;
 
-  await ada.page.reload();
-  await ada.page.waitForFunction(() => window.gossipstore !== undefined);
-  const reloaded = await memory(ada.page);
-  await ada.page.evaluate(open, SIZES);
-  const opened = (await memory(ada.page)) - reloaded;
-  expect(await ada.page.evaluate(readAll)).toEqual({ single: count, listed: count });
-  const reread = (await memory(ada.page)) - reloaded;
+    await ada.page.reload();
+    await ada.page.waitForFunction(() => window.gossipstore !== undefined);
+    const reloaded = await memory(ada.page);
+    await ada.page.evaluate(open, SIZES);
+    const opened = (await memory(ada.page)) - reloaded;
+    expect(await ada.page.evaluate(readAll)).toEqual({ single: count, listed: count });
+    const reread = (await memory(ada.page)) - reloaded;
 
-  const stored = SMALL.count * SMALL.bytes + LARGE.count * LARGE.bytes;
-  expect(stored).toBeGreaterThan(18 * CACHE_BYTES);
-  const figures = { stored, filled, read, opened, reread };
-  const summary = Object.entries(figures).map(([name, bytes]) => `${name} ${(bytes / MIB).toFixed(1)}`);
-  info.annotations.push({ type: 'MiB', description: summary.join(', ') });
-  const bound = CACHE_BYTES + count * INDEX_BYTES + WORKING_BYTES;
-  for (const bytes of [filled, read, opened, reread]) expect(bytes, summary.join(', ')).toBeLessThan(bound);
-});
+    const stored = SMALL.count * SMALL.bytes + LARGE.count * LARGE.bytes;
+    expect(stored).toBeGreaterThan(18 * CACHE_BYTES);
+    const figures = { stored, filled, read, opened, reread };
+    const summary = Object.entries(figures).map(([name, bytes]) => `${name} ${(bytes / MIB).toFixed(1)}`);
+    info.annotations.push({ type: 'MiB', description: summary.join(', ') });
+    const bound = CACHE_BYTES + count * INDEX_BYTES + WORKING_BYTES;
+    for (const bytes of [filled, read, opened, reread]) expect(bytes, summary.join(', ')).toBeLessThan(bound);
+  },
+);

@@ -13,7 +13,7 @@ const WITH_MALFORMED_RELAY = {
     'AU4HBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwAIc2hvcHBpbmcBIi9pcDQvMTI3LjAuMC4xL3RjcC85MDkxL3dzL3AycC9hYmMr-Bkg',
 };
 
-test('reports a malformed relay address and opens the list on this device', async ({ join }) => {
+test('reports a malformed relay address and opens the list on this device', { tag: '@long' }, async ({ join }) => {
   for (const [address, invitation] of Object.entries(WITH_MALFORMED_RELAY)) {
     const ada = await join('Ada', { fragment: `#join=${invitation}` });
     await expect(ada.page.locator('#notice')).toContainText(address);
@@ -52,7 +52,7 @@ test('rejects a relay whose identity differs from its address', async ({ invite,
   await expect(ada.page.locator('.relay .problem')).not.toBeEmpty();
 });
 
-test('uses the second relay if the first is unreachable', async ({ invite, join, relay }) => {
+test('uses the second relay if the first is unreachable', { tag: '@long' }, async ({ invite, join, relay }) => {
   const dead = `/ip4/127.0.0.1/tcp/${await freePort()}/ws/p2p/${OTHER_PEER_ID}`;
   const options = {
     fragment: await invite(dead, relay.address()),

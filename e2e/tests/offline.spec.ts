@@ -163,10 +163,7 @@ async function add(page: Page, text: string): Promise<void> {
 
 const row = (page: Page, text: string) => page.locator('#list .row', { has: page.getByText(text, { exact: true }) });
 
-test('after one visit the page works offline, even after the browser was restarted', { tag: '@browsers' }, async ({
-  profile,
-  site,
-}) => {
+test('after one visit the page works offline, even after the browser was restarted', async ({ profile, site }) => {
   await visit(profile);
   await site.stop();
   await profile.quit();
@@ -182,7 +179,7 @@ test('after one visit the page works offline, even after the browser was restart
   }
 });
 
-test('a browser restarted offline has its list, and merges all edits after reconnecting', async ({
+test('a browser restarted offline has its list, and merges all edits after reconnecting', { tag: '@long' }, async ({
   invite,
   join,
   profile,
@@ -263,7 +260,7 @@ test('a new version is loaded after a click, and typed text is kept', async ({ p
   await expect.poll(() => cachedVersions(page)).toEqual([await versionOf(page)]);
 });
 
-test('an update accepted in one tab is offered in the others, which do not reload', async ({
+test('an update accepted in one tab is offered in the others, which do not reload', { tag: '@long' }, async ({
   profile,
   site,
   build,

@@ -41,7 +41,7 @@ test('a remote change does not disturb the editor and is kept as a conflict', as
   expect(await ben.versions(row)).toEqual(['goat milk', 'oat milk, 2 litres']);
 });
 
-test('an entry deleted elsewhere during an edit can be kept or discarded', async ({ join }) => {
+test('an entry deleted elsewhere during an edit can be kept or discarded', { tag: '@long' }, async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
   await ada.add('bread');
   await ada.add('milk');
@@ -79,7 +79,7 @@ test('shows markup from peers as text, and counts values that are not entries', 
   await expect(ben.page).toHaveTitle('shopping · GossipStore');
 });
 
-test('the copied link lets another person join the list', async ({ join, relay }) => {
+test('the copied link lets another person join the list', { tag: '@long' }, async ({ join, relay }) => {
   const ada = await join('Ada', { fragment: `#list=shopping&relay=${relay.address()}` });
   await ada.add('milk');
   await ada.page.getByRole('button', { name: 'Share' }).click();
@@ -90,7 +90,7 @@ test('the copied link lets another person join the list', async ({ join, relay }
   await expect(ben.page).toHaveTitle('shopping · GossipStore');
 });
 
-test('all actions work with the keyboard', { tag: '@browsers' }, async ({ join }) => {
+test('all actions work with the keyboard', async ({ join }) => {
   const ada = await join('Ada', { fragment: '' });
   const press = (key: string) => ada.page.keyboard.press(key);
   await expect(ada.newText).toBeFocused();

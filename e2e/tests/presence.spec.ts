@@ -39,9 +39,7 @@ test('people see the names of the others and which entries they are editing', as
   await expect(people(ada.page)).toHaveText(['Somebody']);
 });
 
-test('a tab keeps its presence id when it is reloaded and is never shown twice', { tag: '@browsers' }, async ({
-  join,
-}) => {
+test('a tab keeps its presence id when it is reloaded and is never shown twice', { tag: '@long' }, async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben', { expectedErrors: [PEER_LEFT_EARLY] })];
   await expect(people(ben.page)).toHaveCount(1);
   const idOf = (page: Page) => page.evaluate(() => window.gossipstore?.store.presence.id);
@@ -67,7 +65,10 @@ test('a tab keeps its presence id when it is reloaded and is never shown twice',
   await expect(people(ben.page)).toHaveCount(2);
 });
 
-test('each tab has its own presence, although only the leader has the network', async ({ browsers, join }) => {
+test('each tab has its own presence, although only the leader has the network', { tag: '@long' }, async ({
+  browsers,
+  join,
+}) => {
   test.skip(browsers[0] !== 'chromium', 'crashing a tab needs the DevTools protocol');
   const [ada, ben] = [await join('Ada', { expectedErrors: [/the tab crashed/] }), await join('Ben')];
   const tabs = [await ada.newTab(), await ada.newTab()] as const;

@@ -46,7 +46,10 @@ async function start(...args: string[]): Promise<string> {
   throw new Error(`the relay printed no address: ${output}`);
 }
 
-test('two people meet through the installed relay, at the address that it prints', async ({ invite, join }) => {
+test('two people meet through the installed relay, at the address that it prints', { tag: '@long' }, async ({
+  invite,
+  join,
+}) => {
   const url = await start('--listen-ws', '127.0.0.1:0');
   expect(url).toMatch(/^ws:\/\/localhost:\d+$/);
   // The relay stops for a moment, and a page may dial it just then.
@@ -63,7 +66,10 @@ test('two people meet through the installed relay, at the address that it prints
   for (const person of people) await person.waitForSync(1);
 });
 
-test('the installed command reads and writes the same values as a browser', async ({ invite, join }) => {
+test('the installed command reads and writes the same values as a browser', { tag: '@long' }, async ({
+  invite,
+  join,
+}) => {
   const fragment = await invite(await start('--listen-ws', '127.0.0.1:0'));
   const env = { PATH: process.env.PATH, GOSSIPSTORE_INVITATION: `https://example.org/${fragment}` };
   const run = (...args: string[]) =>

@@ -3,10 +3,9 @@
 import { launchSuspendable } from '../browsers.ts';
 import { expect, test } from '../world.ts';
 
-test('reconnects within five seconds after a long sleep, during which the others dropped the connection', async ({
-  join,
-  playwright,
-}) => {
+test('reconnects within five seconds after a long sleep, during which the others dropped the connection', {
+  tag: ['@alone', '@long'],
+}, async ({ join, playwright }) => {
   const machine = await launchSuspendable(playwright.chromium);
   const [ada, ben] = [await join('Ada', { browser: machine.browser }), await join('Ben')];
   await Promise.all([ada.waitForDirect(1), ben.waitForDirect(1)]);

@@ -12,9 +12,7 @@ declare global {
   }
 }
 
-test('a private window keeps its data until it is closed, and shares it with no other window', {
-  tag: '@browsers',
-}, async ({ join }) => {
+test('a private window keeps its data until it is closed, and shares it with no other window', async ({ join }) => {
   const ada = await join('Ada', ALONE);
   const { page } = ada;
   await ada.add('milk');

@@ -34,7 +34,7 @@ async function leaderOf(tabs: Map<string, Page>): Promise<string> {
   return leader as string;
 }
 
-test('when the leader fails, no acknowledged write is lost or repeated', { tag: '@browsers' }, async ({
+test('when the leader fails, no acknowledged write is lost or repeated', { tag: '@alone' }, async ({
   browsers,
   join,
 }) => {
@@ -119,10 +119,9 @@ test('when the leader fails, no acknowledged write is lost or repeated', { tag: 
   expect(ofBen).toEqual(ofCat);
 });
 
-test('a new tab takes the lead from an unresponsive one within seconds, and the old leader becomes its follower', async ({
-  browsers,
-  join,
-}) => {
+test('a new tab takes the lead from an unresponsive one within seconds, and the old leader becomes its follower', {
+  tag: '@alone',
+}, async ({ browsers, join }) => {
   chromiumOnly(browsers);
   const ada = await join('Ada');
   await set(ada.page, 'before', 'kept');
@@ -167,7 +166,10 @@ test('a follower continues after a debugger has paused it', async ({ browsers, j
   expect(await Promise.all([ada.page, second].map(role))).toEqual(['leader', 'follower']);
 });
 
-test('a backup of a large store does not move the lead to another tab', async ({ browsers, join }) => {
+test('a backup of a large store does not move the lead to another tab', { tag: ['@alone', '@long'] }, async ({
+  browsers,
+  join,
+}) => {
   chromiumOnly(browsers);
   const ada = await join('Ada');
   const tabs = [ada.page, await ada.newTab()] as const;
@@ -193,7 +195,7 @@ test('a backup of a large store does not move the lead to another tab', async ({
   expect(await Promise.all(roles)).toEqual([['leader'], ['follower']]);
 });
 
-test('a new tab finds all data after all tabs were closed', { tag: '@browsers' }, async ({ join }) => {
+test('a new tab finds all data after all tabs were closed', { tag: '@smoke' }, async ({ join }) => {
   const ada = await join('Ada', { fragment: '#list=alone' });
   const second = await ada.newTab();
   await ada.add('milk');

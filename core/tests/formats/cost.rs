@@ -5,7 +5,7 @@
 //! upper bound and with the recorded value in `vectors/cost.json`.
 //!
 //! After a deliberate change of the format, record the costs again with
-//! `GOSSIPSTORE_WRITE_VECTORS=1 cargo test --workspace --test cost`.
+//! `GOSSIPSTORE_WRITE_VECTORS=1 cargo test --workspace --test formats`.
 
 #[path = "../../benches/support/mod.rs"]
 mod support;

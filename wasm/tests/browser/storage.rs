@@ -177,7 +177,12 @@ async fn a_cancelled_opening_writes_nothing() {
     let (release, requested) = block_database("cancelled opening").await;
     let open = |superseding: &AbortController| {
         let options = JSON::parse(r#"{ "name": "cancelled opening", "relays": [] }"#).expect("JSON");
-        WasmStore::open_stored(options, true, superseding.signal(), Function::new_no_args(""))
+        WasmStore::open_stored(
+            options,
+            true,
+            superseding.signal(),
+            Function::new_no_args("").unchecked_into(),
+        )
     };
     let code = |opened: Result<WasmStore, _>| {
         let failure = opened.map(drop).expect_err("the opening is cancelled");
