@@ -1,5 +1,6 @@
 import { defineConfig } from '@playwright/test';
 import endToEnd from '../e2e/playwright.config.ts';
+import { isLong } from '../scripts/form.mjs';
 
 /**
  * The configuration of the store's end-to-end tests, without their list of browsers: these tests
@@ -7,4 +8,4 @@ import endToEnd from '../e2e/playwright.config.ts';
  */
 const { projects: _, ...settings } = endToEnd;
 
-export default defineConfig(settings);
+export default defineConfig({ ...settings, grepInvert: isLong() ? [] : /@long/ });

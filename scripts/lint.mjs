@@ -33,10 +33,21 @@ const CHECKS = [
       ...[...packages('gossipstore-net', 'gossipstore-wasm', 'gossipstore-interop', 'libp2p-webrtc-browser'), ...DENY],
     ],
   ],
+  // The transport's comments link to items that exist only in browsers.
   [
     'rustdoc',
     'cargo',
-    [...RUSTDOC, 'doc', '--locked', '--workspace', '--lib', '--no-deps', '--document-private-items'],
+    [
+      ...RUSTDOC,
+      'doc',
+      '--locked',
+      '--workspace',
+      '--exclude',
+      'libp2p-webrtc-browser',
+      '--lib',
+      '--no-deps',
+      '--document-private-items',
+    ],
   ],
   [
     'licences and origins of crates',

@@ -58,7 +58,7 @@ for (const direction of DIRECTIONS) {
       }
     });
 
-    test('opens 500 streams in a row from each side', async ({ pair }) => {
+    test('opens 500 streams in a row from each side', { tag: '@long' }, async ({ pair }) => {
       for (const [from, to] of bothWays(pair)) expect(await from.peer.countEchoes(to.id, 500, 1)).toBe(500);
       await expectAllStreamsClosed(1_000, pair.dialler, pair.listener);
     });

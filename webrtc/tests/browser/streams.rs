@@ -83,12 +83,15 @@ async fn transfers_ten_megabytes_in_both_directions_at_once() {
 }
 
 #[wasm_bindgen_test]
-async fn opens_a_thousand_streams_in_a_row() {
+async fn opens_many_streams_in_a_row() {
+    // The numbers of channels are reused after every 128 streams.
+    let is_long = option_env!("GOSSIPSTORE_TESTS") == Some("long");
+    let streams: u32 = if is_long { 1_000 } else { 200 };
     let mut pair = Pair::connect().await;
     echo(&mut pair);
     let mut longest = 0.0_f64;
     let start = Instant::now();
-    for round in 0..1_000_u32 {
+    for round in 0..streams {
         let sent = round.to_be_bytes();
         let round_start = Instant::now();
         let answer = within("an answer", request(&pair, &sent)).await;
@@ -97,8 +100,8 @@ async fn opens_a_thousand_streams_in_a_row() {
         assert_eq!(answer, sent);
     }
     console_log!(
-        "1,000 streams in a row: {:.2} ms each, {:.1} ms at most",
-        start.elapsed().as_secs_f64(),
+        "{streams} streams in a row: {:.2} ms each, {:.1} ms at most",
+        start.elapsed().as_secs_f64() * 1e3 / f64::from(streams),
         longest * 1e3
     );
 }
