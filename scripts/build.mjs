@@ -72,7 +72,7 @@ function vite(label, folder) {
 
 if (isMain(import.meta.url)) {
   await main(async (args) => {
-    const began = Date.now();
+    const startedAt = Date.now();
     const profile = args.includes('--dev') ? 'dev' : 'release';
     const chosen = args.filter((arg) => arg !== '--dev');
     const unknown = chosen.find((name) => !Object.hasOwn(PARTS, name));
@@ -80,7 +80,7 @@ if (isMain(import.meta.url)) {
     await setup(profile === 'release' ? ['release'] : []);
     heading(profile === 'dev' ? 'Building for development' : 'Building a release (the first time about 15 minutes)');
     await build({ profile, parts: chosen.length > 0 ? chosen : ['package', 'programs', 'demo'] });
-    heading(`Built ${dim(duration(Date.now() - began))}`);
+    heading(`Built ${dim(duration(Date.now() - startedAt))}`);
     if (chosen.length > 0) return;
     const programs = programNames(process.platform).map((name) => join(programsFolder(profile), name));
     for (const path of [PACKAGE_DIST, ...programs, DEMO_DIST]) console.log(`  ${relative(ROOT, path)}`);

@@ -15,7 +15,10 @@ const FUZZ = ['--manifest-path', 'fuzz/Cargo.toml'];
 const RUSTDOC = [
   '--config',
   'build.rustdocflags=["-Drustdoc::broken_intra_doc_links", "-Arustdoc::private_intra_doc_links"]',
+  ...['doc', '--locked', '--workspace', '--lib', '--no-deps', '--document-private-items'],
 ];
+/** The comments of these crates link to items that exist only in browsers. */
+const BROWSER_ONLY = ['libp2p-webrtc-browser', 'gossipstore-interop'];
 const packages = (...names) => names.flatMap((name) => ['-p', name]);
 
 const CHECKS = [
@@ -30,25 +33,10 @@ const CHECKS = [
     'cargo',
     [
       ...['clippy', '--locked', '--target', WASM32, '--lib', '--examples', '--test', 'browser'],
-      ...[...packages('gossipstore-net', 'gossipstore-wasm', 'gossipstore-interop', 'libp2p-webrtc-browser'), ...DENY],
+      ...[...packages('gossipstore-net', 'gossipstore-wasm', ...BROWSER_ONLY), ...DENY],
     ],
   ],
-  // The transport's comments link to items that exist only in browsers.
-  [
-    'rustdoc',
-    'cargo',
-    [
-      ...RUSTDOC,
-      'doc',
-      '--locked',
-      '--workspace',
-      '--exclude',
-      'libp2p-webrtc-browser',
-      '--lib',
-      '--no-deps',
-      '--document-private-items',
-    ],
-  ],
+  ['rustdoc', 'cargo', [...RUSTDOC, ...BROWSER_ONLY.flatMap((name) => ['--exclude', name])]],
   [
     'licences and origins of crates',
     join(TOOLS_BIN, 'cargo-deny'),

@@ -49,13 +49,13 @@ const SYSTEM_PACKAGES = {
  * [tools]
  */
 export async function setup(tools = []) {
-  const began = Date.now();
+  const startedAt = Date.now();
   heading('Setting up');
   needNode();
   await needSystemPackages(['compiler']);
   // apt and npm mostly wait for the network and the disk, so they run beside the compiler.
   await Promise.all([needSystemTools(tools), needNpmPackages(), needRustTools(tools)]);
-  console.log(`  ${green('✓')} ready ${dim(duration(Date.now() - began))}`);
+  console.log(`  ${green('✓')} ready ${dim(duration(Date.now() - startedAt))}`);
 }
 
 async function needSystemTools(tools) {
@@ -216,18 +216,18 @@ async function needServers() {
  * Installs Debian packages if the script runs as root. Otherwise fails with the command that the
  * user has to run.
  */
-async function aptInstall(what, packages) {
+async function aptInstall(label, packages) {
   const byHand = `apt-get update && apt-get install -y ${packages.join(' ')}`;
   const hasApt = (await outputOf('apt-get', ['--version'])) !== undefined;
   if (!hasApt) {
-    throw new Failure(`${what} not found`, `install it with your system's package manager (Debian: ${byHand})`);
+    throw new Failure(`${label} not found`, `install it with your system's package manager (Debian: ${byHand})`);
   }
   if (process.getuid?.() !== 0) {
-    throw new Failure(`${what} not found`, `run \`sudo sh -c '${byHand}'\`, then the same command again`);
+    throw new Failure(`${label} not found`, `run \`sudo sh -c '${byHand}'\`, then the same command again`);
   }
   const env = { DEBIAN_FRONTEND: 'noninteractive' };
   await run('package lists', 'apt-get', ['update'], { env, remedy: RETRY });
-  await run(what, 'apt-get', ['install', '-y', '--no-install-recommends', '--no-upgrade', ...packages], {
+  await run(label, 'apt-get', ['install', '-y', '--no-install-recommends', '--no-upgrade', ...packages], {
     env,
     remedy: RETRY,
   });

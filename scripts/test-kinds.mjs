@@ -88,8 +88,9 @@ function bare() {
 
 /** The tests of networks mostly wait for timeouts, so they run beside the others. */
 async function rust(filters) {
+  const profile = isLong() ? ['--profile', 'long'] : [];
   const test = (...args) =>
-    runner(['cargo', 'test', '--locked', '--workspace', '--no-fail-fast', '--', ...args], {}, readLibtest);
+    runner(['cargo', 'test', '--locked', '--workspace', '--no-fail-fast', ...profile, '--', ...args], {}, readLibtest);
   if (filters.length > 0) return test(...filters);
   return sum(await Promise.all([test('network::', '--test-threads=4'), test('--skip', 'network::')]));
 }

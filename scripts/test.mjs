@@ -23,7 +23,7 @@ async function test(args) {
   const outcomes = [];
   for (const { title, parts = [], run } of kinds) {
     heading(title);
-    const began = Date.now();
+    const startedAt = Date.now();
     let results;
     try {
       for (const part of parts) {
@@ -37,7 +37,7 @@ async function test(args) {
       if (!(error instanceof Failure)) throw error;
       results = failed(error.message);
     }
-    outcomes.push({ title, took: duration(Date.now() - began), ...results });
+    outcomes.push({ title, took: duration(Date.now() - startedAt), ...results });
   }
   return report(outcomes);
 }
