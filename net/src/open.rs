@@ -142,7 +142,6 @@ impl Opening {
             }
             None => Replica::new(self.validated.config(), self.clock.now()),
         };
-        tracing::info!(keys = replica.len(), "loaded a store");
         start(self.validated, replica, self.clock, Some(self.writer))
     }
 }

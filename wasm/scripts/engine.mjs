@@ -1,6 +1,8 @@
 // Compiles the engine and generates its bindings. `docs/download.md` tells what each setting of the
 // published engine saves.
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { Failure, run } from '../../scripts/console.mjs';
 import { CARGO_HOME, ROOT, TARGET } from '../../scripts/paths.mjs';
@@ -45,7 +47,7 @@ const ENGINES = {
     folder: 'npm-debug',
     args: ['build', ...CRATE, '--profile', 'npm-debug'],
     // Panics name their file, which must not reveal the folders of the machine that built it.
-    env: { CARGO_ENCODED_RUSTFLAGS: `--remap-path-prefix=${CARGO_HOME}=cargo` },
+    env: { CARGO_ENCODED_RUSTFLAGS: `--remap-path-prefix=${homedir()}=~\x1f--remap-path-prefix=${CARGO_HOME}=cargo` },
   },
   published: {
     folder: 'npm',
@@ -86,8 +88,8 @@ export async function buildEngine(name) {
     await run(`${name} engine`, 'cargo', args, { env });
     rmSync(output, { recursive: true, force: true });
     await bindgen(join(TARGET, WASM32, folder, 'gossipstore_wasm.wasm'), output, 'gossipstore');
-    adaptBindings(files);
     if (name === 'published') await shrink(files);
+    adaptBindings(files, markWasm(files.wasm));
   });
   return files;
 }
@@ -98,17 +100,29 @@ export function bindgen(wasm, folder, name) {
 }
 
 /**
- * Makes the bindings use the timers and sockets of the package, and report traps. They get these
- * by a call and not by an import, because the debug engine is in another bundle.
+ * Appends an empty custom section whose name identifies the file, and returns that name. The
+ * bindings of another engine or version might otherwise load the file, and call wrong functions.
  */
-function adaptBindings({ bindings, types }) {
+function markWasm(file) {
+  const mark = `gossipstore ${createHash('sha256').update(readFileSync(file)).digest('hex').slice(0, 16)}`;
+  appendFileSync(file, Buffer.concat([Buffer.from([0, mark.length + 1, mark.length]), Buffer.from(mark)]));
+  return mark;
+}
+
+/**
+ * Makes the bindings use the timers and sockets of the package, and report traps. They get these
+ * by a call and not by an import, because the debug engine is in another bundle. They refuse a
+ * file without `mark`.
+ */
+function adaptBindings({ bindings, types }, mark) {
   const [before, after, ...more] = readFileSync(bindings, 'utf8').split('wasm = instance.exports;');
   if (after === undefined || more.length > 0) {
     throw new Failure('the generated bindings have another form', 'adjust `adaptBindings` in wasm/scripts/engine.mjs');
   }
   const names = 'MessageChannel, setTimeout, WebSocket, guardExports';
   const prelude = `let ${names};\nexport function useRuntime(runtime) { ({ ${names} } = runtime); }\n`;
-  writeFileSync(bindings, `${prelude}${before}wasm = guardExports(instance.exports);${after}`);
+  const check = `if (!WebAssembly.Module.customSections(module, '${mark}').length) throw new Error('another engine');`;
+  writeFileSync(bindings, `${prelude}${before}${check}\nwasm = guardExports(instance.exports);${after}`);
   const declarations = readFileSync(types, 'utf8')
     // Applications that import the package's types need not have the library that declares it.
     .replaceAll('[Symbol.dispose](): void;', '')

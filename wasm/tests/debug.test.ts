@@ -1,4 +1,5 @@
 /** The debug engine in a real page, which one import turns on. */
+import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import type * as Core from '@gossipstore/core';
 import { type Browser, chromium } from 'playwright-core';
@@ -61,7 +62,7 @@ it('replaces the published engine, and logs what it does without the values', as
   const { page, lines, engines } = await visit('index.js', 'debug.js');
   expect(await page.evaluate(write)).toBe('a private value');
   expect(engines).toEqual(['gossipstore_debug.wasm']);
-  await expect.poll(() => lines).toContain('info: gossipstore_net::open: loaded a store keys=0');
+  await expect.poll(() => lines).toContainEqual(expect.stringMatching(/^info: .* opened a store .*keys=0/));
   await expect.poll(() => lines.join('\n')).toMatch(/^debug: .* the data changed revision=1 keys=1$/m);
   expect(lines.join()).not.toContain('private');
 });
@@ -88,4 +89,19 @@ it('warns if it is imported after the other engine has started', async () => {
   await page.evaluate(write);
   await load('debug.js');
   await expect.poll(() => lines.join('\n')).toMatch(/^warning: .*import it before the first store is opened/m);
+});
+
+it('refuses the file of another engine, names its own, and opens at the next attempt', async () => {
+  const { page } = await visit('debug.js', 'index.js');
+  // A development package has one engine in both files. The last byte belongs to its mark.
+  const other = readFileSync(new URL('../dist/gossipstore_bg.wasm', import.meta.url));
+  other[other.length - 1] = '!'.charCodeAt(0);
+  await page.route('**/*.wasm', (route) => route.fulfill({ body: other, contentType: 'application/wasm' }), {
+    times: 1,
+  });
+  const refusal = await page.evaluate(() =>
+    GossipStore.open('notes').catch(({ code, message }) => `${code} ${message}`),
+  );
+  expect(refusal).toMatch(/^WasmNotFound .*another engine.*needs gossipstore_debug\.wasm/);
+  expect(await page.evaluate(write)).toBe('a private value');
 });

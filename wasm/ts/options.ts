@@ -6,7 +6,7 @@ import { checkLimits } from './lru/limits.js';
 
 /**
  * Limits on the values that a store holds in memory. The same rules as for the limits of
- * `LRUCache`.
+ * `LRUCache`. At least one limit must be finite.
  */
 export interface CacheOptions {
   /** The highest number of values: an integer from 1, or `Infinity` for no limit. */

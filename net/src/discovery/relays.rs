@@ -402,7 +402,7 @@ impl Relays {
 
     fn fail(&mut self, index: usize, error: String, now: Timestamp, rng: &mut SmallRng) {
         let relay = &mut self.relays[index];
-        tracing::info!(relay = %relay.address.text, %error, "a relay failed");
+        tracing::info!(relay = %relay.address.text, %error, "not connected to a relay");
         if matches!(relay.state, State::Reserved { since, .. } if since + STABLE_AFTER <= now) {
             relay.failures = 0;
         }

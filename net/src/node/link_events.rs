@@ -34,7 +34,7 @@ impl Node {
                 }
             }
             (LinkEvent::Failed(error), _) => {
-                tracing::debug!(%member, %error, "a connection failed");
+                tracing::info!(%member, %error, "a connection failed");
                 self.count_link_error(&error);
             }
             (_, None) => {}
@@ -86,7 +86,7 @@ impl Node {
                 .on_circuit_opened(member, before.map_or(now, |_| now + UPGRADE_RETRY_DELAY));
         }
         let peer = peer.unwrap_or_else(|| self.add_peer(member, route, now));
-        tracing::info!(%member, ?peer, is_direct = route.relay.is_none(), "linked with a member");
+        tracing::info!(%member, is_direct = route.relay.is_none(), "linked with a member");
         if route.relay.is_none() {
             self.reservations.add(member, now);
             // Also an empty list, because another one may have been sent before.

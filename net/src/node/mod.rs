@@ -88,6 +88,7 @@ pub(crate) fn start(
     let initial_relay_status = options.initial_relay_status();
     let (invitation, addresses) = (options.invitation, options.relays);
     let secret = &invitation.secret;
+    tracing::info!(name = invitation.name, id = %secret.store(), keys = replica.len(), "opened a store");
     let mut rng = StdRng::from_seed(random_bytes().map_err(|error| system_error(&error))?);
     let known_relays = KnownRelays::new(&addresses);
     let mut swarm = swarm::build(secret, &mut rng, known_relays.clone()).map_err(|error| system_error(&error))?;

@@ -197,6 +197,7 @@ impl Node {
                 }
             }
             Answer::Discovered(Ok(found)) => {
+                tracing::debug!(%relay, new_registrations = found.members.len(), "searched for members");
                 self.registrations.on_discovered(&relay, now, &mut self.rng);
                 self.members.on_discovered(&relay, found.members.into_iter(), now);
                 if let Some(cookie) = found.cookie {

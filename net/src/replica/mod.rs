@@ -464,8 +464,14 @@ impl State {
                 self.peer_name(peer)
                     .map(|peer| NodeEvent::Progress { peer, done, expected })
             }
-            Event::Received { .. } | Event::SyncChanged { .. } => {
-                tracing::debug!(?event, "synchronising");
+            Event::Received { peer } | Event::SyncChanged { peer } => {
+                if self.peers.contains_key(&peer) {
+                    tracing::debug!(
+                        member = self.peer_name(peer),
+                        in_sync = self.replica.in_sync(peer),
+                        "compared with a member"
+                    );
+                }
                 Some(NodeEvent::StatusChanged)
             }
             Event::SiblingsDropped { key, values } => {
@@ -475,7 +481,7 @@ impl State {
             Event::Forked(fork) => Some(NodeEvent::Forked(fork)),
             Event::PresenceChanged => Some(NodeEvent::PresenceChanged),
             Event::SessionFailed { peer, error } => {
-                tracing::warn!(?peer, %error, "a session failed");
+                tracing::warn!(member = self.peer_name(peer), %error, "a session failed");
                 if error != SessionError::Timeout {
                     self.violations.push(peer);
                 }

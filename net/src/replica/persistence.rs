@@ -28,7 +28,7 @@ impl SharedReplica {
     pub(crate) fn on_storage(&self, event: StorageEvent) {
         match event {
             StorageEvent::Written { last, values: dots } => {
-                tracing::debug!(batch = ?last, "a storage transaction is durable");
+                tracing::debug!("a storage transaction is durable");
                 let mut state = self.lock();
                 if state.storage_problem.take().is_some() {
                     state.feed(Input::StorageRecovered);

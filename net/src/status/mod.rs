@@ -117,6 +117,7 @@ pub struct PeerStatus {
 #[serde(rename_all = "camelCase")]
 pub struct StorageStatus {
     /// Where the data is. `memory`: it is lost when the store is closed, unless a peer has it.
+    /// `file`: a file or a directory, in a process on a server.
     pub kind: StorageKind,
     /// Whether the system has promised not to delete the data when disk space runs low.
     pub persisted: bool,

@@ -57,8 +57,8 @@ async function start(): Promise<Bindings> {
       throw new GossipStoreError('WasmBlocked', `this page does not allow WebAssembly; ${remedy}`, { cause });
     }
     const where = isUrl ? `at ${source.href}` : 'in the option `wasm`';
-    const file = debug ? 'gossipstore_debug.wasm, which the debug engine needs' : 'file';
-    throw wasmNotFound(where, `that is not this version's ${file} (${reason})`, cause);
+    const needed = debug ? 'the debug engine needs gossipstore_debug.wasm' : 'gossipstore_bg.wasm is needed';
+    throw wasmNotFound(where, `that is not this version's file (${reason}); ${needed}`, cause);
   }
   choice.hasStarted = true;
   bindings.onPanic(reportPanic);
