@@ -1,9 +1,15 @@
 // A page that opens a store while the engine is still being downloaded.
 import { PACKAGE_DIST } from '../../scripts/paths.mjs';
 import { serve } from '../../scripts/serve.mjs';
-import { expect, test } from '../world.ts';
+import { chromiumOnly, expect, test } from '../world.ts';
 
-test('the relay is dialled during the download, and the engine uses that connection', async ({ launched, relay }) => {
+test('the relay is dialled during the download, and the engine uses that connection', async ({
+  browsers,
+  launched,
+  relay,
+}) => {
+  // Playwright does not report the WebSockets of Firefox.
+  chromiumOnly(browsers);
   const site = await serve(PACKAGE_DIST);
   const [browser] = launched.values();
   const page = await browser?.newPage();
