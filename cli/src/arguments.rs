@@ -28,6 +28,17 @@ pub(crate) struct Arguments {
     #[arg(long, global = true, value_name = "URL")]
     pub(crate) relay: Vec<String>,
 
+    /// A host to which a cluster of relays may refer this member, such as '*.example.org'. May be
+    /// repeated.
+    #[arg(
+        long,
+        global = true,
+        value_name = "HOST",
+        env = "GOSSIPSTORE_REFERRALS",
+        value_delimiter = ','
+    )]
+    pub(crate) referral: Vec<String>,
+
     /// Use no mailboxes: exchange data only with members who are online.
     #[arg(long, global = true)]
     pub(crate) no_mailbox: bool,
@@ -45,7 +56,8 @@ pub(crate) struct Arguments {
 pub(crate) enum Command {
     /// Keeps a full replica in a file and serves it to other members, until it is stopped.
     Replicate {
-        /// The invitation or link. Only the first start needs it.
+        /// The invitation or link. Only the first start needs it. Prefer the variable
+        /// GOSSIPSTORE_INVITATION: other users of this machine can see arguments.
         #[arg(value_name = "INVITATION")]
         link: Option<String>,
     },

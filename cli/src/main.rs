@@ -16,10 +16,11 @@ use clap::Parser as _;
 use futures::StreamExt as _;
 use gossipstore_core::replica::{Key, Scan, Write};
 use gossipstore_net::{Handle, NodeEvent};
+use tempfile::NamedTempFile;
 
 use crate::{
     arguments::{Arguments, Command},
-    member::{Member, open_private_file, summary},
+    member::{Member, summary},
 };
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
@@ -194,13 +195,13 @@ fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
     if path.symlink_metadata().is_ok_and(|metadata| !metadata.is_file()) {
         return fs::write(path, bytes);
     }
-    let mut temp_path = path.as_os_str().to_owned();
-    temp_path.push(".new");
-    let mut file = open_private_file(temp_path.as_ref())?;
-    file.set_len(0)?;
+    // A new file under a random name, which only its owner can read. An existing one could be
+    // another user's link.
+    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
+    let mut file = NamedTempFile::new_in(folder.unwrap_or(Path::new(".")))?;
     file.write_all(bytes)?;
-    file.sync_all()?;
-    fs::rename(temp_path, path)
+    file.as_file().sync_all()?;
+    Ok(file.persist(path).map(drop)?)
 }
 
 async fn stop_signal() -> io::Result<()> {

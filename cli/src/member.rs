@@ -10,7 +10,7 @@ use std::{
 use futures::StreamExt as _;
 use gossipstore_net::{
     Handle, Invitation, MailboxState, OpenError, Options, Status,
-    mailbox::{Mailboxes, NativeHttpClient},
+    mailbox::{Mailboxes, NativeHttpClient, Referrals},
     storage::RedbStorage,
 };
 
@@ -67,7 +67,8 @@ impl Member {
             None => gossipstore_net::open(options)?,
         };
         tokio::spawn(node.run());
-        let mailboxes = (!arguments.no_mailbox).then(|| store.mailboxes(NativeHttpClient::default()));
+        let mailboxes = (!arguments.no_mailbox)
+            .then(|| store.mailboxes(NativeHttpClient::default(), Referrals::new(&arguments.referral)));
         if let Some(mailboxes) = mailboxes.clone() {
             tokio::spawn(mailboxes.run());
         }
@@ -149,13 +150,16 @@ pub(crate) fn summary(status: &Status) -> String {
         [members]
             .into_iter()
             .chain(relays)
-            .chain(status.storage.problem.clone()),
+            .chain(status.storage.problem.clone())
+            .chain(
+                (status.refused.referrals > 0).then(|| "a cluster names relays that --referral does not allow".into()),
+            ),
     )
     .join("; ")
 }
 
 /// Opens a file for writing. If it is new, only its owner can read it.
-pub(crate) fn open_private_file(path: &Path) -> io::Result<File> {
+fn open_private_file(path: &Path) -> io::Result<File> {
     let mut options = File::options();
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);

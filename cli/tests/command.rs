@@ -85,6 +85,18 @@ async fn a_backup_fills_another_store() {
     assert_eq!(to.run("get a", 0).await, "1");
 }
 
+#[cfg(unix)]
+#[tokio::test]
+async fn an_export_follows_no_link_beside_its_file() {
+    let shell = Shell::new().await;
+    let [target, link] = ["target", "backup.new"].map(|name| shell.folder.path().join(name));
+    std::fs::write(&target, "another user's").unwrap();
+    std::os::unix::fs::symlink(&target, link).unwrap();
+    shell.run("set a 1", 0).await;
+    shell.run("export backup", 0).await;
+    assert_eq!(std::fs::read(target).unwrap(), b"another user's");
+}
+
 #[tokio::test]
 async fn watch_prints_entries_and_then_changes() {
     let shell = Shell::new().await;

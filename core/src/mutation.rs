@@ -35,8 +35,8 @@ pub enum Mutation {
     GossipBeforeDurable,
     /// Two different events under one dot are left as they are.
     ForkUnresolved,
-    /// A peer is believed when it claims to have seen events that never left this device.
-    UnsentClaimTrusted,
+    /// Offline writes continue under an author id that other members know.
+    AuthorKeptOffline,
     /// Replicas with equal version vectors count as in sync, even if their contents differ.
     ContentsIgnored,
     /// A put without a context removes all siblings, also those that plain reads never showed.
@@ -63,7 +63,7 @@ impl Mutation {
         Self::RequestForgotten,
         Self::GossipBeforeDurable,
         Self::ForkUnresolved,
-        Self::UnsentClaimTrusted,
+        Self::AuthorKeptOffline,
         Self::ContentsIgnored,
         Self::HiddenSuperseded,
         Self::AuthorsUnlimited,
@@ -76,38 +76,13 @@ impl Mutation {
 pub struct Mutated {
     #[cfg(feature = "mutations")]
     mutation: Option<Mutation>,
-    #[cfg(feature = "mutations")]
-    is_gossip_sent: bool,
 }
 
 impl Mutated {
     /// Selects the deliberate bug.
     #[cfg(feature = "mutations")]
     pub fn new(mutation: Option<Mutation>) -> Self {
-        Self {
-            mutation,
-            is_gossip_sent: false,
-        }
-    }
-
-    /// Makes gossip count as sent even if no peer is linked, for tests in which it reaches other
-    /// replicas without a link.
-    #[cfg(feature = "mutations")]
-    pub fn assume_gossip_sent(self) -> Self {
-        Self {
-            is_gossip_sent: true,
-            ..self
-        }
-    }
-
-    #[cfg(feature = "mutations")]
-    pub(crate) fn is_gossip_sent(self) -> bool {
-        self.is_gossip_sent
-    }
-
-    #[cfg(not(feature = "mutations"))]
-    pub(crate) fn is_gossip_sent(self) -> bool {
-        false
+        Self { mutation }
     }
 
     #[cfg(feature = "mutations")]

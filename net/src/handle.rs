@@ -14,7 +14,7 @@ use gossipstore_core::{
 
 use crate::{
     error::{ImportError, StoreError},
-    mailbox::{HttpClient, Mailboxes},
+    mailbox::{HttpClient, Mailboxes, Referrals},
     replica::{
         SharedReplica,
         events::{Events, NodeEvent, WatchedPrefixes},
@@ -159,9 +159,15 @@ impl Handle {
     }
 
     /// Returns the encrypted copies of this store at its relays. They are read and updated while
-    /// [`Mailboxes::run`] is polled. `http` sends the requests.
-    pub fn mailboxes(&self, http: impl HttpClient) -> Mailboxes {
-        Mailboxes::new(Arc::clone(&self.replica), self.invitation.secret.clone(), http)
+    /// [`Mailboxes::run`] is polled. `http` sends the requests. A cluster may name further relays
+    /// on the hosts of `referrals`.
+    pub fn mailboxes(&self, http: impl HttpClient, referrals: Referrals) -> Mailboxes {
+        Mailboxes::new(
+            Arc::clone(&self.replica),
+            self.invitation.secret.clone(),
+            http,
+            referrals,
+        )
     }
 
     /// Links this store with another one of this process, which must have the same
@@ -187,6 +193,15 @@ impl Handle {
     /// it whether a [`NodeEvent::Changed`] event is older than data that it has read.
     pub fn revision(&self) -> u64 {
         self.replica.revision()
+    }
+
+    /// Returns a future that resolves when everything that is visible now is durable, or the
+    /// storage has failed. `None` if that is so already.
+    ///
+    /// # Errors
+    /// Fails with [`StoreError::Superseded`] if the node ends first.
+    pub fn durable(&self) -> Option<impl Future<Output = Result<(), StoreError>> + use<>> {
+        self.replica.durable()
     }
 
     /// Calls `read` with the replica and returns its result. Everything that `read` sees belongs to

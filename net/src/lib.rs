@@ -72,7 +72,7 @@ pub use rescue::rescue;
 pub use runtime::yield_now::YieldNow;
 pub use status::{
     MailboxState, MailboxStatus, Network, PeerPath, PeerStatus, Refusals, RelayState, RelayStatus, Role, Status,
-    StorageKind, StorageStatus,
+    StorageKind, StorageStatus, SyncState,
 };
 pub use storage::{
     partial_store::PartialStore,

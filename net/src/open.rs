@@ -121,6 +121,7 @@ impl Opening {
             replica: self.validated.replica,
             point_reader,
             totals,
+            unconfirmed: self.loading.opening().unconfirmed(),
             reader: self.writer.storage().reader(),
             kind: self.kind,
             relays: self.validated.initial_relay_status(),

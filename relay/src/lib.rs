@@ -34,6 +34,7 @@ mod refusals;
 mod rendezvous;
 mod server;
 mod shares;
+mod site_buckets;
 mod source;
 mod stun;
 mod tasks;

@@ -40,7 +40,7 @@ pub struct Limits {
     /// [`BURST_SECONDS`].
     pub circuit_bytes_per_second: u64,
     /// Rate limit for everything that one address sends through its circuits, in bytes per second,
-    /// after the same burst.
+    /// after the same burst. Its downloads from mailboxes have the same limit.
     pub address_bytes_per_second: u64,
 }
 

@@ -1,28 +1,69 @@
 //! A STUN server (RFC 8489, binding requests only). It tells a browser the public address of its
 //! router, so that two people at home can connect directly.
 
-use std::net::SocketAddr;
+use std::{
+    io::{self, IoSliceMut},
+    net::SocketAddr,
+};
 
 use bytecodec::{DecodeExt as _, EncodeExt as _};
 use prometheus_client::metrics::counter::Counter;
+use quinn_udp::{RecvMeta, Transmit, UdpSocketState};
 use stun_codec::{
     Message, MessageClass, MessageDecoder, MessageEncoder, RawAttribute,
     rfc5389::{Attribute, attributes::XorMappedAddress, methods::BINDING},
 };
-use tokio::net::UdpSocket;
+use tokio::{io::Interest, net::UdpSocket};
 
 /// Maximum size of a request, in bytes (RFC 8489, section 6.1). Those of browsers have 20 to 28.
 const REQUEST_BYTES_MAX: usize = 548;
 
+/// A UDP socket that knows at which of the machine's addresses a datagram has arrived. Routers drop
+/// an answer that comes from another one.
+#[derive(Debug)]
+pub(crate) struct Socket {
+    socket: UdpSocket,
+    state: UdpSocketState,
+}
+
+impl Socket {
+    pub(crate) fn new(socket: UdpSocket) -> io::Result<Self> {
+        let state = UdpSocketState::new((&socket).into())?;
+        Ok(Self { socket, state })
+    }
+
+    /// Waits for a datagram and answers it. Returns whether it was a request.
+    async fn answer_next(&self) -> io::Result<bool> {
+        let mut request = [0; REQUEST_BYTES_MAX];
+        let mut meta = [RecvMeta::default()];
+        let receive = || {
+            self.state
+                .recv((&self.socket).into(), &mut [IoSliceMut::new(&mut request)], &mut meta)
+        };
+        self.socket.async_io(Interest::READABLE, receive).await?;
+        let [meta] = meta;
+        // The system may join several datagrams of one sender. Clients repeat the others.
+        let length = meta.len.min(meta.stride).min(REQUEST_BYTES_MAX);
+        let Some(response) = respond(&request[..length], meta.addr) else {
+            return Ok(false);
+        };
+        let transmit = Transmit {
+            destination: meta.addr,
+            ecn: None,
+            contents: &response,
+            segment_size: None,
+            src_ip: meta.dst_ip,
+        };
+        let send = || self.state.try_send((&self.socket).into(), &transmit);
+        self.socket.async_io(Interest::WRITABLE, send).await.map(|()| true)
+    }
+}
+
 /// Answers requests until the task is dropped.
-pub(crate) async fn serve(socket: UdpSocket, response_count: Counter) {
-    let mut request = [0; REQUEST_BYTES_MAX];
+pub(crate) async fn serve(socket: Socket, response_count: Counter) {
     loop {
         // Errors concern single datagrams, which clients repeat.
-        if let Ok((length, from)) = socket.recv_from(&mut request).await
-            && let Some(response) = respond(&request[..length], from)
-            && socket.send_to(&response, from).await.is_ok()
-        {
+        if let Ok(true) = socket.answer_next().await {
             response_count.inc();
         }
     }
@@ -60,6 +101,17 @@ mod tests {
             assert_eq!(respond(&request, from.parse().unwrap()).unwrap(), expected);
             assert_eq!(respond(&expected, from.parse().unwrap()), None);
         }
+    }
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn answers_from_the_address_that_was_asked() {
+        let server = UdpSocket::bind("0.0.0.0:0").await.unwrap();
+        let asked = SocketAddr::from(([127, 0, 0, 2], server.local_addr().unwrap().port()));
+        tokio::spawn(serve(Socket::new(server).unwrap(), Counter::default()));
+        let client = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        client.send_to(&[b"\0\x01\0\0", ID].concat(), asked).await.unwrap();
+        assert_eq!(client.recv_from(&mut [0; 64]).await.unwrap(), (32, asked));
     }
 
     proptest! {

@@ -146,7 +146,7 @@ fn name(input: &Input) -> &'static str {
             Some(12..=14) => "descent",
             _ => "another frame",
         },
-        Input::Drained { .. } => "drained",
+        Input::Drained { .. } | Input::Compare { .. } => "drained",
         Input::Gossiped { .. } => "gossip",
         Input::Persisted { .. }
         | Input::PersistFailed { .. }
@@ -155,7 +155,7 @@ fn name(input: &Input) -> &'static str {
         | Input::Loaded { .. } => "storage",
         Input::SetPresence { .. } | Input::RestorePresences { .. } => "presence",
         Input::GuestUp { .. } | Input::Replay { .. } => "guest",
-        Input::Mailbox { .. } | Input::Uploaded { .. } => "mailbox",
+        Input::Mailbox { .. } | Input::Uploaded { .. } | Input::MailboxErased => "mailbox",
         Input::AwaitValues { .. } => "await",
         Input::Tick => "tick",
     }

@@ -216,6 +216,12 @@ impl DiskReader {
         self.totals
     }
 
+    /// Returns the number of own events that no member or mailbox has confirmed. Call this once all
+    /// commits are read.
+    pub fn unconfirmed(&self) -> u64 {
+        self.own_authors.unconfirmed(self.vector())
+    }
+
     /// Returns a reader for single keys. Call this once all commits are read, and before anything
     /// else is taken.
     pub fn point_reader(&self) -> PointReader {

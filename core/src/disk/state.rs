@@ -18,7 +18,8 @@
 //!               0 and two hashes of transactions (16 bytes each), or
 //!               1 and two fingerprints of events (8 bytes each)
 //! own authors = varint count, then per author under which this replica has written 16 bytes and
-//!               varints for its sent and its acknowledged events: 0 for all, else 1 + how many
+//!               varints for its sent and its confirmed events: 0 for all, else 1 + how many. An
+//!               author whose id has left the device counts as sent with all its events
 //! ```
 
 use alloc::vec::Vec;
@@ -219,9 +220,9 @@ pub(super) fn write_own_authors(authors: impl Iterator<Item = (AuthorId, Deliver
     out.varint(authors.clone().count() as u64);
     for (author, delivery) in authors {
         out.extend(author.0);
+        out.varint((!delivery.is_sent).into());
         // `Delivery::ALL` is the greatest number, so it wraps around to 0.
-        out.varint(delivery.sent.wrapping_add(1));
-        out.varint(delivery.acknowledged.wrapping_add(1));
+        out.varint(delivery.confirmed.wrapping_add(1));
     }
 }
 
@@ -230,9 +231,10 @@ pub(super) fn read_own_authors(reader: &mut Reader<'_>) -> Result<Vec<(AuthorId,
     let count = reader.length("own authors", usize::MAX)?;
     let mut author = || {
         let author = AuthorId(reader.array()?);
+        let sent = reader.varint()?.wrapping_sub(1);
         let delivery = Delivery {
-            sent: reader.varint()?.wrapping_sub(1),
-            acknowledged: reader.varint()?.wrapping_sub(1),
+            is_sent: sent > 0,
+            confirmed: reader.varint()?.wrapping_sub(1).min(sent),
         };
         Ok((author, delivery))
     };

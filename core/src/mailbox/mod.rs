@@ -7,8 +7,8 @@ mod recorder;
 
 pub use cipher::PackReader;
 pub use gossipstore_relay_protocol::mailbox::{
-    AccessKey, Action, Listed, Listing, Locator, PACKS_MAX, PART_BYTES_MAX, PackId, Part, REQUEST_BYTES_MAX, Request,
-    STATUS_OUTDATED, SUMMARY_BYTES_MAX, read_list,
+    AccessKey, Action, AnswerChecksum, CHECKSUM_BYTES, Listed, Listing, Locator, PACKS_MAX, PART_BYTES_MAX, PackId,
+    Part, REQUEST_BYTES_MAX, Request, STATUS_OUTDATED, SUMMARY_BYTES_MAX, read_list,
 };
-pub use packs::{Pack, Packs, Upload};
+pub use packs::{Defect, Pack, Packs, Upload};
 pub use recorder::Recorder;

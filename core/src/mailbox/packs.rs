@@ -3,8 +3,12 @@
 //! A pack is a recorded session: the answer to a HELLO that announced the vector of its *parent*,
 //! or the empty vector for a snapshot. So a replica can read a pack as soon as it has all events of
 //! the parent.
+//!
+//! A pack may be the only copy of its events. So it is replaced only by a pack that covers its
+//! vector, or if it is certain to hold nothing.
 
 use alloc::{sync::Arc, vec::Vec};
+use core::mem;
 
 use zeroize::Zeroizing;
 
@@ -12,6 +16,7 @@ use super::{PackId, PackReader, Recorder, SUMMARY_BYTES_MAX, cipher::PackCipher,
 use crate::{
     causality::VersionVector,
     id::AuthorId,
+    ordered::OrderedSet,
     store::Store,
     wire::{
         WireError,
@@ -34,14 +39,13 @@ const PACKS_UNMERGED_MAX: usize = 32;
 #[derive(Clone, Debug)]
 pub struct Packs {
     key: Zeroizing<[u8; 32]>,
-    /// The readable packs, oldest first.
+    /// The packs whose vectors are known, oldest first.
     packs: Vec<Pack>,
-    /// Packs that nobody can read, because they or their parents are damaged.
-    damaged: Vec<PackId>,
-    /// Whether a newer version has written some packs. They may build on those that are readable
-    /// here, so none may be replaced.
-    has_newer_version: bool,
-    /// The union of the vectors of all readable packs.
+    /// The packs that nobody can use: they or their parents have no valid summary, or hold nothing.
+    void: Vec<PackId>,
+    /// The packs of a newer version and those that build on them, each with its parent.
+    newer: Vec<(PackId, Option<PackId>)>,
+    /// The union of the vectors of the sound packs.
     vector: VersionVector,
 }
 
@@ -59,6 +63,29 @@ pub struct Pack {
     /// The length of the pack in bytes.
     pub length: u64,
     parent: Option<PackId>,
+    health: Health,
+}
+
+/// What is known about the bytes of a pack.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Health {
+    /// No member has found a fault.
+    Sound,
+    /// The summary of another pack says that it is damaged. It may have been repaired since.
+    Reported,
+    /// It cannot be read here, and no summary says so yet.
+    Damaged,
+    /// It cannot be read here, and a summary says so.
+    DamagedAndReported,
+}
+
+/// The reason why a mailbox needs attention.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Defect {
+    /// A pack cannot be read, and its events are missing here.
+    Damaged,
+    /// A newer version has written packs that cannot be read here.
+    NewerVersion,
 }
 
 /// A new pack.
@@ -71,6 +98,8 @@ pub struct Upload {
     /// The packs that it replaces.
     pub replaces: Vec<PackId>,
     since: Arc<VersionVector>,
+    /// The damaged packs that stay.
+    reports: Vec<PackId>,
 }
 
 impl Packs {
@@ -82,35 +111,41 @@ impl Packs {
         let mut packs = Self {
             key,
             packs: Vec::new(),
-            damaged: Vec::new(),
-            has_newer_version: false,
+            void: Vec::new(),
+            newer: Vec::new(),
             vector: VersionVector::new(),
         };
+        let mut reports = OrderedSet::new();
         for listed in read_list(answer)? {
-            let parent = listed.parent.map(|parent| packs.find(parent));
-            let since = match parent {
+            let since = match listed.parent {
                 None => Some(Arc::default()),
-                Some(parent) => parent.map(|parent| Arc::clone(&parent.vector)),
+                Some(parent) => packs.find(parent).map(|parent| Arc::clone(&parent.vector)),
             };
             let summary = packs.cipher(listed.id, listed.parent).open_summary(listed.summary);
-            let counts = summary.map(|summary| read_summary(&summary));
-            match (since, counts) {
-                (_, Some(Err(WireError::Version(_)))) => packs.has_newer_version = true,
-                (Some(since), Some(Ok(counts))) => {
+            let has_newer_parent = packs.newer.iter().any(|(id, _)| Some(*id) == listed.parent);
+            match (since, summary.map(|summary| read_summary(&summary))) {
+                (_, Some(Err(WireError::Version(_)))) => packs.newer.push((listed.id, listed.parent)),
+                _ if has_newer_parent => packs.newer.push((listed.id, listed.parent)),
+                (Some(since), Some(Ok(mut counts))) => {
+                    let damaged = counts.extract_if(.., |(_, n)| *n == 0);
+                    reports.extend(damaged.map(|(id, _)| PackId(id.0)));
                     let mut vector = VersionVector::clone(&since);
                     vector.advance_all(&counts);
-                    packs.push(Pack {
+                    packs.packs.push(Pack {
                         id: listed.id,
                         parent: listed.parent,
                         since,
                         vector: Arc::new(vector),
                         bytes: listed.pack.map(Into::into),
                         length: listed.length,
+                        health: Health::Sound,
                     });
                 }
-                _ => packs.damaged.push(listed.id),
+                _ => packs.void.push(listed.id),
             }
         }
+        reports.iter().for_each(|id| packs.mark_reported(*id));
+        packs.update_vector();
         Ok(packs)
     }
 
@@ -119,9 +154,16 @@ impl Packs {
         &self.vector
     }
 
-    /// Returns whether a newer version has written packs that cannot be read here.
-    pub fn has_newer_version(&self) -> bool {
-        self.has_newer_version
+    /// Returns why a replica with this vector may lack events that were uploaded.
+    pub fn defect(&self, vector: &VersionVector) -> Option<Defect> {
+        let is_missing = |pack: &Pack| pack.is_damaged() && !vector.dominates(&pack.vector);
+        if !self.newer.is_empty() {
+            Some(Defect::NewerVersion)
+        } else if self.packs.iter().any(is_missing) || !self.void.is_empty() && vector.is_empty() {
+            Some(Defect::Damaged)
+        } else {
+            None
+        }
     }
 
     /// Returns whether a new pack would add entries whose values have yet to arrive in the store.
@@ -135,22 +177,40 @@ impl Packs {
         store.deferred_count() > 0 && store.vector().beyond(&self.vector).any(has_deferred)
     }
 
-    /// Notes that the bytes of a pack cannot be decrypted. Its events count as missing, and so do
-    /// those of the packs that build on it.
+    /// Notes that a pack cannot be read. Its events count as missing, and so do those of the packs
+    /// that build on it. The next upload reports it to the members that can replace it.
     pub fn mark_damaged(&mut self, id: PackId) {
-        self.vector = VersionVector::new();
-        for pack in core::mem::take(&mut self.packs) {
-            if pack.id == id || pack.parent.is_some_and(|parent| self.damaged.contains(&parent)) {
-                self.damaged.push(pack.id);
+        for pack in self.packs.iter_mut().filter(|pack| pack.id == id) {
+            pack.health = match pack.health {
+                Health::Sound | Health::Damaged => Health::Damaged,
+                Health::Reported | Health::DamagedAndReported => Health::DamagedAndReported,
+            };
+        }
+        self.update_vector();
+    }
+
+    /// Iterates over the packs that [`Self::mark_damaged`] was called for.
+    pub fn damaged(&self) -> impl Iterator<Item = PackId> + '_ {
+        self.packs.iter().filter(|pack| pack.is_damaged()).map(|pack| pack.id)
+    }
+
+    /// Notes that a pack was read completely, and did not bring the events of its summary. No
+    /// honest member makes such a pack or builds on it, so the next upload replaces it.
+    pub fn mark_void(&mut self, id: PackId) {
+        for pack in mem::take(&mut self.packs) {
+            if pack.id == id || pack.parent.is_some_and(|parent| self.void.contains(&parent)) {
+                self.void.push(pack.id);
             } else {
-                self.push(pack);
+                self.packs.push(pack);
             }
         }
+        self.update_vector();
     }
 
     /// Returns the next pack that a replica with this vector has to read.
     pub fn next_to_read(&self, vector: &VersionVector) -> Option<&Pack> {
-        let is_next = |pack: &&Pack| !vector.dominates(&pack.vector) && vector.dominates(&pack.since);
+        let is_next =
+            |pack: &&Pack| !pack.is_damaged() && !vector.dominates(&pack.vector) && vector.dominates(&pack.since);
         self.packs.iter().find(is_next)
     }
 
@@ -159,7 +219,7 @@ impl Packs {
         self.packs.iter_mut().for_each(|pack| pack.bytes = None);
     }
 
-    /// Iterates over the ids of the readable packs, oldest first.
+    /// Iterates over the ids of the packs whose vectors are known, oldest first.
     pub fn ids(&self) -> impl Iterator<Item = PackId> + '_ {
         self.packs.iter().map(|pack| pack.id)
     }
@@ -178,28 +238,31 @@ impl Packs {
     /// of the size (tiered compaction, as in log-structured merge trees).
     pub fn plan(&self, id: PackId, vector: &VersionVector, has_all_values: bool) -> Option<Upload> {
         let missing = vector.events_beyond(&self.vector);
-        let may_replace = has_all_values && !self.has_newer_version;
-        let needs_repair = !self.damaged.is_empty() || self.packs.len() > PACKS_UNMERGED_MAX;
-        if missing == 0 && !(may_replace && needs_repair) {
+        let pinned = self.pinned(vector);
+        let is_replaceable = |pack: &Pack| has_all_values && !pinned.contains(&pack.id);
+        // A member without data leaves the void packs, so that the loss stays visible.
+        let is_void_replaceable = |id: &&PackId| {
+            has_all_values && !vector.is_empty() && self.newer.iter().all(|(_, parent)| *parent != Some(**id))
+        };
+        let mut replaces: Vec<_> = self.void.iter().filter(is_void_replaceable).copied().collect();
+        let (sound, faulty): (Vec<_>, Vec<_>) = self.packs.iter().partition(|pack| self.is_sound(pack));
+        replaces.extend(faulty.iter().filter(|pack| is_replaceable(pack)).map(|pack| pack.id));
+        let mergeable = sound.iter().rev().take_while(|pack| is_replaceable(pack));
+        let has_unreported = faulty.iter().any(|pack| pack.health == Health::Damaged);
+        if missing == 0 && replaces.is_empty() && !has_unreported && mergeable.clone().count() <= PACKS_UNMERGED_MAX {
             return None;
         }
         let mut newer = missing.saturating_mul(EVENT_BYTES);
         let mut merged = 0;
-        for (at, pack) in self.packs.iter().rev().enumerate() {
-            if !may_replace || !vector.dominates(&pack.vector) {
-                break;
-            }
+        for (at, pack) in mergeable.enumerate() {
             if pack.length <= newer {
                 merged = at + 1;
             }
             newer = newer.saturating_add(pack.length);
         }
-        let (kept, merged) = self.packs.split_at(self.packs.len() - merged);
-        let mut replaces: Vec<_> = merged.iter().map(|pack| pack.id).collect();
-        if may_replace {
-            replaces.extend(&self.damaged);
-        }
-        Some(Upload::after(kept, id, vector, replaces))
+        let (kept, merged) = sound.split_at(sound.len() - merged);
+        replaces.extend(merged.iter().map(|pack| pack.id));
+        Some(self.upload_after(kept, id, vector, replaces))
     }
 
     /// Plans a pack that gets only one attempt. It replaces none, and repeats up to `repeated_max`
@@ -210,8 +273,8 @@ impl Packs {
             bytes = bytes.saturating_add(pack.length);
             bytes <= repeated_max
         });
-        let older = &self.packs[..self.packs.len() - repeated.count()];
-        Upload::after(older, id, vector, Vec::new())
+        let older: Vec<_> = self.packs.iter().take(self.packs.len() - repeated.count()).collect();
+        self.upload_after(&older, id, vector, Vec::new())
     }
 
     /// Starts to record the new pack from a store.
@@ -227,6 +290,10 @@ impl Packs {
             summary.put(&author.0);
             summary.varint(n);
         }
+        for damaged in &upload.reports {
+            summary.put(&damaged.0);
+            summary.varint(0);
+        }
         let sealed = self.cipher(upload.id, upload.parent).seal_summary(&summary);
         Some(sealed).filter(|sealed| sealed.len() <= SUMMARY_BYTES_MAX)
     }
@@ -235,20 +302,72 @@ impl Packs {
     pub fn on_uploaded(&mut self, upload: Upload, vector: VersionVector, length: u64) {
         let is_replaced = |id: &PackId| upload.replaces.contains(id);
         self.packs.retain(|pack| !is_replaced(&pack.id));
-        self.damaged.retain(|id| !is_replaced(id));
-        self.push(Pack {
+        self.void.retain(|id| !is_replaced(id));
+        self.packs.push(Pack {
             id: upload.id,
             parent: upload.parent,
             since: upload.since,
             vector: Arc::new(vector),
             bytes: None,
             length,
+            health: Health::Sound,
         });
+        upload.reports.iter().for_each(|id| self.mark_reported(*id));
+        self.update_vector();
     }
 
-    fn push(&mut self, pack: Pack) {
-        self.vector.merge(&pack.vector);
-        self.packs.push(pack);
+    fn mark_reported(&mut self, id: PackId) {
+        for pack in self.packs.iter_mut().filter(|pack| pack.id == id) {
+            pack.health = match pack.is_damaged() {
+                true => Health::DamagedAndReported,
+                false => Health::Reported,
+            };
+        }
+    }
+
+    fn update_vector(&mut self) {
+        let mut vector = VersionVector::new();
+        for pack in self.packs.iter().filter(|pack| self.is_sound(pack)) {
+            vector.merge(&pack.vector);
+        }
+        self.vector = vector;
+    }
+
+    /// Whether no fault is known in a pack and in those that it builds on.
+    fn is_sound(&self, pack: &Pack) -> bool {
+        self.lineage(Some(pack.id)).all(|pack| pack.health == Health::Sound)
+    }
+
+    /// Iterates over a pack, its parent, and so on. It ends, because a parent is an older pack.
+    fn lineage(&self, mut id: Option<PackId>) -> impl Iterator<Item = &Pack> {
+        self.packs.iter().rev().filter(move |pack| {
+            let is_next = id == Some(pack.id);
+            id = if is_next { pack.parent } else { id };
+            is_next
+        })
+    }
+
+    /// Returns the packs that a member with this vector must keep: those that it cannot cover, and
+    /// those that another kept pack builds on.
+    fn pinned(&self, vector: &VersionVector) -> OrderedSet<PackId> {
+        let uncovered = self.packs.iter().filter(|pack| !vector.dominates(&pack.vector));
+        let kept = uncovered.map(|pack| Some(pack.id));
+        let kept = kept.chain(self.newer.iter().map(|(_, parent)| *parent));
+        kept.flat_map(|id| self.lineage(id)).map(|pack| pack.id).collect()
+    }
+
+    /// Returns a pack that builds on the newest sound one of `packs` that `vector` covers.
+    fn upload_after(&self, packs: &[&Pack], id: PackId, vector: &VersionVector, replaces: Vec<PackId>) -> Upload {
+        let is_parent = |pack: &&Pack| vector.dominates(&pack.vector) && self.is_sound(pack);
+        let parent = packs.iter().copied().rev().find(is_parent);
+        let stays = |pack: &&Pack| pack.health != Health::Sound && !replaces.contains(&pack.id);
+        Upload {
+            id,
+            parent: parent.map(|pack| pack.id),
+            since: parent.map(|pack| Arc::clone(&pack.vector)).unwrap_or_default(),
+            reports: self.packs.iter().filter(stays).map(|pack| pack.id).collect(),
+            replaces,
+        }
     }
 
     fn find(&self, id: PackId) -> Option<&Pack> {
@@ -260,16 +379,9 @@ impl Packs {
     }
 }
 
-impl Upload {
-    /// Returns a pack that builds on the newest of `packs` that `vector` covers.
-    fn after(packs: &[Pack], id: PackId, vector: &VersionVector, replaces: Vec<PackId>) -> Self {
-        let parent = packs.iter().rev().find(|pack| vector.dominates(&pack.vector));
-        Self {
-            id,
-            parent: parent.map(|pack| pack.id),
-            replaces,
-            since: parent.map(|pack| Arc::clone(&pack.vector)).unwrap_or_default(),
-        }
+impl Pack {
+    fn is_damaged(&self) -> bool {
+        matches!(self.health, Health::Damaged | Health::DamagedAndReported)
     }
 }
 

@@ -24,6 +24,10 @@ impl Replica {
     /// Executes a command, or queues it behind the merge in progress. Callers expect to read their
     /// own writes after the call, so a merge that is almost done is completed first.
     pub(super) fn on_command(&mut self, id: CommandId, request: Option<RequestId>, command: Command, now: Timestamp) {
+        let is_first = self.write_job.is_none() && self.pending_commands.is_empty();
+        if is_first {
+            self.renew_author_if_offline();
+        }
         let pending = match self.prepare_command(id, request, command) {
             Ok(pending) => pending,
             Err(error) => {
@@ -32,7 +36,6 @@ impl Replica {
             }
         };
         let mut merge_budget = Budget::of(COMMAND_MERGE_BUDGET);
-        let is_first = self.write_job.is_none() && self.pending_commands.is_empty();
         if is_first && self.advance_merge(&mut merge_budget, now) {
             self.execute(pending, &mut self.turn_budget(), now);
         } else {
@@ -145,6 +148,9 @@ impl Replica {
     /// Answers an executed command, once `last`, its last batch, is durable.
     pub(super) fn reply_when_durable(&mut self, id: Option<CommandId>, last: Option<BatchId>) {
         let Some(id) = id else { return };
+        // A command without an effect relies on the visible state: a key that it did not have to
+        // delete must not come back after a crash.
+        let last = last.or(self.last_change.filter(|_| self.storage_failure.is_none()));
         let result = match (last, &self.storage_failure) {
             // Storage may finish before the cleanup after a long transaction does.
             (Some(batch), _) if Some(batch) <= self.durable => Ok(()),
@@ -153,7 +159,6 @@ impl Replica {
                 self.pending_replies.push_back((batch, id));
                 return;
             }
-            // The command changed nothing.
             (None, _) => Ok(()),
         };
         self.outputs.push_back(Output::Reply { id, result });

@@ -1,81 +1,108 @@
-//! Records how far this replica's own events have come (PROTOCOL.md, "Unsent events").
+//! Protects writes that were made offline, and records which own events have a copy elsewhere
+//! (PROTOCOL.md, "Unsent events").
+//!
+//! An event that a version vector covers and that is not live counts as removed. So a member could
+//! remove events in advance, by claiming that it has seen them. It cannot do that without their
+//! author id. So offline writes get an author id that nobody knows, and it stays secret until the
+//! events themselves are sent.
 
-use alloc::vec::Vec;
+use alloc::{sync::Arc, vec::Vec};
 
-use super::{Origin, Replica};
-use crate::{causality::VersionVector, id::AuthorId, store::Delivery};
+use super::{Origin, Replica, link::PeerKind};
+use crate::{causality::VersionVector, id::AuthorId, mutation::Mutation, store::Delivery};
 
 impl Replica {
+    /// Returns the number of own events that no member or mailbox has confirmed.
+    pub fn unconfirmed(&self) -> u64 {
+        self.store.own_authors().unconfirmed(self.store.vector())
+    }
+
+    /// Gives up an author id that others know, if the next write cannot be sent. Call it only while
+    /// no command waits, because those refer to the events of the present author.
+    pub(super) fn renew_author_if_offline(&mut self) {
+        let is_sent = |author| self.store.own_authors().get(&author).is_some_and(|own| own.is_sent);
+        if self.author.is_some_and(is_sent)
+            && !self.has_mailbox
+            && !self.has_members()
+            && !self.config.mutated.is(Mutation::AuthorKeptOffline)
+        {
+            self.author = None;
+        }
+    }
+
+    /// Returns the vector for a HELLO: without the authors that have never left this device.
+    pub(super) fn announced_vector(&self) -> Arc<VersionVector> {
+        let mut vector = self.snapshot();
+        for author in self.store.own_authors().unsent() {
+            Arc::make_mut(&mut vector).set(author, 0);
+        }
+        vector
+    }
+
     /// Returns the author's delivery after its transaction that begins with event `first`, or
     /// `None` if it stays the same.
     pub(super) fn delivery_after(&self, author: AuthorId, first: u64) -> Option<Delivery> {
         let before = self.store.own_authors().get(&author);
-        let mut after = before.unwrap_or(Delivery::COMPLETE);
-        // Gossip reaches every connected peer at once. Events that were only announced, or made
-        // without a peer, have not left this device yet.
-        let is_gossip_sent = !self.gossip_peers.is_empty() || self.config.mutated.is_gossip_sent();
-        if self.has_mailbox {
-            after.acknowledged = after.acknowledged.min(first - 1);
-        } else if !is_gossip_sent || !self.txn_writer.fits() {
-            after.sent = after.sent.min(first - 1);
-        }
+        let after = Delivery {
+            // Gossip names the author to every linked member at once.
+            is_sent: before.is_some_and(|before| before.is_sent) || self.has_members(),
+            confirmed: before.map_or(Delivery::ALL, |before| before.confirmed).min(first - 1),
+        };
         (before != Some(after)).then_some(after)
     }
 
-    /// Records that all events of these authors have left this device.
-    pub(super) fn mark_sent(&mut self, authors: impl IntoIterator<Item = AuthorId>) {
-        let sent = |author| {
-            let delivery = Delivery {
-                sent: Delivery::ALL,
-                ..self.store.own_authors().get(&author)?
-            };
-            Some((author, delivery))
-        };
-        self.persist_deliveries(authors.into_iter().filter_map(sent).collect());
+    /// Records that a member is being sent all own events.
+    pub(super) fn mark_sent(&mut self) {
+        self.update_deliveries(|_, delivery| delivery.is_sent = true);
     }
 
-    /// Handles [`Input::Mailbox`](super::Input::Mailbox).
-    pub(super) fn on_mailbox_changed(&mut self, is_reachable: bool) {
-        self.has_mailbox = is_reachable;
-        // Events that are being written again need their protection until that is done.
-        if is_reachable && self.reissue.is_none() {
-            self.update_deliveries(|_, delivery| {
-                delivery.acknowledged = delivery.delivered();
-                delivery.sent = Delivery::ALL;
-            });
+    /// Records that a member or a mailbox has stored the events of a vector.
+    pub(super) fn mark_confirmed(&mut self, stored: &VersionVector) {
+        let written = self.snapshot();
+        self.update_deliveries(|author, delivery| {
+            let confirmed = match stored.get(&author) {
+                stored if stored >= written.get(&author) => Delivery::ALL,
+                stored => stored,
+            };
+            delivery.is_sent |= confirmed > 0;
+            delivery.confirmed = delivery.confirmed.max(confirmed);
+        });
+    }
+
+    /// Records that all own events are stored elsewhere, if a member is in sync.
+    pub(super) fn confirm_by_members(&mut self) {
+        let mut members = self.connected.iter().filter(|(_, kind)| **kind == PeerKind::Member);
+        if self.unconfirmed() > 0 && members.any(|(peer, _)| self.in_sync(*peer) == Some(true)) {
+            self.mark_confirmed(&self.snapshot());
         }
     }
 
-    /// Handles [`Input::Uploaded`](super::Input::Uploaded).
-    pub(super) fn on_uploaded(&mut self, uploaded: &VersionVector) {
-        let acknowledge = |(author, before): (AuthorId, Delivery)| {
-            let acknowledged = match uploaded.get(&author) {
-                uploaded if uploaded >= self.store.vector().get(&author) => Delivery::ALL,
-                uploaded => uploaded,
-            };
-            (acknowledged > before.acknowledged).then_some((author, Delivery { acknowledged, ..before }))
-        };
-        self.persist_deliveries(self.store.own_authors().iter().filter_map(acknowledge).collect());
+    /// Handles [`Input::MailboxErased`](super::Input::MailboxErased).
+    pub(super) fn on_mailbox_erased(&mut self) {
+        self.update_deliveries(|_, delivery| delivery.confirmed = 0);
+        self.confirm_by_members();
+    }
+
+    fn has_members(&self) -> bool {
+        self.connected.values().any(|kind| *kind == PeerKind::Member)
     }
 
     /// Applies a change to the delivery of each own author.
-    pub(super) fn update_deliveries(&mut self, update: impl Fn(AuthorId, &mut Delivery)) {
+    fn update_deliveries(&mut self, update: impl Fn(AuthorId, &mut Delivery)) {
         let changed = |(author, before)| {
             let mut after = before;
             update(author, &mut after);
             (after != before).then_some((author, after))
         };
-        self.persist_deliveries(self.store.own_authors().iter().filter_map(changed).collect());
-    }
-
-    fn persist_deliveries(&mut self, deliveries: Vec<(AuthorId, Delivery)>) {
+        let deliveries: Vec<_> = self.store.own_authors().iter().filter_map(changed).collect();
+        if deliveries.is_empty() {
+            return;
+        }
         let mut edit = self.store.edit();
         for (author, delivery) in deliveries {
             edit.set_delivery(author, delivery);
         }
         let (batch, _) = edit.finish(Origin::Local);
-        if !batch.is_empty() {
-            self.persist(batch);
-        }
+        self.persist(batch);
     }
 }

@@ -51,24 +51,11 @@ impl Replica {
             self.schedule_gap(now);
             return;
         }
-        if self.removes_unsent(&txn) {
-            self.request_session(peer, now);
-            return;
-        }
         let last = txn.last();
         match self.apply(txn, now) {
             Ok(()) => self.pending_txns.schedule_recheck(Some(last)),
             Err(error) => self.reject_gossip(peer, error),
         }
-    }
-
-    /// Whether a transaction removes events that never left this device. Then its author lies, or
-    /// this replica was restored to an earlier state. A session finds out which. In the second case
-    /// the events are first written again, and only then removed.
-    fn removes_unsent(&self, txn: &Txn) -> bool {
-        let mut removed = txn.events.iter().flat_map(|event| &event.removes);
-        removed.any(|dot| self.store.own_authors().is_unsent(dot))
-            && !self.config.mutated.is(Mutation::UnsentClaimTrusted)
     }
 
     /// Applies the pending transactions that have become ready, up to about `budget` events.
@@ -81,7 +68,7 @@ impl Replica {
             }
             let (txn, checked) = self.pending_txns.pop_ready(self.store.vector());
             budget.spend(checked / PENDING_TXNS_PER_UNIT);
-            if let Some(txn) = txn.filter(|txn| !self.removes_unsent(txn)) {
+            if let Some(txn) = txn {
                 budget.spend(1 + txn.events.len());
                 let last = txn.last();
                 match self.apply(txn, now) {

@@ -151,8 +151,7 @@ pub enum Input {
         /// The vector that the recorded HELLO announced.
         since: Arc<VersionVector>,
     },
-    /// Reports whether a mailbox accepts uploads. While one does, all own events count as sent: a
-    /// page that closes uploads them, and has no time left to record that.
+    /// Reports whether a mailbox accepts uploads. While one does, the replica is not offline.
     Mailbox {
         /// Whether at least one mailbox accepts uploads.
         is_reachable: bool,
@@ -162,6 +161,14 @@ pub enum Input {
     Uploaded {
         /// The version vector of the mailbox.
         vector: Arc<VersionVector>,
+    },
+    /// The mailboxes were erased, so the own events may have no copy any more.
+    MailboxErased,
+    /// Sends a peer the digests now and not after [`super::Config::digest_delay`], for a link that
+    /// costs nothing.
+    Compare {
+        /// The peer.
+        peer: Peer,
     },
     /// All frames that [`Output::Send`] produced for this peer have left, so the replica may
     /// produce more (backpressure). Send this input whenever the peer's queue runs empty after a

@@ -8,7 +8,7 @@ use crate::{
     limits::AUTHORS_MAX,
     sync::{Incoming, Outgoing, SessionError, VectorDescent},
     time::Timestamp,
-    wire::{AuthorTable, Base, Hello, HelloFlags, LACKS_VALUES, LiveDots, Tag, WireError, read_leaves},
+    wire::{AuthorTable, Base, Hello, HelloFlags, INCOMPLETE, LiveDots, Tag, WireError, read_leaves},
 };
 
 /// The state that an audit compared: the content digests of this replica and the peer, and the
@@ -18,6 +18,15 @@ pub(super) type AuditState = (u64, u64, usize);
 /// How many blocks of events a peer may name as staged or lost. A stage of ten million consecutive
 /// events has fewer.
 pub(super) const HAVE_BLOCKS_MAX: usize = 65_536;
+
+/// What a peer is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum PeerKind {
+    /// Another device. Gossip reaches it, and it keeps what it is sent.
+    Member,
+    /// A file or a pack that is being merged.
+    Guest,
+}
 
 /// The state of one connected peer.
 #[derive(Debug)]
@@ -37,6 +46,10 @@ pub(super) struct Link {
     pub(super) outgoing: Option<Outgoing>,
     /// Whether the driver's queue for the peer is empty.
     pub(super) is_drained: bool,
+    /// The number of HELLOs that were sent since that queue was last empty.
+    pub(super) queued_hellos: u32,
+    /// A session whose end is reported to the peer once the changes are durable.
+    pub(super) ended_session: Option<EndedSession>,
     /// The session in which we receive events from the peer.
     pub(super) incoming: Option<Incoming>,
     /// How many bytes of values a session with the peer may bring.
@@ -44,8 +57,8 @@ pub(super) struct Link {
     /// How many deferred values the current session requested, and how many it has brought.
     pub(super) values_requested: usize,
     pub(super) values_fetched: usize,
-    /// Whether the peer itself still misses deferred values.
-    pub(super) lacks_values: bool,
+    /// Whether the peer misses deferred values, or has changes that are not durable.
+    pub(super) is_incomplete: bool,
     /// When a session was opened or last brought something.
     pub(super) active_at: Timestamp,
     /// Whether the peer is a guest that replays a recorded session.
@@ -86,14 +99,23 @@ pub(super) struct Link {
     pub(super) in_sync: Option<bool>,
 }
 
+/// A session in which this replica has received all events of a peer.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct EndedSession {
+    /// The tag of its END, if this replica then held exactly the state that END described.
+    pub(super) tag: Option<Tag>,
+    /// The digests of this replica after the session.
+    pub(super) digests: (Digest, u64),
+}
+
 /// A peer's request for events: its HELLO with the HAVE frames that follow.
 #[derive(Clone, Debug)]
 pub(super) struct SessionRequest {
     pub(super) tag: Tag,
     pub(super) flags: HelloFlags,
     pub(super) content_digest: u64,
-    /// Whether the peer still misses deferred values.
-    pub(super) lacks_values: bool,
+    /// See [`Link::is_incomplete`].
+    pub(super) is_incomplete: bool,
     /// The tag of our HELLO, if this one replies to it.
     pub(super) reply_to: Option<Tag>,
     /// The peer's version vector. `None` if it is described relative to a base that is unknown
@@ -118,10 +140,12 @@ impl Link {
             last_end: None,
             outgoing: None,
             is_drained: true,
+            queued_hellos: 0,
+            ended_session: None,
             incoming: None,
             values_requested: 0,
             values_fetched: 0,
-            lacks_values: false,
+            is_incomplete: false,
             active_at: now,
             is_replay: false,
             wants_session: true,
@@ -159,8 +183,8 @@ impl Link {
             _ => SessionRequest {
                 tag: hello.tag,
                 flags: hello.flags,
-                content_digest: hello.content_digest & !LACKS_VALUES,
-                lacks_values: hello.content_digest & LACKS_VALUES != 0,
+                content_digest: hello.content_digest & !INCOMPLETE,
+                is_incomplete: hello.content_digest & INCOMPLETE != 0,
                 reply_to: match hello.base {
                     Base::Hello(tag) => Some(tag),
                     Base::Empty | Base::Digest(_) => None,

@@ -7,7 +7,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::{Event, Origin, Output, Replica};
+use super::{Event, Origin, Output, Replica, link::EndedSession};
 use crate::{
     budget::Budget,
     causality::{Dots, Entry, Op, Tip, Txn, Value},
@@ -17,7 +17,7 @@ use crate::{
     store::{Edit, Store},
     sync::{Deletions, Delta, EventCounts, masked},
     time::{Hlc, Timestamp},
-    wire::{EventRecord, Frame, Tag},
+    wire::{EventRecord, Tag},
 };
 
 /// A merge in progress.
@@ -193,7 +193,6 @@ impl Replica {
         self.pending_txns.schedule_recheck(None);
         self.apply_pending_txns(&mut self.turn_budget(), now);
         let (digest, content_digest) = (self.digest(), self.content_digest());
-        let lacks_values = self.store.deferred_count() > 0;
         if self
             .staged
             .as_ref()
@@ -214,18 +213,15 @@ impl Replica {
         }
         self.update_sync_state(now);
         self.outputs.push_back(Output::Emit(Event::Received { peer }));
-        if let Some(link) = self.links.get_mut(&peer)
-            && let Some(tag) = tag
-            && link.in_sync == Some(true)
-            && !lacks_values
-        {
-            // This replica now holds the state that END described. An ACK says so in fewer bytes
-            // than a DIGEST.
-            link.last_digest_sent = Some((digest, content_digest));
-            let frame = Frame::Ack(tag).encode();
-            self.outputs.push_back(Output::Send { peer, frame });
+        if let Some(link) = self.links.get_mut(&peer) {
+            link.ended_session = Some(EndedSession {
+                tag: tag.filter(|_| link.in_sync == Some(true)),
+                digests: (digest, content_digest),
+            });
         }
-        self.send_digest(peer);
+        if self.is_stored() {
+            self.report_stored(peer);
+        }
         self.fetch(now);
         self.open_sessions(now);
     }

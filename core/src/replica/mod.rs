@@ -44,7 +44,6 @@ mod presence;
 mod random;
 mod reads;
 mod recent_hashes;
-mod reissue;
 mod rescue;
 mod sessions;
 mod source;
@@ -56,10 +55,20 @@ use alloc::{collections::VecDeque, sync::Arc, vec::Vec};
 use core::cell::OnceCell;
 
 use self::{
-    admission::Admission, crowded_keys::CrowdedKeys, durability_gate::DurabilityGate, known_vectors::KnownVectors,
-    link::Link, merge::Merge, missing_values::MissingValues, pending_command::PendingCommand,
-    pending_txns::PendingTxns, random::Random, recent_hashes::RecentHashes, reissue::Reissue,
-    sessions::next_anti_entropy, value_fetcher::ValueFetcher, write_job::WriteJob,
+    admission::Admission,
+    crowded_keys::CrowdedKeys,
+    durability_gate::DurabilityGate,
+    known_vectors::KnownVectors,
+    link::{Link, PeerKind},
+    merge::Merge,
+    missing_values::MissingValues,
+    pending_command::PendingCommand,
+    pending_txns::PendingTxns,
+    random::Random,
+    recent_hashes::RecentHashes,
+    sessions::next_anti_entropy,
+    value_fetcher::ValueFetcher,
+    write_job::WriteJob,
 };
 pub use self::{
     config::Config,
@@ -73,7 +82,7 @@ use crate::{
     budget::Budget,
     causality::TxnHasher,
     id::{AuthorId, Digest, Peer, PresenceHost},
-    ordered::{OrderedMap, OrderedSet},
+    ordered::OrderedMap,
     presence::Presences,
     store::Store,
     sync::Staged,
@@ -144,8 +153,8 @@ pub struct Replica {
     /// its end.
     merge: Option<Merge>,
     inputs: VecDeque<Input>,
-    /// The peers that gossip reaches, updated when an input arrives and not when it is processed.
-    gossip_peers: OrderedSet<Peer>,
+    /// The connected peers, updated when an input arrives and not when it is processed.
+    connected: OrderedMap<Peer, PeerKind>,
     /// See [`Input::Mailbox`].
     has_mailbox: bool,
     /// The total size of the frames and gossip messages in `inputs`, in bytes.
@@ -157,10 +166,6 @@ pub struct Replica {
     notified_presence: u64,
     /// Commands that wait for the merge or for the command in progress.
     pending_commands: VecDeque<PendingCommand>,
-    /// Unsent events that are being written again under a new author id.
-    reissue: Option<Reissue>,
-    /// An author id of this replica, and how many of its events a peer is known to have applied.
-    confirmed: Option<(AuthorId, u64)>,
     /// The command that is executed in slices. There is never a merge at the same time, because
     /// inputs wait for commands.
     write_job: Option<WriteJob>,
@@ -173,6 +178,8 @@ pub struct Replica {
     next_batch: u64,
     /// The last durable batch.
     durable: Option<BatchId>,
+    /// The last batch that has changed the store. Other batches only record deliveries.
+    last_change: Option<BatchId>,
     /// Commands whose replies wait until their batch is durable.
     pending_replies: VecDeque<(BatchId, CommandId)>,
     /// When the store last changed.
@@ -220,21 +227,20 @@ impl Replica {
             durability_gate: DurabilityGate::default(),
             merge: None,
             inputs: VecDeque::new(),
-            gossip_peers: OrderedSet::new(),
+            connected: OrderedMap::new(),
             has_mailbox: false,
             input_bytes: 0,
             ready_to_send: VecDeque::new(),
             presences: Presences::new(PresenceHost::of(&config.seed)),
             notified_presence: 0,
             pending_commands: VecDeque::new(),
-            reissue: None,
-            confirmed: None,
             write_job: None,
             txn_writer: TxnWriter::default(),
             txn_hasher: TxnHasher::default(),
             storage_failure: None,
             next_batch: 0,
             durable: None,
+            last_change: None,
             pending_replies: VecDeque::new(),
             changed_at: now,
             digest_due_at: None,
@@ -263,9 +269,10 @@ impl Replica {
     /// delayed by the same amount.
     pub fn handle(&mut self, input: Input, now: Timestamp) {
         match input {
-            Input::Persisted { id } => self.on_persisted(id),
+            Input::Persisted { id } => self.on_persisted(id, now),
             Input::PersistFailed { failure } => self.on_persist_failed(failure),
             Input::StorageRecovered => self.storage_failure = None,
+            Input::Mailbox { is_reachable } => self.has_mailbox = is_reachable,
             Input::ValuesPersisted { dots } => self.on_values_persisted(&dots, now),
             Input::AwaitValues { dots } => self.await_values(&dots, now),
             Input::Loaded { peer, values } => self.on_loaded(peer, values, now),
@@ -281,12 +288,9 @@ impl Replica {
                 match &input {
                     // Commands overtake queued inputs, and must know at once which peers their
                     // gossip reaches.
-                    Input::PeerUp { peer } | Input::GuestUp { peer } => {
-                        self.gossip_peers.insert(*peer);
-                    }
-                    Input::PeerDown { peer } | Input::PeerLeft { peer } => {
-                        self.gossip_peers.remove(peer);
-                    }
+                    Input::PeerUp { peer } => drop(self.connected.insert(*peer, PeerKind::Member)),
+                    Input::GuestUp { peer } => drop(self.connected.insert(*peer, PeerKind::Guest)),
+                    Input::PeerDown { peer } | Input::PeerLeft { peer } => drop(self.connected.remove(peer)),
                     _ => {}
                 }
                 self.inputs.push_back(input);
@@ -317,11 +321,6 @@ impl Replica {
             if budget.is_spent() || self.execute_next(&mut budget, now) {
                 continue;
             }
-            if self.can_reissue() {
-                self.reissue_next(now);
-                budget.spend(UNITS_PER_INPUT);
-                continue;
-            }
             if let Some(peer) = self.ready_to_send.pop_front() {
                 // Encoding an answer uses up the rest of the turn.
                 self.send_answer(peer);
@@ -338,9 +337,10 @@ impl Replica {
                 Input::PeerLeft { peer } => self.on_peer_down(peer, true, now),
                 Input::Received { peer, frame } => self.on_frame(peer, &frame, now),
                 Input::Replay { peer, since } => self.on_replay(peer, since, now),
-                Input::Mailbox { is_reachable } => self.on_mailbox_changed(is_reachable),
-                Input::Uploaded { vector } => self.on_uploaded(&vector),
-                Input::Drained { peer } => self.on_drained(peer),
+                Input::Uploaded { vector } => self.mark_confirmed(&vector),
+                Input::MailboxErased => self.on_mailbox_erased(),
+                Input::Drained { peer } => self.on_drained(peer, now),
+                Input::Compare { peer } => self.compare_with(peer, now),
                 Input::Gossiped { peer, message } => self.on_gossip(peer, message, now),
                 Input::Tick => self.on_tick(now),
                 // `handle` processes these at once and never queues them.
@@ -349,6 +349,7 @@ impl Replica {
                 | Input::Persisted { .. }
                 | Input::PersistFailed { .. }
                 | Input::StorageRecovered
+                | Input::Mailbox { .. }
                 | Input::ValuesPersisted { .. }
                 | Input::AwaitValues { .. }
                 | Input::Loaded { .. }
@@ -392,7 +393,6 @@ impl Replica {
             || !self.inputs.is_empty()
             || !self.pending_commands.is_empty()
             || !self.discarded.is_empty()
-            || self.can_reissue()
     }
 
     /// Returns when the replica needs [`Input::Tick`], if no other input comes before. The time is

@@ -91,6 +91,12 @@ impl Opener {
         Some((self.reader.point_reader(), totals))
     }
 
+    /// Returns [`Replica::unconfirmed`] of the replica that is being loaded, once
+    /// [`Self::is_past_commits`] is `true`.
+    pub fn unconfirmed(&self) -> u64 {
+        self.reader.unconfirmed()
+    }
+
     /// Loads up to about `budget` of the entries that are not in pages. Call it after the last
     /// record. Returns whether everything is loaded.
     ///

@@ -18,6 +18,7 @@ impl Replica {
             self.outputs.push_back(Output::Emit(Event::Changed(changes)));
         }
         let id = self.persist(batch);
+        self.last_change = Some(id);
         self.schedule_crowded(now);
         self.schedule_join(now);
         self.invalidate_digests();
@@ -37,7 +38,7 @@ impl Replica {
         id
     }
 
-    pub(super) fn on_persisted(&mut self, id: BatchId) {
+    pub(super) fn on_persisted(&mut self, id: BatchId, now: Timestamp) {
         self.durable = self.durable.max(Some(id));
         self.storage_failure = None;
         self.durability_gate.release(id);
@@ -47,6 +48,17 @@ impl Replica {
             if let Some((_, id)) = self.pending_replies.remove(at) {
                 self.outputs.push_back(Output::Reply { id, result: Ok(()) });
             }
+        }
+        if self.links.is_empty() || !self.is_stored() {
+            return;
+        }
+        if self.merge.is_some() || self.write_job.is_some() {
+            // The digests are not valid before the end of this work.
+            self.digest_due_at.get_or_insert(now + self.config.digest_delay);
+            return;
+        }
+        for peer in self.links.keys().copied().collect::<Vec<_>>() {
+            self.report_stored(peer);
         }
     }
 
@@ -60,9 +72,6 @@ impl Replica {
 
     /// Takes values that were read from the disk. `None` marks a value that the disk has lost.
     pub(super) fn on_loaded(&mut self, peer: Option<Peer>, values: Vec<(Dot, Option<Value>)>, now: Timestamp) {
-        if let Some(peer) = peer {
-            self.supply_reissue(peer, &values);
-        }
         let mut has_new_losses = false;
         for (dot, value) in &values {
             match value {
@@ -109,6 +118,16 @@ impl Replica {
     /// Returns whether a batch is durable.
     pub fn has_persisted(&self, batch: BatchId) -> bool {
         Some(batch) <= self.durable
+    }
+
+    /// Returns the last batch that has changed the store. Everything visible is durable with it.
+    pub fn last_change(&self) -> Option<BatchId> {
+        self.last_change
+    }
+
+    /// Whether all changes of the store are durable.
+    pub(super) fn is_stored(&self) -> bool {
+        self.last_change <= self.durable
     }
 
     /// Returns the last batch that was handed to storage.

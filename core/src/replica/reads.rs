@@ -111,7 +111,7 @@ impl Replica {
     pub fn in_sync(&self, peer: Peer) -> Option<bool> {
         let link = self.links.get(&peer)?;
         let (digest, _) = link.digest?;
-        let has_all_values = !link.lacks_values && self.store.deferred_count() == 0;
+        let has_all_values = !link.is_incomplete && self.store.deferred_count() == 0;
         Some(has_all_values && digest == self.digest() && link.content_digest == Some(self.content_digest()))
     }
 

@@ -5,7 +5,11 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::{Event, Output, Replica, link::Link};
-use crate::{id::Peer, time::Timestamp, wire::Frame};
+use crate::{
+    id::Peer,
+    time::Timestamp,
+    wire::{Frame, INCOMPLETE},
+};
 
 /// The longest time for which a peer's digest may differ before a session is opened although one
 /// side keeps changing.
@@ -32,6 +36,43 @@ impl Replica {
                 peer,
                 frame: Frame::Digest(digest, content_digest).encode(),
             });
+        }
+    }
+
+    /// Tells a peer that this replica has stored its changes, if the peer waits for that.
+    pub(super) fn report_stored(&mut self, peer: Peer) {
+        let Some(link) = self.links.get_mut(&peer) else { return };
+        let ended = link.ended_session.take();
+        if ended.is_none() && link.last_digest_sent.is_none_or(|(_, sent)| sent & INCOMPLETE == 0) {
+            return;
+        }
+        let digests = (self.digest(), self.announced_content_digest());
+        if let Some(tag) = ended
+            .filter(|ended| ended.digests == digests)
+            .and_then(|ended| ended.tag)
+            && let Some(link) = self.links.get_mut(&peer)
+        {
+            // This replica holds the state that END described. An ACK says so in fewer bytes than a
+            // DIGEST.
+            link.last_digest_sent = Some(digests);
+            let frame = Frame::Ack(tag).encode();
+            self.outputs.push_back(Output::Send { peer, frame });
+        }
+        self.send_digest(peer);
+    }
+
+    /// Handles [`Input::Compare`](super::Input::Compare).
+    pub(super) fn compare_with(&mut self, peer: Peer, now: Timestamp) {
+        self.update_sync_state(now);
+        self.send_digest(peer);
+    }
+
+    /// Returns the content digest as it is sent to peers: with a flag while this replica is no
+    /// complete copy of their data.
+    pub(super) fn announced_content_digest(&self) -> u64 {
+        match self.store.deferred_count() == 0 && self.is_stored() {
+            true => self.content_digest(),
+            false => self.content_digest() | INCOMPLETE,
         }
     }
 
@@ -92,7 +133,6 @@ impl Replica {
         for peer in agreed {
             self.known_vectors.insert(peer, digest, &self.snapshot());
         }
-        let mut is_confirmed = false;
         for (peer, link) in &mut self.links {
             link.same_vector = link.digest.map(|(theirs, _)| theirs == digest);
             let is_same = link.content_digest == Some(content_digest);
@@ -104,14 +144,11 @@ impl Replica {
                 Some(false) => link.differs_since.or(Some(now)),
                 _ => None,
             };
-            is_confirmed |= in_sync == Some(true);
             if in_sync != link.in_sync {
                 link.in_sync = in_sync;
                 self.outputs.push_back(Output::Emit(Event::SyncChanged { peer: *peer }));
             }
         }
-        if is_confirmed {
-            self.mark_confirmed();
-        }
+        self.confirm_by_members();
     }
 }

@@ -20,7 +20,6 @@ use crate::{
     store::{Batch, Origin},
     sync::Incoming,
     time::Timestamp,
-    wire::LACKS_VALUES,
 };
 
 /// A window holds one in this many parts of
@@ -214,8 +213,13 @@ impl Replica {
     fn next_source(&self) -> Option<Peer> {
         let ValueFetcher { last_source, tried, .. } = &self.fetcher;
         let untried = self.links.iter().filter(|(peer, _)| !tried.contains(peer));
-        let best = untried
-            .min_by_key(|(peer, link)| (*last_source != Some(**peer), link.lacks_values, link.incoming.is_some()));
+        let best = untried.min_by_key(|(peer, link)| {
+            (
+                *last_source != Some(**peer),
+                link.is_incomplete,
+                link.incoming.is_some(),
+            )
+        });
         best.map(|(peer, _)| *peer)
     }
 
@@ -280,7 +284,7 @@ impl Replica {
         if !changes.is_empty() {
             self.outputs.push_back(Output::Emit(Event::Changed(changes)));
         }
-        self.persist(batch);
+        self.last_change = Some(self.persist(batch));
         let remaining = self.store.deferred_count() as u64;
         // A reopened replica has not counted the events. Use the number of keys.
         let expected = match self.fetcher.total_events {
@@ -309,22 +313,14 @@ impl Replica {
         }
     }
 
-    /// Returns the content digest as it is sent to peers: with a flag if values are missing here.
-    pub(super) fn announced_content_digest(&self) -> u64 {
-        match self.store.deferred_count() {
-            0 => self.content_digest(),
-            _ => self.content_digest() | LACKS_VALUES,
-        }
-    }
-
-    /// Records whether a peer misses values itself.
-    pub(super) fn set_lacks_values(&mut self, peer: Peer, lacks_values: bool, now: Timestamp) {
+    /// Records whether a peer misses values itself, or has not stored its changes.
+    pub(super) fn set_incomplete(&mut self, peer: Peer, is_incomplete: bool, now: Timestamp) {
         if let Some(link) = self.links.get_mut(&peer)
-            && link.lacks_values != lacks_values
+            && link.is_incomplete != is_incomplete
         {
-            link.lacks_values = lacks_values;
+            link.is_incomplete = is_incomplete;
             self.outputs.push_back(Output::Emit(Event::SyncChanged { peer }));
-            if !lacks_values && self.store.deferred_count() > 0 {
+            if !is_incomplete && self.store.deferred_count() > 0 {
                 self.fetcher.tried.remove(&peer);
                 self.reset_fetch_backoff();
                 self.fetch(now);

@@ -18,11 +18,10 @@ use crate::{
     budget::Budget,
     causality::{Context, Dots, Key, Kind, Tip, counter},
     id::{AuthorId, Dot},
-    limits::{REMOVES_MAX, TXN_EVENTS_MAX},
+    limits::TXN_EVENTS_MAX,
     mutation::Mutation,
     store::{Candidate, Scan, Store},
     time::{Hlc, Timestamp},
-    wire::EventRecord,
 };
 
 /// A command in progress.
@@ -33,8 +32,6 @@ pub(super) struct WriteJob {
     view: CausalView,
     source: Source,
     txn: Option<OpenTxn>,
-    /// The timestamp of the transactions, if it is not the current time.
-    hlc: Option<Hlc>,
     phase: Phase,
     /// The last batch that the command has produced.
     batch: Option<BatchId>,
@@ -49,8 +46,6 @@ enum Source {
     Clear(Option<Key>),
     /// No writes: the event only joins the frontier.
     Join,
-    /// Unsent events of this replica that are written again, in reverse order.
-    Reissue(Vec<EventRecord>),
 }
 
 /// A transaction that has at least one event.
@@ -108,7 +103,6 @@ impl Replica {
                             self.delete_dots(&mut job, Dots::default(), now);
                             Some(true)
                         }
-                        Source::Reissue(_) => self.write_reissued(&mut job, now),
                     };
                     match is_last {
                         Some(is_last) if job.txn.is_some() => job.phase = Phase::Compare { is_last },
@@ -201,46 +195,6 @@ impl Replica {
         (events + count == TXN_EVENTS_MAX).then_some(false)
     }
 
-    /// Writes one transaction of unsent events again. The entries that these events remove are
-    /// mostly removed here already, but still live on other replicas.
-    fn write_reissued(&mut self, job: &mut WriteJob, now: Timestamp) -> Option<bool> {
-        let Source::Reissue(events) = &mut job.source else {
-            return Some(true);
-        };
-        for event in core::mem::take(events).into_iter().rev() {
-            let mut entry = match event {
-                EventRecord::Live(entry) => entry,
-                EventRecord::Dead { removes, .. } => {
-                    self.delete_dots(job, removes, now);
-                    continue;
-                }
-                EventRecord::Forgotten { .. } => continue,
-            };
-            let mut own = Dots::default();
-            if entry.kind == Kind::Counter {
-                // Each author has only one subtotal per key, so add to the existing one.
-                let (dots, subtotal) = own_subtotal(&self.store, self.author, &entry.key);
-                let more = entry.value.loaded().and_then(|value| counter::decode(value));
-                let sum = subtotal.saturating_add(more.unwrap_or_default());
-                (own, entry.value) = (dots, counter::encode(sum).into());
-            }
-            entry.removes = [entry.dot]
-                .iter()
-                .chain(&own)
-                .chain(&entry.removes)
-                .take(REMOVES_MAX)
-                .copied()
-                .collect();
-            (entry.dot, entry.hlc) = self.next_event(job, now);
-            let mut edit = self.store.edit();
-            entry.removes.iter().for_each(|dot| edit.remove(dot));
-            self.txn_writer.put(&entry);
-            self.txn_hasher.put(&entry);
-            edit.put(entry);
-        }
-        Some(true)
-    }
-
     fn delete(&mut self, job: &mut WriteJob, key: &str, context: Option<&Context>, now: Timestamp) {
         let supersedes = job.view.superseded_by_delete(context, self.author);
         let removes = self.store.edit().supersede(key, supersedes);
@@ -278,7 +232,7 @@ impl Replica {
             let replica = self.config.replica;
             let author = *self.author.get_or_insert_with(|| self.random.author(replica));
             let first = self.store.vector().get(&author) + 1;
-            let hlc = job.hlc.unwrap_or_else(|| self.clock.stamp(now));
+            let hlc = self.clock.stamp(now);
             let next = Dot::new(author, first);
             let deps = self.store.frontier().tips();
             self.txn_writer.begin(next, hlc, deps, self.config.gossip_bytes_max);
@@ -339,26 +293,7 @@ impl WriteJob {
             view: command.view,
             source,
             txn: None,
-            hlc: None,
             phase,
-            batch: None,
-        }
-    }
-
-    /// Writes a transaction of unsent events again. `events` are in reverse order.
-    pub(super) fn reissue(events: Vec<EventRecord>) -> Self {
-        let hlc = events.iter().find_map(|event| match event {
-            EventRecord::Live(entry) => Some(entry.hlc),
-            _ => None,
-        });
-        Self {
-            id: None,
-            request: None,
-            view: CausalView::default(),
-            hlc,
-            source: Source::Reissue(events),
-            txn: None,
-            phase: Phase::Write,
             batch: None,
         }
     }

@@ -1,39 +1,29 @@
 //! The authors under which this replica has written.
 //!
 //! A replica writes under a new author after each opening, so it may have had many. It needs all of
-//! them for two decisions: a plain write supersedes what the same replica wrote before, and no
-//! honest peer can have seen events that never left this device (PROTOCOL.md, "Unsent events").
+//! them for two decisions: a plain write supersedes what the same replica wrote before, and an
+//! own event is safe only once it is stored elsewhere (PROTOCOL.md, "Unsent events").
 
-use crate::{
-    id::{AuthorId, Dot},
-    ordered::OrderedMap,
-};
+use crate::{causality::VersionVector, id::AuthorId, ordered::OrderedMap};
 
-/// How far the events of an own author have come. Each field is a number of events, or
-/// [`Self::ALL`].
+/// How far the events of an own author have come.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Delivery {
-    /// The events that other replicas may have.
-    pub sent: u64,
-    /// The events that await no acknowledgement of a mailbox. Later ones count as sent, although
-    /// their upload may never have happened.
-    pub acknowledged: u64,
+    /// Whether the author id has left this device.
+    pub is_sent: bool,
+    /// The number of events that a member or a mailbox has stored, or [`Self::ALL`].
+    pub confirmed: u64,
 }
 
 impl Delivery {
-    /// Stands for all events of the author, including later ones.
+    /// Stands for all events that the author has made.
     pub const ALL: u64 = u64::MAX;
 
-    /// All events have been sent, and no acknowledgement is awaited.
+    /// All events are stored elsewhere.
     pub const COMPLETE: Self = Self {
-        sent: Self::ALL,
-        acknowledged: Self::ALL,
+        is_sent: true,
+        confirmed: Self::ALL,
     };
-
-    /// Returns the number of events that were sent and await no acknowledgement.
-    pub fn delivered(self) -> u64 {
-        self.sent.min(self.acknowledged)
-    }
 }
 
 /// The own authors, each with the [`Delivery`] of its events.
@@ -54,16 +44,16 @@ impl OwnAuthors {
         self.deliveries.get(author).copied()
     }
 
-    /// Returns whether `dot` is an event of this replica that never left this device.
-    pub fn is_unsent(&self, dot: &Dot) -> bool {
-        self.get(&dot.author).is_some_and(|delivery| dot.n > delivery.sent)
+    /// Iterates over the authors whose ids have never left this device.
+    pub fn unsent(&self) -> impl Iterator<Item = AuthorId> + '_ {
+        let unsent = self.iter().filter(|(_, delivery)| !delivery.is_sent);
+        unsent.map(|(author, _)| author)
     }
 
-    /// Iterates over the authors with events that never left this device, with how many events of
-    /// each were sent.
-    pub fn unsent(&self) -> impl Iterator<Item = (AuthorId, u64)> + '_ {
-        let sent = self.iter().map(|(author, delivery)| (author, delivery.sent));
-        sent.filter(|(_, sent)| *sent != Delivery::ALL)
+    /// Returns how many own events of a vector no member or mailbox has confirmed.
+    pub fn unconfirmed(&self, vector: &VersionVector) -> u64 {
+        let count = |(author, delivery): (AuthorId, Delivery)| vector.get(&author).saturating_sub(delivery.confirmed);
+        self.iter().map(count).fold(0, u64::saturating_add)
     }
 
     /// Iterates over all authors in order.

@@ -167,7 +167,7 @@ impl Store {
     /// Returns the digest of everything that is visible (`content_digest` in PROTOCOL.md, "Forks").
     /// Replicas have the same digest if they have applied the same events and hold the same
     /// entries. Valid only while no step is under way. The lowest bit is 0, because HELLO and
-    /// DIGEST use it as a flag (`wire::LACKS_VALUES`).
+    /// DIGEST use it as a flag (`wire::INCOMPLETE`).
     pub fn content_digest(&self) -> u64 {
         if self.mutated.is(Mutation::ContentsIgnored) {
             return 0;

@@ -35,8 +35,8 @@ use crate::{
 pub const EPOCH: u64 = 0;
 
 /// The lowest bit of the contents digest. It is 0 in every comparison. A replica sets it in HELLO
-/// and DIGEST while it lacks values of live entries.
-pub const LACKS_VALUES: u64 = 1;
+/// and DIGEST while it lacks values of live entries, or has changes that are not durable.
+pub const INCOMPLETE: u64 = 1;
 
 /// The vector from which another one is described by its differences.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -24,8 +24,8 @@ pub use error::WireError;
 pub use events::{EventReader, EventRecord, EventWriter};
 pub use frame::{Frame, SampleRate, Tag, choices, with_more_flag, write_choice};
 pub use gossip::{Gossip, TxnWriter};
-pub(crate) use gossipstore_relay_protocol::bytes;
-pub use hello::{Base, EPOCH, Hello, HelloFlags, LACKS_VALUES};
+pub use gossipstore_relay_protocol::bytes;
+pub use hello::{Base, EPOCH, Hello, HelloFlags, INCOMPLETE};
 pub use leaves::{Bits, LeafWriter, LiveBlock, LiveDots, bit_of, read_leaves};
 pub use presence::{PRESENCE_BYTES_MAX, Presence};
 pub use trie::{

@@ -63,6 +63,10 @@ fn synced(first: i64, second: i64) -> (Driver, Driver) {
     count(&mut a, first);
     count(&mut b, second);
     sync(&mut a, &mut b);
+    // A replica that reaches nobody would write under a new author.
+    for driver in [&mut a, &mut b] {
+        driver.feed(Input::Mailbox { is_reachable: true });
+    }
     (a, b)
 }
 
@@ -193,6 +197,16 @@ fn a_delete_keeps_concurrent_additions() {
     a.transact([delete(KEY)]).expect("valid");
     count(&mut a, 4);
     assert_eq!(read(&a), Some(4));
+}
+
+#[test]
+fn a_delete_removes_all_that_it_has_seen_of_an_offline_replica() {
+    let (mut a, mut b) = synced(3, 5);
+    a.transact([delete(KEY)]).expect("valid");
+    b.feed(Input::Mailbox { is_reachable: false });
+    count(&mut b, 2);
+    sync(&mut a, &mut b);
+    assert_eq!((read(&a), read(&b)), (Some(2), Some(2)));
 }
 
 #[test]

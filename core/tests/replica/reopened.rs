@@ -291,15 +291,20 @@ fn claim(member: &mut Member, stored: &mut StoredReplica, authors: impl Iterator
         hash: TxnHash([1; 16]),
     });
     let frontier = if are_tips { tips.collect() } else { Vec::new() };
-    let own = stored.driver.replica.store().own_authors();
-    vector.extend(own.iter().map(|(author, _)| (author, 0)));
+    let mut announced = stored.driver.replica.vector().clone();
+    for (author, delivery) in stored.driver.replica.store().own_authors().iter() {
+        match delivery.is_sent {
+            true => vector.push((author, 0)),
+            false => announced.set(author, 0),
+        }
+    }
     let end = End {
         judged: true,
         frontier,
         vector,
         ..End::default()
     };
-    let mut table = AuthorTable::new(stored.driver.replica.vector());
+    let mut table = AuthorTable::new(&announced);
     for frame in end.frames(tag, 0, &mut table) {
         stored.driver.feed(Input::Received { peer, frame });
     }

@@ -1,18 +1,23 @@
 //! Tests of unsent events. No peer can remove a write that never left its device by claiming to
 //! have seen it (PROTOCOL.md, Unsent events). A hostile member tells one replica that another has
-//! made more events than it has, while that other replica is offline.
+//! made more events than it has, while that other replica is offline. A copy of a disk is no such
+//! claim, and an own event counts as safe only when it is stored elsewhere.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use gossipstore_core::{
     causality::{Dots, Event as TxnEvent, Op, Tip, Tips, Txn},
     id::{AuthorId, Dot, Peer, TxnHash},
-    replica::{Event, Input},
+    replica::{Input, StorageFailure, Write},
     time::{Hlc, Timestamp},
-    wire::{End, Gossip},
+    wire::{End, Frame, Gossip, Tag},
 };
 
-use crate::support::{Driver, PEER, config, connect, disconnect, hostile::answer_falsely, put, settle, slicing};
+use crate::support::{
+    Driver, PEER, config, connect, disconnect, gossip,
+    hostile::{answer_falsely, answer_with},
+    put, settle, slicing,
+};
 
 /// Claims to a replica that the author has made `count` events, and that all of them are removed.
 fn claim(victim: &mut Driver, author: AuthorId, count: u64) {
@@ -42,6 +47,10 @@ fn disconnected() -> (Driver, Driver) {
 /// Links two replicas and lets them run for a minute, so that failed sessions are retried.
 fn sync(ann: &mut Driver, ben: &mut Driver) {
     connect(ann, ben);
+    run_a_minute(ann, ben);
+}
+
+fn run_a_minute(ann: &mut Driver, ben: &mut Driver) {
     for _ in 0..60 {
         settle(ann, ben);
         ann.advance_time(Duration::from_secs(1));
@@ -107,22 +116,29 @@ fn entries_written_offline_survive_a_gossiped_delete() {
 }
 
 #[test]
-fn entries_lost_in_transit_survive_a_false_claim() {
-    let (mut ann, mut ben) = (Driver::new(1), Driver::new(2));
-    connect(&mut ann, &mut ben);
-    ann.set("online", "1");
-    settle(&mut ann, &mut ben);
-    // None of these writes arrive, and the replica notices the lost link only afterwards.
-    for n in 0..5 {
-        ann.set(&format!("lost {n}"), &n.to_string());
+fn entries_written_offline_survive_a_false_claim_when_a_mailbox_is_connected_first() {
+    for count in [21, 1_000] {
+        let (mut ann, mut ben) = disconnected();
+        claim(&mut ben, ann.replica.author().expect("it has written"), count);
+        (0..20).for_each(|n| ann.set(&format!("offline {n:02}"), "1"));
+        ann.feed(Input::Mailbox { is_reachable: true });
+        let vector = Arc::new(ben.replica.vector().clone());
+        ann.feed(Input::Uploaded { vector });
+        assert_eq!(ann.replica.unconfirmed(), 20);
+        let mut ann = Driver::open(config(3), ann.now, ann.batches).expect("a valid disk");
+        sync(&mut ann, &mut ben);
+        assert_converged(&ann, &ben, 21);
     }
-    ann.gossip.clear();
-    disconnect(&mut ann, &mut ben);
+}
+
+#[test]
+fn a_hello_does_not_name_the_author_of_offline_writes() {
+    let (mut ann, _) = disconnected();
     ann.set("offline", "1");
     let author = ann.replica.author().expect("it has written");
-    claim(&mut ben, author, 1_000);
-    sync(&mut ann, &mut ben);
-    assert_converged(&ann, &ben, 7);
+    ann.feed(Input::PeerUp { peer: Peer(99) });
+    let names_author = |(_, frame): &(Peer, Vec<u8>)| frame.windows(8).any(|bytes| *bytes == author.0[..8]);
+    assert!(!ann.sent.is_empty() && !ann.sent.iter().any(names_author));
 }
 
 /// The end of a link may wait behind an answer that the replica still prepares for that link.
@@ -137,9 +153,9 @@ fn a_write_after_the_end_of_a_link_is_unsent_while_an_answer_is_being_prepared()
     ann.turn(Input::PeerDown { peer: PEER });
     assert!(ann.replica.has_work(), "the answer is not complete yet");
     ann.set("offline", "1");
-    let author = ann.replica.author().expect("it has written");
-    let last = Dot::new(author, ann.replica.vector().get(&author));
-    assert!(ann.replica.store().own_authors().is_unsent(&last));
+    let unsent = Vec::from_iter(ann.replica.store().own_authors().unsent());
+    assert_eq!(unsent, Vec::from_iter(ann.replica.author()));
+    assert_eq!(ann.replica.vector().get(&unsent[0]), 1);
 }
 
 #[test]
@@ -167,7 +183,7 @@ fn counters_written_offline_are_counted_once() {
     let author = ann.replica.author().expect("it has written");
     let add = |driver: &mut Driver, amount| {
         let key = "count".into();
-        let write = gossipstore_core::replica::Write::Add { key, amount };
+        let write = Write::Add { key, amount };
         driver.transact([write]).expect("a counter");
     };
     add(&mut ben, 100);
@@ -183,62 +199,105 @@ fn counters_written_offline_are_counted_once() {
 }
 
 #[test]
-fn evicted_offline_writes_are_read_from_the_disk_and_survive_a_false_claim() {
-    let limits = gossipstore_core::cache::Limits::new(Some(1), None).expect("a limit");
-    let mut ann = Driver::with(gossipstore_core::replica::Config {
-        values: limits,
-        ..config(1)
-    });
-    let mut ben = Driver::new(2);
-    connect(&mut ann, &mut ben);
-    ann.set("online", "1");
-    settle(&mut ann, &mut ben);
-    disconnect(&mut ann, &mut ben);
-    let author = ann.replica.author().expect("it has written");
-    claim(&mut ben, author, 500);
-    let value = |n: u32| format!("{n}").repeat(50);
-    (0..9).for_each(|n| ann.set(&format!("offline {n}"), &value(n)));
-    let dots = ann.replica.live_dots().collect();
-    ann.feed(Input::ValuesPersisted { dots });
-    assert!(ann.get("offline 3").is_none(), "the value is evicted");
-    connect(&mut ann, &mut ben);
-    for _ in 0..60 {
-        settle(&mut ann, &mut ben);
-        for (peer, evicted) in std::mem::take(&mut ann.loads) {
-            let read = evicted.iter().map(|evicted| {
-                let n = evicted.key.as_bytes().last().map_or(0, |digit| u32::from(digit - b'0'));
-                let text = if evicted.key == "online" { "1".into() } else { value(n) };
-                (evicted.dot, Some(text.as_bytes().into()))
-            });
-            let values = read.collect();
-            ann.feed(Input::Loaded {
-                peer: Some(peer),
-                values,
-            });
-        }
-        ann.advance_time(Duration::from_secs(1));
-        ben.advance_time(Duration::from_secs(1));
+fn repeated_false_claims_cost_no_events() {
+    let (mut ann, _) = disconnected();
+    (0..20).for_each(|n| ann.set(&format!("offline {n}"), "1"));
+    for count in 1..=50 {
+        answer_with(&mut ann, |announced| End {
+            judged: true,
+            vector: announced.iter().map(|(author, _)| (author, count << 20)).collect(),
+            ..End::default()
+        });
     }
-    assert_converged(&ann, &ben, 10);
-    assert_eq!(ben.get("offline 3"), Some(value(3)));
+    assert_eq!((ann.replica.len(), ann.replica.vector().len()), (21, 2));
 }
 
 #[test]
-fn repeated_false_claims_cost_a_bounded_number_of_events() {
-    let (mut ann, _) = disconnected();
-    (0..20).for_each(|n| ann.set(&format!("offline {n}"), "1"));
-    for _ in 0..50 {
-        let authors: Vec<AuthorId> = ann.replica.vector().iter().map(|(author, _)| author).collect();
-        for author in authors {
-            claim(&mut ann, author, 1 << 40);
-        }
+fn a_restored_disk_brings_back_nothing_and_counts_once() {
+    let (mut ann, mut ben) = disconnected();
+    ann.set("secret", "1");
+    let key = "count".into();
+    ann.transact([Write::Add { key, amount: 5 }]).expect("a counter");
+    let backup = ann.batches.clone();
+    sync(&mut ann, &mut ben);
+    ben.delete("secret");
+    let expected = ben.replica.get("count").cloned();
+    for seed in [3, 4] {
+        disconnect(&mut ann, &mut ben);
+        ann = Driver::open(config(seed), ann.now, backup.clone()).expect("a valid disk");
+        sync(&mut ann, &mut ben);
+        assert_converged(&ann, &ben, 2);
+        assert_eq!((ben.get("secret"), ben.replica.get("count")), (None, expected.as_ref()));
+        assert_eq!(ann.replica.unconfirmed(), 0);
     }
-    assert_eq!(ann.replica.len(), 21);
-    let authors = ann.replica.vector().len();
-    assert!(authors <= 3, "{authors} authors");
-    let failed = ann
-        .events
-        .iter()
-        .filter(|event| matches!(event, Event::SessionFailed { .. }));
-    assert_eq!(failed.count(), 0);
+}
+
+#[test]
+fn a_write_is_confirmed_when_a_member_has_stored_it() {
+    for is_gossiped in [true, false] {
+        let (mut ann, mut ben) = disconnected();
+        sync(&mut ann, &mut ben);
+        assert_eq!(ann.replica.unconfirmed(), 0);
+        ben.auto_persist = false;
+        ann.set("key", "1");
+        if is_gossiped {
+            gossip(&mut ann, &mut ben);
+        }
+        let failure = StorageFailure {
+            reason: "full".into(),
+            is_full: true,
+        };
+        ben.feed(Input::PersistFailed { failure });
+        run_a_minute(&mut ann, &mut ben);
+        assert_eq!(ben.get("key"), Some("1".into()));
+        assert_eq!((ann.replica.unconfirmed(), ann.replica.in_sync(PEER)), (1, Some(false)));
+        ben.persist();
+        settle(&mut ann, &mut ben);
+        assert_eq!((ann.replica.unconfirmed(), ann.replica.in_sync(PEER)), (0, Some(true)));
+    }
+}
+
+#[test]
+fn a_delete_of_a_missing_key_is_answered_when_the_key_is_missing_on_the_disk() {
+    let (mut ann, mut ben) = disconnected();
+    sync(&mut ann, &mut ben);
+    ben.auto_persist = false;
+    ann.delete("online");
+    gossip(&mut ann, &mut ben);
+    let (key, context) = ("online".into(), None);
+    ben.begin(gossipstore_core::replica::Command::Transact(vec![Write::Delete {
+        key,
+        context,
+    }]));
+    assert_eq!(ben.unanswered.len(), 1);
+    ben.persist();
+    assert_eq!(ben.unanswered.len(), 0);
+}
+
+#[test]
+fn a_member_that_ends_sessions_without_reading_gets_few_hellos() {
+    let mut ann = Driver::new(1);
+    ann.feed(Input::PeerUp { peer: PEER });
+    let last_hello = |ann: &mut Driver| -> Option<Tag> {
+        std::mem::take(&mut ann.sent)
+            .iter()
+            .find_map(|(_, frame)| match Frame::parse(frame) {
+                Ok(Frame::Hello(hello)) => Some(hello.tag),
+                _ => None,
+            })
+    };
+    let mut hellos = 0;
+    while let Some(tag) = last_hello(&mut ann).filter(|_| hellos < 100) {
+        hellos += 1;
+        let frame = Frame::Nothing(tag).encode();
+        ann.feed(Input::Received { peer: PEER, frame });
+        let message = Gossip::Announce(Dot::new(AuthorId([7; 16]), 1));
+        ann.feed(Input::Gossiped {
+            peer: Some(PEER),
+            message,
+        });
+    }
+    assert_eq!(hellos, 8);
+    ann.feed(Input::Drained { peer: PEER });
+    assert!(last_hello(&mut ann).is_some());
 }

@@ -10,7 +10,7 @@
 
 use std::{collections::VecDeque, time::Duration};
 
-use gossipstore_core::time::Timestamp;
+use gossipstore_core::{membership::relay_url::printable, time::Timestamp};
 use libp2p::{Multiaddr, PeerId, core::transport::ListenerId, multiaddr::Protocol, swarm::ConnectionId};
 use rand::rngs::SmallRng;
 use web_time::Instant;
@@ -48,6 +48,9 @@ const STABLE_AFTER: Duration = Duration::from_secs(5);
 /// How long to wait before dialling an address again at which another relay of the list has
 /// answered. That relay serves the store already.
 const DUPLICATE_RETRY_DELAY: Duration = Duration::from_secs(5 * 60);
+
+/// After how many failures a referred relay that has never answered is tried only as seldom.
+const REFERRAL_FAILURES_MAX: u32 = 3;
 
 /// How many relays serve as STUN servers. Each further one slows down the search for a path.
 const STUN_SERVERS_MAX: usize = 2;
@@ -414,15 +417,31 @@ impl Relays {
                 .extend([RelayAction::Lost(peer), RelayAction::Disconnect(peer)]);
         }
         relay.failures = relay.failures.saturating_add(1);
-        relay.error = Some(error);
+        relay.error = Some(printable(&error));
         let backoff = if relay.failures < OUTAGE_FAILURES {
             BACKOFF
         } else {
             OUTAGE_BACKOFF
         };
-        relay.state = State::Waiting {
-            until: now + backoff.delay(relay.failures, rng),
+        let is_unproven = index >= self.configured_count && self.known.services(index).is_none();
+        let delay = match is_unproven && relay.failures >= REFERRAL_FAILURES_MAX {
+            true => DUPLICATE_RETRY_DELAY,
+            false => backoff.delay(relay.failures, rng),
         };
+        let was_connected = !matches!(relay.state, State::Dialling { .. });
+        relay.state = State::Waiting { until: now + delay };
+        // The address may only have passed the connection on. It must not keep the node from the
+        // relay's own address.
+        let peer = self.known.peer(index).filter(|_| was_connected);
+        for (other, relay) in self.relays.iter_mut().enumerate() {
+            if let State::Waiting { until } = &mut relay.state
+                && other != index
+                && peer.is_some()
+                && self.known.peer(other) == peer
+            {
+                *until = now;
+            }
+        }
     }
 }
 

@@ -34,6 +34,10 @@ const LIFETIME_SECS: u64 = 60 * 60;
 /// is therefore accepted if it is at least this many seconds.
 const LIFETIME_SECS_MIN: u64 = 2 * 60;
 
+/// The latest time that a relay's clock can show, in seconds since 1970: the end of the year 9999.
+/// JavaScript represents every difference to it exactly.
+const RELAY_TIME_SECS_MAX: u64 = 253_402_300_799;
+
 /// The first bytes on a stream whose other end agrees to the reservation protocol
 /// (multistream-select 1.0).
 const NEGOTIATION: &[u8] = b"\x13/multistream/1.0.0\n\x20/libp2p/circuit/relay/0.2.0/hop\n";
@@ -220,7 +224,7 @@ fn rewritten(bytes: &[u8], (peer, relays): &Relay) -> Option<Vec<u8>> {
     let reservation = answer.reservation.as_mut()?;
     let expire = reservation.expire?;
     // The relay's time now is the date of expiry minus the usual duration.
-    let time = Timestamp(expire.saturating_sub(LIFETIME_SECS).saturating_mul(1_000));
+    let time = Timestamp(expire.saturating_sub(LIFETIME_SECS).min(RELAY_TIME_SECS_MAX) * 1_000);
     relays.set_time(peer, time, Instant::now());
     let extensions = Extensions::decode_length_delimited(bytes).unwrap_or_default();
     relays.set_services(peer, extensions.services.unwrap_or_default());
@@ -311,6 +315,14 @@ mod tests {
 
     fn encode(answer: &Answer) -> Vec<u8> {
         [NEGOTIATION, &answer.encode_length_delimited_to_vec(), b"trailing bytes"].concat()
+    }
+
+    #[test]
+    fn a_relays_time_stays_a_number_that_javascript_represents_exactly() {
+        for expire in [1 << 53, u64::MAX] {
+            let (_, time) = read(&encode(&answer(Some(expire))), 64);
+            assert!(time.is_some_and(|time| time.0 < 1 << 53));
+        }
     }
 
     #[test]

@@ -102,6 +102,8 @@ pub(crate) enum LinkError {
     TimedOut,
     /// The other end skipped frames, or acknowledged ones that do not exist.
     OutOfSequence,
+    /// The other end asks for frames faster than it acknowledges them.
+    NotAcknowledging,
     /// No more frames can be read from the other end's stream.
     Reading(ReadError),
     /// The other end opened a second stream of the same protocol.
@@ -126,6 +128,7 @@ impl fmt::Display for LinkError {
             Self::NotAMember => write!(f, "it did not authenticate as a member of the store"),
             Self::TimedOut => write!(f, "it did not authenticate in time"),
             Self::OutOfSequence => write!(f, "it named a frame that was never sent"),
+            Self::NotAcknowledging => write!(f, "it does not acknowledge the frames that it asks for"),
             Self::Reading(error) => write!(f, "its stream ended: {error}"),
             Self::SecondStream => write!(f, "it opened a second stream of one protocol"),
             Self::AckOverflow(error) => write!(f, "the outgoing stream failed: {error}"),

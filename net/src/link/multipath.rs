@@ -29,6 +29,10 @@ const ACK_INTERVAL_BYTES: u64 = 32 * 1024;
 /// While this many frames wait in a handler, it gets no more: the other end does not read.
 const QUEUED_FRAMES_MAX: usize = 1_024;
 
+/// The most bytes of frames without an acknowledgement: the largest window, and the longest answer
+/// that is made at once, a vector of a million authors. Beyond it, the link is closed.
+const OUTBOX_BYTES_MAX: u64 = 24 * 1024 * 1024;
+
 /// How long a circuit stays unused beside a direct connection before it is closed. By then the
 /// other end uses the direct one too.
 const CIRCUIT_LINGER: Duration = Duration::from_secs(2);
@@ -116,6 +120,11 @@ impl Link {
     pub(super) fn send(&mut self, frame: Vec<u8>) {
         self.outbox.push(frame);
         self.is_drained = false;
+        if self.outbox.bytes_before(self.outbox.end()) > OUTBOX_BYTES_MAX {
+            while let Some(connection) = self.connections.first() {
+                self.fail(connection.id, LinkError::NotAcknowledging);
+            }
+        }
     }
 
     pub(super) fn set_paused(&mut self, is_paused: bool, now: Instant) {

@@ -5,23 +5,24 @@ use std::{sync::Arc, time::Duration};
 use futures::future::{Either, select};
 use futures_timer::Delay;
 use gossipstore_core::{
-    mailbox::{Action, Packs, Request},
+    mailbox::{Action, AnswerChecksum, Packs, Request},
     membership::{Secret, relay_url},
 };
 use libp2p::PeerId;
+use web_time::Instant;
 
-use super::{HttpClient, HttpError, sync_error::SyncError};
+use super::{HttpClient, HttpError, line::Line, sync_error::SyncError};
 use crate::{
     replica::SharedReplica,
     status::{RelayState, RelayStatus},
     transport::address::{self, RelayAddress},
 };
 
-/// The timeout of a request. A part of a pack takes so long at 70 kbit/s.
-pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
-
 /// The longest answer in bytes: a list with 32 summaries of the greatest length.
 const RESPONSE_BYTES_MAX: usize = 32 * 1024 * 1024;
+
+/// How long a cluster may search before it answers.
+const LOCATE_TIME: Duration = Duration::from_secs(15);
 
 /// The most relays that are taken from one answer of a cluster.
 const LOCATED_MAX: usize = 4;
@@ -36,6 +37,7 @@ pub(super) struct Client {
     pub(super) secret: Secret,
     pub(super) http: Arc<dyn HttpClient>,
     pub(super) relay: Relay,
+    pub(super) line: Arc<Line>,
 }
 
 /// A connected relay that keeps mailboxes.
@@ -66,31 +68,49 @@ impl Relay {
 
 impl Client {
     pub(super) async fn list(&self) -> Result<Packs, SyncError> {
-        let response = self.request(Action::List).await?;
+        let response = self.request(Action::List, 0).await?;
         Ok(Packs::read(self.secret.mailbox_key(), &response)?)
     }
 
-    /// Returns the other relays of the cluster that serve this store, each with its identity.
-    pub(super) async fn locate(&self) -> Result<Vec<(PeerId, RelayAddress)>, SyncError> {
-        let response = self.request(Action::Locate(self.secret.locator())).await?;
+    /// Returns the other relays of the cluster that serve this store, each with its identity,
+    /// which the handshake verifies.
+    pub(super) async fn locate(&self) -> Result<Vec<RelayAddress>, SyncError> {
+        let response = self.request(Action::Locate(self.secret.locator()), 0).await?;
         let relay = |line| {
-            let url = relay_url::from_multiaddress(line)?;
-            Some((address::parse_one(line).ok()?.peer?, address::parse_one(&url).ok()?))
+            Some(RelayAddress {
+                peer: Some(address::parse_one(line).ok()?.peer?),
+                ..address::parse_one(&relay_url::from_multiaddress(line)?).ok()?
+            })
         };
         let lines = str::from_utf8(&response).unwrap_or_default().lines();
         Ok(lines.take(LOCATED_MAX).filter_map(relay).collect())
     }
 
     pub(super) async fn erase(&self) -> Result<(), HttpError> {
-        self.request(Action::Erase).await.map(drop)
+        self.request(Action::Erase, 0).await.map(drop)
     }
 
-    pub(super) async fn request(&self, action: Action<'_>) -> Result<Vec<u8>, HttpError> {
-        let response = self.http.post(&self.relay.url, self.encode(action), RESPONSE_BYTES_MAX);
-        match select(response, Delay::new(REQUEST_TIMEOUT)).await {
-            Either::Left((response, _)) => response,
-            Either::Right(_) => Err(HttpError::no_response("the relay did not answer in time")),
-        }
+    /// Sends a request. Returns the answer, if it is intact and the relay's own.
+    /// `answer_bytes` is its expected length, if that is more than a few bytes.
+    pub(super) async fn request(&self, action: Action<'_>, answer_bytes: usize) -> Result<Vec<u8>, HttpError> {
+        let search_time = if matches!(action, Action::Locate(_)) {
+            LOCATE_TIME
+        } else {
+            Duration::ZERO
+        };
+        let request = self.encode(action);
+        let checksum = AnswerChecksum::new(&request);
+        let timeout = self.line.timeout(request.len() + answer_bytes) + search_time;
+        let started_at = Instant::now();
+        let response = self.http.post(&self.relay.url, request, RESPONSE_BYTES_MAX, timeout);
+        let response = select(response, Delay::new(timeout)).await;
+        self.line.on_ended(started_at.elapsed(), timeout);
+        let Either::Left((response, _)) = response else {
+            return Err(HttpError::no_response("the relay did not answer in time"));
+        };
+        let foreign = "the answer is damaged or not the relay's own; a proxy or a sign-in page may be in the way";
+        let answer = response.map_err(HttpError::sanitized)?;
+        checksum.verify(answer).ok_or_else(|| HttpError::no_response(foreign))
     }
 
     pub(super) fn encode(&self, action: Action<'_>) -> Vec<u8> {

@@ -1,14 +1,23 @@
 //! The interface to the platform's HTTP client.
 
-use std::fmt;
+use std::{fmt, time::Duration};
+
+use gossipstore_core::membership::relay_url::printable;
 
 use crate::storage::{MaybeSend, MaybeSync, Pending};
 
 /// Sends HTTP requests.
 pub trait HttpClient: MaybeSend + MaybeSync + 'static {
     /// Sends `body` to a URL as a POST request, without headers of its own. Returns the body of the
-    /// answer if its status is 200. Fails if it has more than `bytes_max` bytes.
-    fn post(&self, url: &str, body: Vec<u8>, bytes_max: usize) -> Pending<Result<Vec<u8>, HttpError>>;
+    /// answer if its status is 200. Fails if it has more than `bytes_max` bytes. The caller
+    /// stops waiting after `timeout`, so the connection should be given up then.
+    fn post(
+        &self,
+        url: &str,
+        body: Vec<u8>,
+        bytes_max: usize,
+        timeout: Duration,
+    ) -> Pending<Result<Vec<u8>, HttpError>>;
 }
 
 /// The reason why a request has failed.
@@ -26,6 +35,14 @@ impl HttpError {
         Self {
             status: None,
             reason: reason.to_string(),
+        }
+    }
+
+    /// Returns the error with a short reason that is safe to show.
+    pub(super) fn sanitized(self) -> Self {
+        Self {
+            reason: printable(&self.reason),
+            ..self
         }
     }
 }

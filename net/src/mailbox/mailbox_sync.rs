@@ -10,7 +10,7 @@ use gossipstore_core::{id::Dot, membership::Secret, replica::Input, time::Timest
 use rand::{SeedableRng as _, rngs::SmallRng};
 
 use super::{
-    HttpClient, HttpError,
+    HttpClient, HttpError, Referrals,
     client::{Client, Relay},
     relay_copy::{Located, RelayCopy},
     schedule::Step,
@@ -35,6 +35,7 @@ pub(super) struct MailboxSync {
     store: Arc<SharedReplica>,
     secret: Secret,
     http: Arc<dyn HttpClient>,
+    referrals: Referrals,
     events: Events,
     /// The status of the relays when it was last read.
     relays: Vec<RelayStatus>,
@@ -55,13 +56,19 @@ pub(super) struct MailboxSync {
 }
 
 impl MailboxSync {
-    pub(super) fn new(store: Arc<SharedReplica>, secret: Secret, http: Arc<dyn HttpClient>) -> Self {
+    pub(super) fn new(
+        store: Arc<SharedReplica>,
+        secret: Secret,
+        http: Arc<dyn HttpClient>,
+        referrals: Referrals,
+    ) -> Self {
         let relays = store.relays();
         let mut sync = Self {
             events: store.subscribe(Some(WatchedPrefixes::default())),
             store,
             secret,
             http,
+            referrals,
             configured_count: relays.len(),
             relays,
             referred: Vec::new(),
@@ -172,6 +179,7 @@ impl MailboxSync {
                     secret: self.secret.clone(),
                     http: Arc::clone(&self.http),
                     relay,
+                    line: Arc::default(),
                 });
                 copy.reconnect(client, now);
             }
@@ -187,17 +195,24 @@ impl MailboxSync {
     }
 
     /// Adds the relays that a cluster has named, and drops failed ones that it no longer names.
-    fn add_referred(&mut self, located: Located, now: Timestamp) {
+    fn add_referred(&mut self, from_url: &str, located: Located, now: Timestamp) {
         let has_failed = |relay: &RelayStatus| relay.state != RelayState::Connected && relay.error.is_some();
-        self.referred.retain(|relay| {
-            located.iter().any(|(_, named)| named == relay) || !find(&self.relays, &relay.text).is_some_and(has_failed)
-        });
-        for (peer, mut relay) in located {
-            // The options may name the same relay by another address.
-            if let Some(same) = self.relays.iter().find(|known| known.peer == Some(peer)) {
+        self.referred
+            .retain(|relay| located.contains(relay) || !find(&self.relays, &relay.text).is_some_and(has_failed));
+        for mut relay in located {
+            // The options may name the same relay, also by another address.
+            let mut configured = self.relays.iter().take(self.configured_count);
+            if let Some(same) = configured.find(|known| known.peer == relay.peer || known.address == relay.text) {
                 relay = address::parse_one(&same.address).unwrap_or(relay);
+            } else if !self.referrals.allows(from_url, &relay) {
+                tracing::warn!(
+                    relay = relay.text,
+                    "a cluster has named a relay that is not among the referrals"
+                );
+                self.store.count_refusals(|refused| refused.referrals += 1);
+                continue;
             }
-            if self.referred.len() < REFERRED_MAX && !self.referred.contains(&relay) {
+            if self.referred.len() < REFERRED_MAX && self.referred.iter().all(|other| other.text != relay.text) {
                 self.referred.push(relay);
             }
         }
@@ -233,10 +248,12 @@ impl MailboxSync {
         for copy in &mut self.copies {
             copy.start_step(now);
             if let Poll::Ready(located) = copy.poll(cx, now, &mut self.rng) {
-                if located.is_empty() {
-                    self.report();
-                } else {
-                    self.add_referred(located, now);
+                match copy.client.as_ref().filter(|_| !located.is_empty()) {
+                    Some(client) => {
+                        let from_url = client.relay.url.clone();
+                        self.add_referred(&from_url, located, now);
+                    }
+                    None => self.report(),
                 }
                 return Poll::Ready(());
             }

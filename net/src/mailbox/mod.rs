@@ -8,10 +8,12 @@
 
 mod client;
 mod http_client;
+mod line;
 mod mailbox_sync;
 #[cfg(not(target_arch = "wasm32"))]
 mod native_http_client;
 mod reading;
+mod referrals;
 mod relay_copy;
 mod schedule;
 mod sync_error;
@@ -24,12 +26,15 @@ use std::{
 };
 
 use futures::StreamExt as _;
-use gossipstore_core::membership::Secret;
+use gossipstore_core::{membership::Secret, replica::Input};
 
-pub use self::http_client::{HttpClient, HttpError};
 use self::mailbox_sync::MailboxSync;
 #[cfg(not(target_arch = "wasm32"))]
 pub use self::native_http_client::NativeHttpClient;
+pub use self::{
+    http_client::{HttpClient, HttpError},
+    referrals::Referrals,
+};
 use crate::{
     replica::{SharedReplica, events::WatchedPrefixes},
     status::MailboxState,
@@ -53,8 +58,8 @@ impl Mailboxes {
         target_arch = "wasm32",
         allow(clippy::arc_with_non_send_sync, reason = "a tab has one thread")
     )]
-    pub(crate) fn new(store: Arc<SharedReplica>, secret: Secret, http: impl HttpClient) -> Self {
-        let sync = MailboxSync::new(Arc::clone(&store), secret, Arc::new(http));
+    pub(crate) fn new(store: Arc<SharedReplica>, secret: Secret, http: impl HttpClient, referrals: Referrals) -> Self {
+        let sync = MailboxSync::new(Arc::clone(&store), secret, Arc::new(http), referrals);
         Self {
             store,
             sync: Arc::new(Mutex::new(sync)),
@@ -108,6 +113,8 @@ impl Mailboxes {
             };
             outcome = outcome.and(erased);
         }
+        // This fails only if the store is closed.
+        let _ = self.store.try_feed(Input::MailboxErased);
         outcome
     }
 

@@ -1,10 +1,10 @@
 //! The HTTP client of native processes.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use ureq::{Agent, tls::TlsConfig};
 
-use super::{HttpClient, HttpError, client::REQUEST_TIMEOUT};
+use super::{HttpClient, HttpError};
 use crate::storage::Pending;
 
 /// Sends requests over HTTP and HTTPS, on the blocking threads of tokio.
@@ -23,15 +23,20 @@ impl Default for NativeHttpClient {
             .http_status_as_error(false)
             .max_redirects(0)
             // The WebSocket to the same relay uses no proxy either.
-            .proxy(None)
-            .timeout_global(Some(REQUEST_TIMEOUT));
+            .proxy(None);
         Self(config.build().into())
     }
 }
 
 impl HttpClient for NativeHttpClient {
-    fn post(&self, url: &str, body: Vec<u8>, bytes_max: usize) -> Pending<Result<Vec<u8>, HttpError>> {
-        let request = self.0.post(url);
+    fn post(
+        &self,
+        url: &str,
+        body: Vec<u8>,
+        bytes_max: usize,
+        timeout: Duration,
+    ) -> Pending<Result<Vec<u8>, HttpError>> {
+        let request = self.0.post(url).config().timeout_global(Some(timeout)).build();
         let send = move || {
             let mut response = request.send(&body[..]).map_err(HttpError::no_response)?;
             let body = response.body_mut().with_config().limit(bytes_max as u64).read_to_vec();
@@ -40,7 +45,11 @@ impl HttpClient for NativeHttpClient {
                 200 => Ok(body),
                 status => Err(HttpError {
                     status: Some(status),
-                    reason: String::from_utf8_lossy(&body).trim().into(),
+                    reason: match response.body().mime_type() {
+                        Some("text/plain") => String::from_utf8_lossy(&body).into(),
+                        // A proxy answers with a whole page.
+                        _ => format!("the answer has status {status}"),
+                    },
                 }),
             }
         };

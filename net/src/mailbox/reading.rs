@@ -18,12 +18,19 @@ use super::{
 use crate::{replica::SharedReplica, runtime::yield_now::YieldNow};
 
 impl Client {
-    /// Asks for the list, and reads all packs with events that are missing here.
-    pub(super) async fn read_missing(&self) -> Result<Packs, SyncError> {
+    /// Asks for the list, and reads all packs with events that are missing here. Packs that
+    /// were damaged in the previous list are not downloaded again.
+    pub(super) async fn read_missing(&self, previous: Option<Packs>) -> Result<Packs, SyncError> {
         let mut packs = self.list().await?;
+        previous
+            .iter()
+            .flat_map(Packs::damaged)
+            .for_each(|id| packs.mark_damaged(id));
         while let Some(pack) = self.store.read(|replica| packs.next_to_read(replica.vector()).cloned()) {
             match self.read(&packs, &pack).await {
-                Err(SyncError::Invalid(_)) => packs.mark_damaged(pack.id),
+                // The checksum of the answers has shown that the relay stores these very bytes.
+                Err(SyncError::Invalid(_) | SyncError::Refused) => packs.mark_damaged(pack.id),
+                Err(SyncError::Incomplete) => packs.mark_void(pack.id),
                 read => read?,
             }
         }
@@ -43,12 +50,12 @@ impl Client {
             if offset > 0 && (self.store.is_receiving() || is_applied()) {
                 return Err(SyncError::Postponed);
             }
+            let length = (pack.length - offset).min(PART_BYTES_MAX as u64) as usize;
             let bytes = match inline_bytes.take() {
                 Some(bytes) => bytes,
-                None => self.request(Action::Get { id: pack.id, offset }).await?,
+                None => self.request(Action::Get { id: pack.id, offset }, length).await?,
             };
-            // Only the pack's own bytes can show that it is damaged, not the page of a proxy.
-            if bytes.len() as u64 != (pack.length - offset).min(PART_BYTES_MAX as u64) {
+            if bytes.len() != length {
                 return Err(SyncError::WrongLength);
             }
             if bytes.is_empty() {
@@ -86,15 +93,11 @@ impl<'a> Replay<'a> {
         loop {
             // Answers to the guest, which does not need them.
             self.store.import_frames(self.peer)?;
-            let has_merged = |replica: &Replica| {
-                (
-                    replica.vector().dominates(vector),
-                    replica.has_work() || replica.is_reissuing(),
-                )
-            };
+            let has_merged = |replica: &Replica| (replica.vector().dominates(vector), replica.has_work());
             match self.store.read(has_merged) {
                 (true, _) => return Ok(()),
-                (false, false) => return Err(SyncError::Refused),
+                (false, false) if self.store.import_failed(self.peer) => return Err(SyncError::Refused),
+                (false, false) => return Err(SyncError::Incomplete),
                 (false, true) => Delay::new(POLL_INTERVAL).await,
             }
         }

@@ -7,8 +7,13 @@ use std::{
 };
 
 use futures::FutureExt as _;
-use gossipstore_core::{causality::VersionVector, id::Digest, mailbox::Packs, replica::Input, time::Timestamp};
-use libp2p::PeerId;
+use gossipstore_core::{
+    causality::VersionVector,
+    id::Digest,
+    mailbox::{Defect, Packs},
+    replica::Input,
+    time::Timestamp,
+};
 use rand::rngs::SmallRng;
 
 use super::{
@@ -29,7 +34,7 @@ const LAST_REQUEST_DELAY: Duration = Duration::from_millis(500);
 const DISCONNECT_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 /// The relays that a cluster has named.
-pub(super) type Located = Vec<(PeerId, RelayAddress)>;
+pub(super) type Located = Vec<RelayAddress>;
 
 #[derive(Default)]
 pub(super) struct RelayCopy {
@@ -75,9 +80,9 @@ impl RelayCopy {
         };
     }
 
-    /// Returns whether events may be uploaded at any moment.
+    /// Returns whether the mailbox works.
     pub(super) fn accepts_uploads(&self) -> bool {
-        self.packs.is_some() || self.last_connection.is_some()
+        self.packs.is_some()
     }
 
     /// Returns when [`Self::start_step`] has to be called next.
@@ -101,7 +106,7 @@ impl RelayCopy {
                 (Step::Locate, _) if client.relay.is_in_cluster => client.locate().await.map(Outcome::Located),
                 (Step::Locate, _) => Ok(Outcome::Located(Vec::new())),
                 (Step::Upload, Some(packs)) => client.upload_missing(packs).await.map(Outcome::Listed),
-                (Step::Read | Step::Upload, _) => client.read_missing().await.map(Outcome::Listed),
+                (Step::Read | Step::Upload, packs) => client.read_missing(packs).await.map(Outcome::Listed),
             }
         };
         self.step = Some((step, Box::pin(outcome)));
@@ -124,14 +129,13 @@ impl RelayCopy {
                 tracing::debug!(relay = self.relay, ?step, "a mailbox has answered");
                 let stored = Arc::new(packs.vector().clone());
                 self.stored = Some(Arc::clone(&stored));
-                if let Some(client) = &self.client {
+                let defect = self.client.as_ref().and_then(|client| {
                     // This fails only if the store is closed.
                     let _ = client.store.try_feed(Input::Uploaded { vector: stored });
-                }
-                if step == Step::Upload || packs.has_newer_version() {
-                    self.error = packs
-                        .has_newer_version()
-                        .then(|| "a newer version has written to it; update the app".into());
+                    client.store.read(|replica| packs.defect(replica.vector()))
+                });
+                if step == Step::Upload || defect.is_some() {
+                    self.error = defect.map(|defect| explain(defect).into());
                 }
                 if step == Step::Upload {
                     self.schedule.on_succeeded();
@@ -183,5 +187,15 @@ impl RelayCopy {
                 unreachable.cloned()
             },
         }
+    }
+}
+
+fn explain(defect: Defect) -> &'static str {
+    match defect {
+        Defect::Damaged => {
+            "a part of it cannot be read, so data may be missing here; the next member who has the data repairs it, \
+             or `eraseMailbox` gives that part up"
+        }
+        Defect::NewerVersion => "a newer version has written to it; update the app, or call `eraseMailbox`",
     }
 }

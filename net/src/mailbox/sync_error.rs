@@ -18,6 +18,10 @@ pub(super) enum SyncError {
     ValuesMissing,
     /// The replica did not accept a pack.
     Refused,
+    /// A whole pack did not bring the events of its summary.
+    Incomplete,
+    /// A proxy refuses even short requests as too long.
+    TooLong,
     /// A member is sending the data that this visit needs. The status shows no error for that.
     Postponed,
     /// The vector of the store is too long for a mailbox.
@@ -42,9 +46,10 @@ impl fmt::Display for SyncError {
             Self::HttpClient(_) if self.is_conflict() => f.write_str("the list of packs keeps changing"),
             Self::HttpClient(error) => error.fmt(f),
             Self::Invalid(error) => write!(f, "the relay has sent invalid data: {error}"),
-            Self::WrongLength => f.write_str("the answer has the wrong length; a proxy may have replaced it"),
+            Self::WrongLength => f.write_str("the answer has the wrong length"),
             Self::ValuesMissing => f.write_str("some values have yet to arrive from another member"),
-            Self::Refused => f.write_str("the copy cannot be merged at present"),
+            Self::Refused | Self::Incomplete => f.write_str("the copy cannot be merged"),
+            Self::TooLong => f.write_str("a proxy refuses uploads as too long; let it pass requests of 2 MiB"),
             Self::Postponed => f.write_str("a member is sending the same data"),
             Self::TooManyAuthors => f.write_str("the store has too many authors for a copy"),
             Self::ValueLost => f.write_str("the storage has lost a value"),

@@ -5,14 +5,18 @@ use gossipstore_core::{
     budget::Budget,
     causality::VersionVector,
     mailbox::{Action, Listing, PART_BYTES_MAX, PackId, Packs, Part, Recorder, Upload},
-    replica::{Input, Replica},
+    replica::Replica,
 };
 
 use super::{
+    HttpError,
     client::{Client, POLL_INTERVAL},
     sync_error::SyncError,
 };
 use crate::runtime::{random::random_bytes, yield_now::YieldNow};
+
+/// The HTTP status "Content Too Large".
+const STATUS_TOO_LONG: u16 = 413;
 
 /// How many events are recorded before yielding: a few milliseconds of work.
 const EVENTS_PER_STEP: usize = 4_000;
@@ -69,33 +73,26 @@ impl Client {
             yield_now.wait().await;
         };
         let summary = packs.summary(&upload, &vector).ok_or(SyncError::TooManyAuthors)?;
-        self.wait_until_marked_sent().await?;
+        self.wait_until_ungated().await?;
         let bytes = recorder.take();
         self.put(&upload, &mut offset, bytes, Some(&summary)).await?;
         packs.on_uploaded(upload, vector, offset);
         Ok(())
     }
 
-    /// Waits until the storage knows that the own events count as sent. Otherwise the replica would
-    /// write them again after a crash, even if another member has deleted them since.
-    async fn wait_until_marked_sent(&self) -> Result<(), SyncError> {
-        while self
-            .store
-            .read(|replica| replica.store().own_authors().unsent().next().is_some())
-        {
-            self.store.try_feed(Input::Mailbox { is_reachable: true })?;
-            Delay::new(POLL_INTERVAL).await;
-        }
-        let Some(batch) = self.store.read(Replica::last_batch) else {
+    /// Waits until the recorded requests of other tabs are durable. After a crash they would be
+    /// executed again, so they must not leave the device before.
+    async fn wait_until_ungated(&self) -> Result<(), SyncError> {
+        let gated = |replica: &Replica| replica.last_change().filter(|_| replica.is_output_gated());
+        let Some(batch) = self.store.read(gated) else {
             return Ok(());
         };
-        while !self.store.read(|replica| replica.has_persisted(batch)) {
-            match self.store.check_storage() {
-                Ok(()) => Delay::new(POLL_INTERVAL).await,
-                Err(error) if self.store.read(Replica::is_output_gated) => return Err(error.into()),
-                // With a full disk, the mailbox is the only safe place for the writes.
-                Err(_) => break,
-            }
+        while self
+            .store
+            .read(|replica| replica.is_output_gated() && !replica.has_persisted(batch))
+        {
+            self.store.check_storage()?;
+            Delay::new(POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -106,22 +103,35 @@ impl Client {
         upload: &Upload,
         offset: &mut u64,
         bytes: Vec<u8>,
-        summary: Option<&[u8]>,
+        mut summary: Option<&[u8]>,
     ) -> Result<(), SyncError> {
-        let parts = bytes.chunks(PART_BYTES_MAX);
-        let last = parts.len().saturating_sub(1);
-        for (index, bytes) in parts.enumerate() {
-            let listing = summary
-                .filter(|_| index == last)
-                .map(|summary| listing(upload, summary));
+        let mut rest = &bytes[..];
+        while !rest.is_empty() || summary.is_some() {
+            let room = self.line.part_bytes();
+            let bytes = &rest[..rest.len().min(room)];
+            let last = summary.filter(|summary| rest.is_empty() || rest.len() + summary.len() <= room);
             let part = Part {
                 id: upload.id,
                 offset: *offset,
-                listing,
+                listing: last.map(|summary| listing(upload, summary)),
                 bytes,
             };
-            self.request(Action::Put(part)).await?;
-            *offset += bytes.len() as u64;
+            match self.request(Action::Put(part), 0).await {
+                Err(HttpError {
+                    status: Some(STATUS_TOO_LONG),
+                    ..
+                }) => {
+                    if bytes.is_empty() || !self.line.shrink_below(bytes.len() + last.map_or(0, <[u8]>::len)) {
+                        return Err(SyncError::TooLong);
+                    }
+                }
+                stored => {
+                    stored?;
+                    *offset += bytes.len() as u64;
+                    rest = &rest[bytes.len()..];
+                    summary = summary.filter(|_| last.is_none());
+                }
+            }
         }
         Ok(())
     }

@@ -207,9 +207,10 @@ impl Node {
         self.replica.count_refusals(|refused| match error {
             LinkError::NotAMember | LinkError::UnsupportedProtocol => refused.unauthenticated += 1,
             LinkError::SecondStream => refused.streams += 1,
-            LinkError::Reading(ReadError::TooLong { .. }) | LinkError::AckOverflow(_) | LinkError::OutOfSequence => {
-                refused.frames += 1
-            }
+            LinkError::Reading(ReadError::TooLong { .. })
+            | LinkError::AckOverflow(_)
+            | LinkError::OutOfSequence
+            | LinkError::NotAcknowledging => refused.frames += 1,
             LinkError::Reading(_) | LinkError::Io(_) | LinkError::TimedOut => {}
         });
     }

@@ -5,7 +5,7 @@ use std::{
     collections::VecDeque,
     future::poll_fn,
     pin::pin,
-    sync::Arc,
+    sync::{Arc, Weak},
     task::{Context, Poll, Waker},
 };
 
@@ -121,7 +121,8 @@ impl SharedReplica {
 /// connection.
 #[derive(Clone, Debug)]
 pub struct LocalConnection {
-    stores: [Arc<SharedReplica>; 2],
+    /// Weak, so that a closed store releases its storage.
+    stores: [Weak<SharedReplica>; 2],
     /// The number by which each store knows the other one.
     peers: [Peer; 2],
 }
@@ -132,6 +133,7 @@ impl LocalConnection {
         let to_other = one.add_member()?;
         let to_one = other.add_member().inspect_err(|_| one.remove_member(to_other, false))?;
         let peers = [to_other, to_one];
+        let stores = stores.each_ref().map(Arc::downgrade);
         Ok(Self { stores, peers })
     }
 
@@ -147,7 +149,9 @@ impl LocalConnection {
     }
 
     async fn forward(&self, from: usize) {
-        let (source, target) = (&self.stores[from], &self.stores[1 - from]);
+        let (Some(source), Some(target)) = (self.stores[from].upgrade(), self.stores[1 - from].upgrade()) else {
+            return;
+        };
         let (peer, sender) = (self.peers[from], self.peers[1 - from]);
         let mut yield_now = YieldNow::default();
         while let Some((frames, messages)) = poll_fn(|cx| source.poll_local(peer, cx)).await {
@@ -160,13 +164,18 @@ impl LocalConnection {
                 target.receive(sender, Input::Gossiped { peer, message });
             }
             source.receive(peer, Input::Drained { peer });
+            // Without waiting for a timer, which a test may have replaced.
+            source.receive(peer, Input::Compare { peer });
+            target.receive(sender, Input::Compare { peer: sender });
             yield_now.wait().await;
         }
     }
 
     fn remove(&self, has_left: bool) {
         for (store, peer) in self.stores.iter().zip(self.peers) {
-            store.remove_member(peer, has_left);
+            if let Some(store) = store.upgrade() {
+                store.remove_member(peer, has_left);
+            }
         }
     }
 }

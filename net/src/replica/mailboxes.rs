@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use gossipstore_core::{causality::VersionVector, id::AuthorId, store::Delivery};
+use gossipstore_core::{causality::VersionVector, id::AuthorId};
 
 use super::{Phase, SharedReplica, State, events::NodeEvent};
 use crate::{
@@ -75,21 +75,16 @@ impl State {
         self.mailboxes.iter().map(status).collect()
     }
 
-    /// Returns the number of this device's events that no mailbox holds, or 0 without mailboxes.
-    /// Until a mailbox has been read, these are the events that were not delivered to anybody.
-    pub(super) fn not_uploaded_count(&self) -> usize {
-        if self.mailboxes.is_empty() {
-            return 0;
-        }
-        let missing = |(author, delivery): (AuthorId, Delivery)| {
-            let stored = self.mailboxes.iter().filter_map(|mailbox| mailbox.stored.as_ref());
-            let stored = stored.map(|stored| stored.get(&author)).max();
-            self.replica
-                .vector()
-                .get(&author)
-                .saturating_sub(stored.unwrap_or(delivery.delivered()))
+    /// Returns the number of this device's events that no mailbox holds. Until a mailbox has been
+    /// read, these are the events that neither a mailbox nor a member has ever confirmed.
+    pub(super) fn uncopied_count(&self) -> usize {
+        let lists = self.mailboxes.iter().filter_map(|mailbox| mailbox.stored.as_ref());
+        let missing = |author: AuthorId| {
+            let stored = lists.clone().map(|stored| stored.get(&author)).max()?;
+            Some(self.replica.vector().get(&author).saturating_sub(stored))
         };
-        let events = self.replica.store().own_authors().iter().map(missing);
-        usize::try_from(events.fold(0, u64::saturating_add)).unwrap_or(usize::MAX)
+        let own_authors = self.replica.store().own_authors().iter();
+        let count = own_authors.map(|(author, _)| missing(author)).sum::<Option<u64>>();
+        usize::try_from(count.unwrap_or_else(|| self.replica.unconfirmed())).unwrap_or(usize::MAX)
     }
 }

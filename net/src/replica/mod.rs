@@ -93,6 +93,8 @@ struct State {
     loads: VecDeque<Load>,
     /// Readers that wait for values to be fetched from peers.
     value_waiters: Vec<(Awaited, oneshot::Sender<()>)>,
+    /// Callers that wait until a batch is durable, oldest first.
+    durable_waiters: VecDeque<(BatchId, oneshot::Sender<()>)>,
     /// Why nothing can be stored at present, or why the data is in memory only.
     storage_problem: Option<StorageFailure>,
     last_batch: Option<BatchId>,
@@ -138,6 +140,7 @@ impl SharedReplica {
                 batches: Vec::new(),
                 loads: VecDeque::new(),
                 value_waiters: Vec::new(),
+                durable_waiters: VecDeque::new(),
                 storage_problem: None,
                 last_batch: None,
                 phase: Phase::Open,
@@ -380,6 +383,7 @@ impl SharedReplica {
         state.outgoing.clear();
         state.replies.clear();
         state.value_waiters.clear();
+        state.durable_waiters.clear();
         state.close_waiters.clear();
         state.subscribers.notify(&NodeEvent::StatusChanged);
         state.subscribers.end();
@@ -450,6 +454,7 @@ impl State {
             self.subscribers.notify(&NodeEvent::StatusChanged);
         }
         self.wake_value_waiters();
+        self.wake_durable_waiters();
     }
 
     fn emit(&mut self, event: Event) {

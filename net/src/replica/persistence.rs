@@ -1,12 +1,14 @@
 //! Batches for the storage writer, and the results of its transactions.
 
+use futures::channel::oneshot;
 use gossipstore_core::{
     replica::{BatchId, Input, StorageFailure},
     store::{Batch, Store},
 };
 
-use super::SharedReplica;
+use super::{Phase, SharedReplica, State};
 use crate::{
+    error::StoreError,
     replica::events::NodeEvent,
     storage::{StorageError, writer::StorageEvent},
 };
@@ -22,6 +24,17 @@ impl SharedReplica {
     /// Returns whether there are batches for [`Self::persist`].
     pub(crate) fn has_batches(&self) -> bool {
         !self.lock().batches.is_empty()
+    }
+
+    /// See [`Handle::durable`](crate::Handle::durable).
+    pub(crate) fn durable(&self) -> Option<impl Future<Output = Result<(), StoreError>> + use<>> {
+        let mut state = self.lock();
+        let batch = state.replica.last_change().filter(|batch| !state.is_settled(*batch))?;
+        let (waiter, settled) = oneshot::channel();
+        if state.phase != Phase::Closed {
+            state.durable_waiters.push_back((batch, waiter));
+        }
+        Some(async move { settled.await.map_err(|_| StoreError::Superseded) })
     }
 
     /// Handles an event of the storage writer.
@@ -77,5 +90,24 @@ impl SharedReplica {
             state.subscribers.notify(&NodeEvent::StorageFailed(failure));
         }
         state.subscribers.notify(&NodeEvent::StatusChanged);
+    }
+}
+
+impl State {
+    pub(super) fn wake_durable_waiters(&mut self) {
+        while self
+            .durable_waiters
+            .front()
+            .is_some_and(|(batch, _)| self.is_settled(*batch))
+            && let Some((_, waiter)) = self.durable_waiters.pop_front()
+        {
+            // An error means that the caller has dropped its future.
+            let _ = waiter.send(());
+        }
+    }
+
+    /// Whether a batch is durable, or waiting for that is pointless because the storage fails.
+    fn is_settled(&self, batch: BatchId) -> bool {
+        self.replica.has_persisted(batch) || self.storage_problem.is_some()
     }
 }

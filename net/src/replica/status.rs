@@ -9,7 +9,7 @@ use super::{SharedReplica, State};
 use crate::{
     replica::events::NodeEvent,
     status,
-    status::{PeerPath, PeerStatus, Refusals, RelayStatus, Role, Status, StorageKind, StorageStatus},
+    status::{PeerPath, PeerStatus, Refusals, RelayStatus, Role, Status, StorageKind, StorageStatus, SyncState},
 };
 
 /// The facts about the path to a peer.
@@ -96,7 +96,8 @@ impl SharedReplica {
 impl State {
     pub(super) fn status(&self) -> Status {
         let responsive = self.peers.values().filter(|linked| !linked.report.is_unresponsive);
-        Status {
+        let status = Status {
+            sync: SyncState::Checking,
             role: Role::Leader,
             network: status::network(responsive.map(|linked| linked.report.path), &self.relays),
             peers: self
@@ -132,12 +133,13 @@ impl State {
             },
             relays: self.relays.clone(),
             mailboxes: self.mailbox_status(),
-            pending: self.replica.pending().max(self.not_uploaded_count()),
+            pending: self.replica.pending().max(self.uncopied_count()),
             refused: Refusals {
                 transactions: self.replica.dropped_txns(),
                 presences: self.replica.presences().rejected(),
                 ..self.refused
             },
-        }
+        };
+        status.with_sync(self.storage.is_some() && self.storage_problem.is_some())
     }
 }

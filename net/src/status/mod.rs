@@ -16,6 +16,11 @@ pub use self::refusals::Refusals;
 #[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
 #[serde(rename_all = "camelCase")]
 pub struct Status {
+    /// Whether the work on this device is saved. `saved`: a mailbox or another member has stored
+    /// all of it. `saving`: some is on the way. `checking`: the first contact will tell. `offline`:
+    /// some exists only here, and nobody can be reached. `blocked`: some exists only here, and the
+    /// disk or the mailboxes refuse it; see `storage.problem` and `mailboxes`.
+    pub sync: SyncState,
     /// Whether this tab runs the engine (`leader`) or another tab of the browser profile does.
     pub role: Role,
     /// The best path to any member. `offline`: none can be reached. `connecting`: a relay is being
@@ -31,12 +36,29 @@ pub struct Status {
     /// The encrypted copies at relays. They bring members up to date who are never online together.
     /// Relays that are known to keep none are left out.
     pub mailboxes: Vec<MailboxStatus>,
-    /// The number of this device's writes that are not durable yet, or that no mailbox holds. The
-    /// latter count only if there are mailboxes. Until a mailbox has been read, writes that were
-    /// only sent to other members may be left out.
+    /// The number of this device's writes that are not durable yet, or that no mailbox holds.
+    /// Without a mailbox that has been read, the confirmation of another member counts as well. At
+    /// 0, the loss of this device loses none of its writes.
     pub pending: usize,
     /// How often each protective limit was reached since the leading tab opened the store.
     pub refused: Refusals,
+}
+
+/// Whether the writes of this device have a copy elsewhere.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
+#[serde(rename_all = "camelCase")]
+pub enum SyncState {
+    /// Some are not confirmed, and the first contact with a relay or mailbox is in progress.
+    Checking,
+    /// A mailbox or another member has stored all of them.
+    Saved,
+    /// Some are on the way to a mailbox or a member.
+    Saving,
+    /// Some exist only here, and no mailbox or member can be reached.
+    Offline,
+    /// Some exist only here, and the disk or all reachable mailboxes refuse them.
+    Blocked,
 }
 
 /// Whether this instance runs the replica or sends its calls to one that does.
@@ -250,6 +272,34 @@ pub enum RelayState {
     Waiting,
 }
 
+impl Status {
+    /// Returns the status with the [`Self::sync`] that follows from its other fields.
+    /// `is_storage_failing`: whether the disk refuses writes.
+    pub(crate) fn with_sync(self, is_storage_failing: bool) -> Self {
+        let has_mailbox = |state| self.mailboxes.iter().any(|mailbox| mailbox.state == state);
+        let is_connected = |address: &String| {
+            let mut relays = self.relays.iter();
+            relays.any(|relay| relay.address == *address && relay.state == RelayState::Connected && !relay.unresponsive)
+        };
+        let mut reachable = self.mailboxes.iter().filter(|mailbox| is_connected(&mailbox.relay));
+        let is_copied = self.pending == 0 || self.storage.unsaved == 0 && self.peers.iter().any(|peer| peer.in_sync);
+        let sync = if is_copied {
+            SyncState::Saved
+        } else if self.peers.iter().any(|peer| !peer.unresponsive)
+            || reachable.clone().any(|mailbox| mailbox.state == MailboxState::Saving)
+        {
+            SyncState::Saving
+        } else if self.network == Network::Connecting || has_mailbox(MailboxState::Reading) {
+            SyncState::Checking
+        } else if is_storage_failing || reachable.next().is_some() {
+            SyncState::Blocked
+        } else {
+            SyncState::Offline
+        };
+        Self { sync, ..self }
+    }
+}
+
 /// Returns the best path among those to the linked peers, or else the state of the relays.
 pub(crate) fn network<'a>(paths: impl Iterator<Item = PeerPath>, relays: &'a [RelayStatus]) -> Network {
     let linked = paths.fold(Network::Offline, |best, path| match (best, path) {
@@ -328,6 +378,7 @@ mod tests {
             Some("relayed")
         );
         let status = Status {
+            sync: SyncState::Saved,
             role: Role::Leader,
             network: Network::Direct,
             peers: vec![PeerStatus {
@@ -361,6 +412,7 @@ mod tests {
         assert_eq!(
             serde_json::to_value(&status).unwrap(),
             serde_json::json!({
+                "sync": "saved",
                 "role": "leader",
                 "network": "direct",
                 "peers": [{ "id": "p", "path": "direct", "relayedBecause": null, "rttMs": null, "inSync": true, "bytesIn": 1, "bytesOut": 2 }],
@@ -371,6 +423,7 @@ mod tests {
                 "refused": {
                     "connections": 0, "unauthenticated": 4, "streams": 0, "frames": 0,
                     "throttled": 0, "messages": 0, "rateLimited": 0, "presences": 0, "transactions": 0, "members": 0,
+                    "referrals": 0,
                 },
             })
         );

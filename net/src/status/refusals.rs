@@ -17,7 +17,7 @@ pub struct Refusals {
     /// Connections closed because the other end opened a second stream for frames or gossip.
     pub streams: u64,
     /// Invalid frames: too long, refused by the replica, or acknowledged although they were never
-    /// sent.
+    /// sent. Also links that were closed because the member acknowledged nothing.
     pub frames: u64,
     /// How often reading from a member was paused because it exceeded its rate limit of 2,000
     /// frames or 64 MB a second.
@@ -34,4 +34,6 @@ pub struct Refusals {
     pub transactions: u64,
     /// Members no longer tried because they could not be reached.
     pub members: u64,
+    /// Relays that a cluster has named, and that the option `referrals` does not allow.
+    pub referrals: u64,
 }

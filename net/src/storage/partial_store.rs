@@ -10,7 +10,7 @@ use gossipstore_core::{
 use crate::{
     error::{OpenError, unreadable},
     status,
-    status::{Refusals, RelayStatus, Role, Status, StorageKind, StorageStatus},
+    status::{Refusals, RelayStatus, Role, Status, StorageKind, StorageStatus, SyncState},
     storage::{Record, StorageReader},
 };
 
@@ -22,6 +22,8 @@ pub struct PartialStore {
     pub(crate) replica: ReplicaId,
     pub(crate) point_reader: PointReader,
     pub(crate) totals: Totals,
+    /// The number of own events without a confirmed copy.
+    pub(crate) unconfirmed: u64,
     pub(crate) reader: Box<dyn StorageReader>,
     pub(crate) kind: StorageKind,
     pub(crate) relays: Vec<RelayStatus>,
@@ -66,7 +68,8 @@ impl PartialStore {
 
     /// Returns the status of the store before its network is started.
     pub fn status(&self) -> Status {
-        Status {
+        let status = Status {
+            sync: SyncState::Checking,
             role: Role::Leader,
             network: status::network([].into_iter(), &self.relays),
             peers: Vec::new(),
@@ -82,8 +85,9 @@ impl PartialStore {
             },
             relays: self.relays.clone(),
             mailboxes: Vec::new(),
-            pending: 0,
+            pending: usize::try_from(self.unconfirmed).unwrap_or(usize::MAX),
             refused: Refusals::default(),
-        }
+        };
+        status.with_sync(false)
     }
 }

@@ -39,13 +39,22 @@ impl RelayAddress {
     /// which sees no public address.
     pub(crate) fn stun_url(&self, port: NonZeroU16) -> Option<String> {
         let host = match self.address.iter().next()? {
-            Protocol::Ip4(ip) if !ip.is_loopback() => ip.to_string(),
-            Protocol::Ip6(ip) if !ip.is_loopback() => format!("[{ip}]"),
-            Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name) => name.into_owned(),
-            _ => return None,
+            Protocol::Ip4(ip) if ip.is_loopback() => return None,
+            Protocol::Ip6(ip) if ip.is_loopback() => return None,
+            _ => self.host()?,
         };
         // Browsers make no direct connection at all if one URL is invalid.
         (host != "localhost" && host.is_ascii()).then(|| format!("stun:{host}:{port}"))
+    }
+
+    /// Returns the name or the IP address of the host.
+    pub(crate) fn host(&self) -> Option<String> {
+        match self.address.iter().next()? {
+            Protocol::Ip4(ip) => Some(ip.to_string()),
+            Protocol::Ip6(ip) => Some(format!("[{ip}]")),
+            Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name) => Some(name.into_owned()),
+            _ => None,
+        }
     }
 
     fn is_same(&self, other: &Self) -> bool {
@@ -64,7 +73,7 @@ pub(crate) fn parse(texts: &[String]) -> Result<Vec<RelayAddress>, OpenError> {
     let mut relays = Vec::<RelayAddress>::new();
     for text in texts {
         let invalid = |reason: String| OpenError::InvalidRelayAddress {
-            address: text.clone(),
+            address: relay_url::printable(text),
             reason,
         };
         let relay = parse_one(text).map_err(invalid)?;
@@ -127,7 +136,7 @@ pub(crate) fn parse_one(text: &str) -> Result<RelayAddress, String> {
         None => parse_multiaddress(text.trim()).map(|(address, peer)| (address, Some(peer)))?,
     };
     Ok(RelayAddress {
-        text: text.to_owned(),
+        text: text.trim().to_owned(),
         address,
         peer,
     })
@@ -151,28 +160,28 @@ fn parse_multiaddress(text: &str) -> Result<(Multiaddr, PeerId), String> {
 
 /// Parses a multiaddress without an identity. libp2p's parser knows some forty other protocols and
 /// their encodings, which every page would have to download.
-fn parse_location(text: &str) -> Result<Multiaddr, &'static str> {
+fn parse_location(text: &str) -> Result<Multiaddr, String> {
     const NO_HOST: &str = "it does not begin with a host and a port, such as /dns4/relay.example.org/tcp/443";
     let parts = text.split('/').collect::<Vec<_>>();
     let ["", family, host, "tcp", port, ref transport @ ..] = *parts else {
-        return Err(NO_HOST);
+        return Err(NO_HOST.into());
     };
+    let name = || relay_url::check_host(host).map(|()| host.into());
     let host = match family {
         "ip4" => Protocol::Ip4(host.parse().map_err(|_| NO_HOST)?),
         "ip6" => Protocol::Ip6(host.parse().map_err(|_| NO_HOST)?),
-        "dns" => Protocol::Dns(host.into()),
-        "dns4" => Protocol::Dns4(host.into()),
-        "dns6" => Protocol::Dns6(host.into()),
-        _ => return Err(NO_HOST),
+        "dns" => Protocol::Dns(name()?),
+        "dns4" => Protocol::Dns4(name()?),
+        "dns6" => Protocol::Dns6(name()?),
+        _ => return Err(NO_HOST.into()),
     };
     let socket = match port.parse().map_err(|_| NO_HOST)? {
-        0 => return Err("its port is 0; give the port that the relay printed when it started"),
+        0 => return Err("its port is 0; give the port that the relay printed when it started".into()),
         port => Multiaddr::from(host).with(Protocol::Tcp(port)),
     };
     let decoded = |path| {
-        percent_decode_str(path)
-            .decode_utf8()
-            .map_err(|_| "its path is not UTF-8")
+        let path = percent_decode_str(path).decode_utf8_lossy();
+        relay_url::check_path(&path).map(|()| path)
     };
     Ok(match *transport {
         ["ws"] => socket.with(Protocol::Ws("/".into())),
@@ -182,8 +191,8 @@ fn parse_location(text: &str) -> Result<Multiaddr, &'static str> {
         ["x-parity-wss", path] => socket.with(Protocol::Wss(decoded(path)?)),
         ["tls", "x-parity-ws", path] => socket.with(Protocol::Tls).with(Protocol::Ws(decoded(path)?)),
         [] if cfg!(not(target_arch = "wasm32")) => socket,
-        [] => return Err("browsers connect by WebSocket only; add /ws or /wss to the address"),
-        _ => return Err("after the port it must continue with /ws, /wss or /tls/ws"),
+        [] => return Err("browsers connect by WebSocket only; add /ws or /wss to the address".into()),
+        _ => return Err("after the port it must continue with /ws, /wss or /tls/ws".into()),
     })
 }
 
@@ -236,6 +245,12 @@ mod tests {
                 "/ip4/127.0.0.1/udp/9091/p2p/ID",
                 "does not begin with a host and a port",
             ),
+            (
+                "/ip4/127.0.0.1/tcp/1/x-parity-ws/%2F%20HTTP%0D%0A/p2p/ID",
+                "must be percent-encoded",
+            ),
+            ("/ip4/127.0.0.1/tcp/1/x-parity-ws/%40other/p2p/ID", "must begin with /"),
+            ("/dns/a\r\nb/tcp/1/ws/p2p/ID", "is not the name of a host"),
             ("/ip4/127.0.0.1/tcp/0/ws/p2p/ID", "its port is 0"),
             ("/ip4/127.0.0.1/tcp/9091/http/p2p/ID", "must continue with /ws"),
             (

@@ -34,19 +34,25 @@ use crate::{status::PeerPath, transport::address::leads_through_member};
 /// multiplexed.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The Noise prologue on circuits. Connections to relays have none, so the handshake fails if a
+/// hostile relay passes a member off as a relay, or a relay as a member.
+const MEMBER_PROLOGUE: &[u8] = b"gossipstore 1 member";
+
 /// Builds the transport for this platform, including circuits through relays.
 pub(crate) fn build(
     keypair: &Keypair,
     circuits: relay::client::Transport,
 ) -> io::Result<Boxed<(PeerId, StreamMuxerBox)>> {
+    let noise = noise::Config::new(keypair).map_err(io::Error::other)?;
+    let member_noise = noise.clone().with_prologue(MEMBER_PROLOGUE.into());
     // The address of a circuit begins like the address of its relay, so the other transports would
     // accept it too. Circuits therefore come first.
-    Ok(OrTransport::new(circuits, sockets()?)
-        .upgrade(Version::V1Lazy)
-        .authenticate(noise::Config::new(keypair).map_err(io::Error::other)?)
-        .multiplex(yamux::Config::default())
-        .timeout(SETUP_TIMEOUT)
-        .boxed())
+    let to_members = circuits.upgrade(Version::V1Lazy).authenticate(member_noise);
+    let to_members = to_members.multiplex(yamux::Config::default()).timeout(SETUP_TIMEOUT);
+    let to_relays = sockets()?.upgrade(Version::V1Lazy).authenticate(noise);
+    let to_relays = to_relays.multiplex(yamux::Config::default()).timeout(SETUP_TIMEOUT);
+    let both = OrTransport::new(to_members.boxed(), to_relays.boxed());
+    Ok(both.map(|either, _| either.into_inner()).boxed())
 }
 
 /// The longest WebSocket message in bytes. Memory for a message is allocated when its first 14

@@ -2,7 +2,8 @@
 //!
 //! A member sends each request as the body of an HTTP POST, without headers of its own. So browsers
 //! send no preflight request, and can send one more request while a tab closes.
-//! `core/PROTOCOL.md`, section 7, defines the bytes.
+//! Requests and answers end with a checksum, so neither a flipped bit nor the page of a proxy
+//! passes for one. `core/PROTOCOL.md`, section 7, defines the bytes.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -11,7 +12,7 @@ use zeroize::{Zeroize, ZeroizeOnDrop};
 
 use crate::bytes::{DecodeError, Reader, Writer as _};
 
-const VERSION: u8 = 1;
+const VERSION: u8 = 2;
 
 const LIST: u8 = 1;
 const GET: u8 = 2;
@@ -22,6 +23,9 @@ const LOCATE: u8 = 5;
 /// The HTTP status of a request that relies on an outdated list: "Reset Content". That is usual
 /// when several members write, and browsers would log each "409 Conflict" as an error.
 pub const STATUS_OUTDATED: u16 = 205;
+
+/// The length of the checksum at the end of a request or an answer, in bytes.
+pub const CHECKSUM_BYTES: usize = 16;
 
 /// The most packs that a mailbox lists. Members merge packs as they add new ones, so an honest
 /// mailbox has about as many as its size has digits in base 2.
@@ -154,6 +158,8 @@ pub struct Listed<'a> {
 pub enum RequestError {
     /// The member uses another version of the mailbox protocol.
     Version(u8),
+    /// The request was damaged on its way.
+    Checksum,
     /// This version has no action with this number.
     UnknownAction(u8),
     /// A field is malformed.
@@ -173,6 +179,7 @@ impl fmt::Display for RequestError {
                 f,
                 "the member uses protocol version {version}, this relay uses version {VERSION}"
             ),
+            Self::Checksum => f.write_str("its checksum is wrong, so it was damaged on its way"),
             Self::UnknownAction(action) => write!(f, "action {action} is unknown"),
             Self::Decode(error) => error.fmt(f),
         }
@@ -214,6 +221,7 @@ impl<'a> Request<'a> {
                 out.put(&locator.0);
             }
         }
+        out.put(&truncated(blake3::hash(&out)));
         out
     }
 
@@ -222,10 +230,14 @@ impl<'a> Request<'a> {
     /// # Errors
     /// If the bytes are not a valid request.
     pub fn decode(bytes: &'a [u8]) -> Result<Self, RequestError> {
-        let mut reader = Reader::new(bytes);
+        let (content, checksum) = bytes.split_last_chunk().ok_or(DecodeError::Truncated)?;
+        let mut reader = Reader::new(content);
         match reader.byte()? {
             VERSION => {}
             other => return Err(RequestError::Version(other)),
+        }
+        if truncated(blake3::hash(content)) != *checksum {
+            return Err(RequestError::Checksum);
         }
         let access = AccessKey(reader.array()?);
         let action = match reader.byte()? {
@@ -288,16 +300,61 @@ impl<'a> Listing<'a> {
 impl Listed<'_> {
     /// Appends the pack to the response to [`Action::List`].
     pub fn write(&self, out: &mut Vec<u8>) {
+        self.write_before_summary(self.summary.len(), out);
+        out.put(self.summary);
+        self.write_after_summary(out);
+    }
+
+    /// Appends the fields before a summary of this length, for a caller that streams the summary.
+    pub fn write_before_summary(&self, summary_length: usize, out: &mut Vec<u8>) {
         out.put(&self.id.0);
         out.put(&self.parent.unwrap_or(PackId::NONE).0);
         out.varint(self.length);
-        out.varint(self.summary.len() as u64);
-        out.put(self.summary);
+        out.varint(summary_length as u64);
+    }
+
+    /// Appends the fields after the summary.
+    pub fn write_after_summary(&self, out: &mut Vec<u8>) {
         out.byte(self.pack.is_some().into());
         if let Some(pack) = self.pack {
             out.put(pack);
         }
     }
+}
+
+/// Computes the checksum at the end of an answer. It covers the request, too.
+#[derive(Clone, Debug)]
+pub struct AnswerChecksum(blake3::Hasher);
+
+impl AnswerChecksum {
+    /// Begins the checksum of the answer to an encoded request.
+    pub fn new(request: &[u8]) -> Self {
+        let mut hasher = blake3::Hasher::new();
+        hasher.update(&request[request.len().saturating_sub(CHECKSUM_BYTES)..]);
+        Self(hasher)
+    }
+
+    /// Adds the next bytes of the answer.
+    pub fn update(&mut self, bytes: &[u8]) {
+        self.0.update(bytes);
+    }
+
+    /// Returns the checksum.
+    pub fn finish(&self) -> [u8; CHECKSUM_BYTES] {
+        truncated(self.0.finalize())
+    }
+
+    /// Returns an answer without its checksum. `None` if it is not the relay's answer to the
+    /// request.
+    pub fn verify(mut self, mut answer: Vec<u8>) -> Option<Vec<u8>> {
+        let checksum = answer.split_off(answer.len().checked_sub(CHECKSUM_BYTES)?);
+        self.update(&answer);
+        (checksum == self.finish()).then_some(answer)
+    }
+}
+
+fn truncated(hash: blake3::Hash) -> [u8; CHECKSUM_BYTES] {
+    core::array::from_fn(|at| hash.as_bytes()[at])
 }
 
 /// Decodes the response to [`Action::List`].
@@ -371,9 +428,29 @@ mod tests {
             let request = Request { access: ACCESS, action };
             let encoded = request.encode();
             assert_eq!(Request::decode(&encoded), Ok(request));
-            for length in 0..encoded.len().min(51) {
-                assert!(Request::decode(&encoded[..length]).is_err() || encoded[33] == PUT && length > 50);
+            for at in 0..encoded.len() {
+                assert!(Request::decode(&encoded[..at]).is_err());
+                let mut flipped = encoded.clone();
+                flipped[at] ^= 4;
+                assert!(Request::decode(&flipped).is_err());
             }
+        }
+    }
+
+    #[test]
+    fn only_the_intact_answer_to_the_same_request_is_accepted() {
+        let [list, erase] = [Action::List, Action::Erase].map(|action| Request { access: ACCESS, action }.encode());
+        let mut checksum = AnswerChecksum::new(&list);
+        checksum.update(b"packs");
+        let answer = [&b"packs"[..], &checksum.finish()].concat();
+        let verify = |request: &[u8], answer: &[u8]| AnswerChecksum::new(request).verify(answer.to_vec());
+        assert_eq!(verify(&list, &answer).unwrap(), b"packs");
+        assert_eq!(verify(&erase, &answer), None);
+        assert_eq!(verify(&list, &list), None, "an echo");
+        for at in 0..answer.len() {
+            let mut flipped = answer.clone();
+            flipped[at] ^= 1;
+            assert_eq!((verify(&list, &flipped), verify(&list, &answer[..at])), (None, None));
         }
     }
 

@@ -9,6 +9,12 @@ use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode
 /// The longest name in DNS, in bytes (RFC 1035, section 2.3.4).
 const HOST_BYTES_MAX: usize = 253;
 
+/// The longest path in bytes: room for a prefix and a secret part.
+const PATH_BYTES_MAX: usize = 256;
+
+/// How many characters of another party's text are shown: enough for a reason and a remedy.
+const PRINTED_CHARS_MAX: usize = 240;
+
 /// Returns the multiaddress of a URL, without the relay's identity. `None` for a text that is no
 /// URL.
 ///
@@ -30,6 +36,7 @@ fn parse_after_scheme(rest: &str, scheme: &str, default_port: u16) -> Result<Str
     if path.contains(['?', '#']) {
         return Err("it must end with the path; remove the part from ? or # on".into());
     }
+    check_path(path)?;
     if authority.contains('@') {
         return Err("relays have no users and passwords; remove the part before the @".into());
     }
@@ -70,12 +77,57 @@ fn split_port(authority: &str) -> Result<(String, Option<&str>), String> {
     if host.parse::<Ipv4Addr>().is_ok() {
         return Ok((format!("/ip4/{host}"), port));
     }
-    // The browser checks international names. Unicode's tables would add to the download.
-    let is_allowed = |char: char| !char.is_ascii() || char.is_ascii_alphanumeric() || matches!(char, '-' | '_' | '.');
-    if host.is_empty() || host.len() > HOST_BYTES_MAX || !host.chars().all(is_allowed) {
-        return Err(format!("`{host}` is not the name of a host"));
-    }
+    check_host(host)?;
     Ok((format!("/dns/{host}"), port))
+}
+
+/// Checks the name of a host. Clients write it into an HTTP header as it is.
+///
+/// # Errors
+/// If it is no name, returns the reason.
+pub fn check_host(host: &str) -> Result<(), String> {
+    // The browser checks international names. Unicode's tables would add to the download.
+    let is_allowed = |char: char| match char {
+        '-' | '_' | '.' => true,
+        '\u{a1}'.. => char != char::REPLACEMENT_CHARACTER && !char.is_whitespace(),
+        _ => char.is_ascii_alphanumeric(),
+    };
+    if host.is_empty() || host.len() > HOST_BYTES_MAX || !host.chars().all(is_allowed) {
+        return Err(format!("`{}` is not the name of a host", printable(host)));
+    }
+    Ok(())
+}
+
+/// Checks the path of a relay. Clients write it into the request line as it is, so a space or a
+/// line break would let the author of an invitation add requests.
+///
+/// # Errors
+/// If it is not a path of RFC 3986, section 3.3, returns the reason and a remedy.
+pub fn check_path(path: &str) -> Result<(), String> {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"/-._~%!$&'()*+,;=:@".contains(&byte);
+    if path.len() > PATH_BYTES_MAX {
+        Err(format!(
+            "its path is longer than {PATH_BYTES_MAX} bytes; use a shorter one"
+        ))
+    } else if !path.bytes().all(is_allowed) || !path.is_empty() && !path.starts_with('/') {
+        Err("its path must begin with /, and special characters in it must be percent-encoded".into())
+    } else {
+        Ok(())
+    }
+}
+
+/// Returns the beginning of a text from another party, without control characters. A terminal would
+/// execute those.
+pub fn printable(text: &str) -> String {
+    let mut chars = text.trim().chars().map(|char| match char {
+        // Line separators, and the marks that reverse the direction of text.
+        '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => ' ',
+        char if char.is_control() => ' ',
+        char => char,
+    });
+    let mut printable: String = chars.by_ref().take(PRINTED_CHARS_MAX).collect();
+    printable.extend(chars.next().map(|_| '…'));
+    printable
 }
 
 /// Returns the URL of a WebSocket's multiaddress, without the relay's identity. `None` for other
@@ -173,6 +225,9 @@ mod tests {
             ("ws://host:", "`` is not a port"),
             ("ws://host:99999", "`99999` is not a port"),
             ("ws://host:9091?key=1", "remove the part from ?"),
+            ("ws://host/ HTTP/1.1\r\n\r\nPOST /admin", "must be percent-encoded"),
+            ("ws://host/a\\b", "must be percent-encoded"),
+            ("ws://a\u{85}b", "`a b` is not the name of a host"),
             ("ws://me:secret@host", "remove the part before the @"),
             ("ws://::1", "in brackets"),
             ("ws://[::1", "the ] after"),

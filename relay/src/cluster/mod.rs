@@ -11,7 +11,13 @@ mod providers;
 mod simulation;
 mod transport;
 
-use std::{fmt, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    collections::HashMap,
+    fmt,
+    net::SocketAddr,
+    sync::{Arc, Mutex, PoisonError, Weak},
+    time::Duration,
+};
 
 use futures::{StreamExt as _, future::ready, stream};
 use gossipstore_relay_protocol::mailbox::Locator;
@@ -20,6 +26,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use self::node::Command;
 pub(crate) use self::{node::Commands, transport::start};
+use crate::source::{Site, Source};
 
 /// The least number of relays that serve a store.
 const COPIES: usize = 2;
@@ -28,8 +35,10 @@ const COPIES: usize = 2;
 /// meet however many providers there are.
 const PROVIDERS_MAX: usize = 4;
 
-/// Maximum number of lookups at the same time, and the time for one, including its wait.
+/// Maximum number of lookups at the same time, in total and per address, and the time for one,
+/// including its wait.
 const LOOKUPS_MAX: usize = 16;
+const LOOKUPS_PER_ADDRESS: usize = 4;
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The options of a relay in a cluster.
@@ -59,6 +68,8 @@ pub(crate) struct Cluster {
     /// Bounded by the lookups in progress and by the mailboxes on the disk.
     commands: mpsc::UnboundedSender<Command>,
     lookups: Arc<Semaphore>,
+    /// The places of each address with a lookup in progress.
+    lookups_by_site: Arc<Mutex<HashMap<Site, Weak<Semaphore>>>>,
 }
 
 impl Cluster {
@@ -71,6 +82,7 @@ impl Cluster {
                 local,
                 commands,
                 lookups,
+                lookups_by_site: Arc::default(),
             },
             received,
         )
@@ -84,8 +96,10 @@ impl Cluster {
 
     /// Returns the addresses of the other running relays for a store. `is_provider` is whether this
     /// relay keeps its mailbox. Returns `None` after a timeout.
-    pub(crate) async fn locate(&self, locator: Locator, is_provider: bool) -> Option<Vec<Multiaddr>> {
+    pub(crate) async fn locate(&self, locator: Locator, is_provider: bool, source: Source) -> Option<Vec<Multiaddr>> {
+        let own_places = self.places_of(source);
         let lookup = async {
+            let _own_permit = own_places.acquire().await.ok()?;
             let _permit = self.lookups.acquire().await.ok()?;
             if is_provider {
                 self.announce(locator);
@@ -102,6 +116,21 @@ impl Cluster {
             Some(relays)
         };
         tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await.ok()?
+    }
+
+    /// Returns the places for the lookups of an address, so that it cannot take those of all.
+    fn places_of(&self, source: Source) -> Arc<Semaphore> {
+        let mut sites = self.lookups_by_site.lock().unwrap_or_else(PoisonError::into_inner);
+        sites.retain(|_, places| places.strong_count() > 0);
+        let count = if source.is_local() {
+            LOOKUPS_MAX
+        } else {
+            LOOKUPS_PER_ADDRESS
+        };
+        let known = sites.get(&source.site()).and_then(Weak::upgrade);
+        let places = known.unwrap_or_else(|| Arc::new(Semaphore::new(count)));
+        sites.insert(source.site(), Arc::downgrade(&places));
+        places
     }
 
     /// Returns the addresses of up to `count` running relays of a list, nearest first.

@@ -85,7 +85,7 @@ async fn visit(relays: &[SimulatedRelay], first: usize, store: usize) -> HashSet
     while let Some(relay) = unvisited.pop() {
         for address in relays[relay]
             .cluster
-            .locate(Locator(hash("store", store)), true)
+            .locate(Locator(hash("store", store)), true, Source::LOCAL)
             .await
             .unwrap()
         {

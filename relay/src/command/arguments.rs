@@ -206,6 +206,7 @@ pub(crate) struct Arguments {
     pub(crate) max_circuit_kib_per_second: u32,
 
     /// Rate limit for everything that one address sends through its circuits, in KiB per second.
+    /// Its downloads from mailboxes have the same limit.
     ///
     /// The first 32 seconds' worth passes at full speed. After that, the relay reads more slowly;
     /// it drops no data. Connections from this machine are not limited.
@@ -225,7 +226,8 @@ pub(crate) struct Arguments {
 
     /// Maximum size of one mailbox on the disk, in MiB. Further uploads are refused.
     ///
-    /// A mailbox is up to twice as large as its store. Unfinished uploads may take as much again.
+    /// A mailbox is up to twice as large as its store. Unfinished uploads may take as much again,
+    /// and so may packs that were replaced in the last ten minutes.
     #[arg(
         long,
         value_name = "MIB",

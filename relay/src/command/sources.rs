@@ -29,7 +29,14 @@ pub(crate) fn read() -> Result<Arguments, String> {
 fn with_variable(option: Arg) -> Arg {
     let variable = format!("GOSSIPSTORE_RELAY_{}", option.get_id().as_str().to_uppercase());
     let delimiter = matches!(option.get_action(), ArgAction::Append).then_some(',');
-    option.env(variable).hide_env(true).value_delimiter(delimiter)
+    // Compose passes on empty variables. A switch that is off must not conflict with other options.
+    let is_switch = matches!(option.get_action(), ArgAction::SetTrue | ArgAction::Count);
+    let is_unset = |value: OsString| value.is_empty() || is_switch && (value == "false" || value == "0");
+    let option = option.value_delimiter(delimiter);
+    match std::env::var_os(&variable).is_some_and(is_unset) {
+        true => option,
+        false => option.env(variable).hide_env(true),
+    }
 }
 
 /// Returns the options of a TOML file as flags, except for those that are set in `explicit`.

@@ -5,9 +5,12 @@
 mod body;
 mod response;
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Instant,
 };
 
 use gossipstore_relay_protocol::mailbox::{Action, Request as MailboxRequest};
@@ -17,14 +20,24 @@ pub(crate) use self::response::{Body, invalid_websocket};
 use crate::{
     mailboxes::{Mailboxes, Refusal, Reply},
     metrics::Metrics,
+    options::Options,
+    site_buckets::SiteBuckets,
     source::Source,
     tasks::{Permit, SlotPool},
+    token_bucket::Rate,
 };
 
 /// Maximum number of large request bodies in memory at the same time, in total and per address.
 /// Each takes up to 2 MiB.
 const LARGE_BODIES_MAX: usize = 128;
 const LARGE_BODIES_PER_ADDRESS: usize = 32;
+
+/// Rate limit for the requests of one address to mailboxes. A member that keeps writing sends about
+/// one in a second.
+const REQUEST_RATE: Rate = Rate {
+    burst: 4_096,
+    per_second: 256,
+};
 
 const ABOUT: &str = "\
 This is a GossipStore relay. The members of a store find each other here.
@@ -42,25 +55,31 @@ pub(crate) struct Http {
     has_public_metrics: bool,
     is_stopping: AtomicBool,
     large_bodies: SlotPool,
+    requests: SiteBuckets,
+    /// The bytes of replies from mailboxes.
+    downloads: Arc<SiteBuckets>,
 }
 
 /// The client that sent a request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Client<'a> {
     pub(crate) source: Source,
-    /// Whether the client runs on the relay's machine. False for clients of a proxy there.
+    /// Whether the client runs on the relay's machine. False for clients of a proxy there, and for
+    /// pages of other sites.
     pub(crate) is_local: bool,
     pub(crate) permit: &'a Permit,
 }
 
 impl Http {
-    pub(crate) fn new(mailboxes: Option<Mailboxes>, metrics: Arc<Metrics>, has_public_metrics: bool) -> Self {
+    pub(crate) fn new(mailboxes: Option<Mailboxes>, metrics: Arc<Metrics>, options: &Options) -> Self {
         Self {
             mailboxes,
             metrics,
-            has_public_metrics,
+            has_public_metrics: options.public_metrics,
             is_stopping: AtomicBool::new(false),
             large_bodies: SlotPool::new(LARGE_BODIES_MAX, LARGE_BODIES_PER_ADDRESS),
+            requests: SiteBuckets::new(REQUEST_RATE),
+            downloads: Arc::new(SiteBuckets::new(options.limits.address_rate())),
         }
     }
 
@@ -109,7 +128,11 @@ impl Http {
         let mut kind = "unknown";
         let result = self.handle_mailbox(mailboxes, request, client, &mut kind).await;
         let response = match result {
-            Ok(reply) => response::stream(reply),
+            Ok(reply) => {
+                let downloads = Arc::clone(&self.downloads);
+                let source = client.source;
+                response::stream(reply, move |bytes| downloads.take(source, bytes as u64, Instant::now()))
+            }
             Err(refusal) if refusal.status().is_success() => {
                 tracing::debug!(%refusal, "a member has an outdated list");
                 response::empty(refusal.status())
@@ -134,6 +157,9 @@ impl Http {
     ) -> Result<Reply, Refusal> {
         // A proxy sends the requests of many clients through one connection.
         client.permit.try_move_to(client.source).map_err(|_| Refusal::Busy)?;
+        if !self.requests.try_take(client.source, 1, Instant::now()) {
+            return Err(Refusal::Busy);
+        }
         let (bytes, _slot) = body::read(request.into_body(), &self.large_bodies, client).await?;
         *kind = match MailboxRequest::decode(&bytes)?.action {
             Action::List => "list",
@@ -152,7 +178,8 @@ mod tests {
 
     #[test]
     fn a_stopping_relay_is_not_ready() {
-        let http = Http::new(None, Arc::default(), false);
+        let options = Options::new(([127, 0, 0, 1], 0).into(), crate::Identity::fresh());
+        let http = Http::new(None, Arc::default(), &options);
         assert_eq!(http.readiness().status(), StatusCode::OK);
         http.stop();
         assert_eq!(http.readiness().status(), StatusCode::SERVICE_UNAVAILABLE);

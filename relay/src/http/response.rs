@@ -1,9 +1,9 @@
-//! The responses of the HTTP service. Pages of all origins may read them.
+//! The responses of the HTTP service. Pages of all origins may read them, except the metrics.
 
-use std::{fmt, io};
+use std::{fmt, io, time::Duration};
 
 use bytes::Bytes;
-use futures::stream;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use http_body_util::{BodyExt as _, Full, StreamBody, combinators::UnsyncBoxBody};
 use hyper::{
     Response, StatusCode,
@@ -65,18 +65,26 @@ pub(super) fn preflight() -> Response<Body> {
 
 pub(super) fn metrics(metrics: &Metrics) -> Response<Body> {
     let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    respond(StatusCode::OK, kind, full_body(metrics.text().into()))
+    let mut response = respond(StatusCode::OK, kind, full_body(metrics.text().into()));
+    response.headers_mut().remove(ACCESS_CONTROL_ALLOW_ORIGIN);
+    response.headers_mut().remove(RESOURCE_POLICY);
+    response
 }
 
-/// Returns a reply from a mailbox, which is read while it is sent.
-pub(super) fn stream(reply: Reply) -> Response<Body> {
-    let body = match reply.rest {
-        None => full_body(reply.first),
-        Some(rest) => {
-            let first = stream::once(async { Ok(Frame::data(reply.first)) });
-            StreamBody::new(stream::StreamExt::chain(first, stream::try_unfold(rest, next))).boxed_unsync()
+/// Returns a reply from a mailbox, which is read while it is sent. `throttle` returns how long a
+/// chunk of so many bytes has to wait.
+pub(super) fn stream(reply: Reply, throttle: impl Fn(usize) -> Duration + Send + 'static) -> Response<Body> {
+    let chunks = stream::iter([Ok(reply.first)]).chain(stream::try_unfold(reply.rest, next));
+    let frames = chunks.and_then(move |chunk| {
+        let delay = throttle(chunk.len());
+        async move {
+            if !delay.is_zero() {
+                tokio::time::sleep(delay).await;
+            }
+            Ok(Frame::data(chunk))
         }
-    };
+    });
+    let body = StreamBody::new(frames).boxed_unsync();
     let mut response = respond(StatusCode::OK, "application/octet-stream", body);
     if let Some(length) = reply.length {
         response.headers_mut().insert(CONTENT_LENGTH, length.into());
@@ -84,11 +92,11 @@ pub(super) fn stream(reply: Reply) -> Response<Body> {
     response
 }
 
-async fn next(mut rest: Remainder) -> io::Result<Option<(Frame<Bytes>, Remainder)>> {
-    if rest.is_empty() {
-        return Ok(None);
-    }
-    let read = tokio::task::spawn_blocking(move || rest.next().map(|chunk| (Frame::data(chunk), rest)));
+type Rest = Option<Box<Remainder>>;
+
+async fn next(rest: Rest) -> io::Result<Option<(Bytes, Rest)>> {
+    let Some(rest) = rest else { return Ok(None) };
+    let read = tokio::task::spawn_blocking(move || rest.next());
     read.await.map_err(io::Error::other)?.map(Some)
 }
 

@@ -2,7 +2,7 @@
 
 use std::{collections::HashSet, net::IpAddr, sync::Mutex};
 
-use hyper::{HeaderMap, Method, Request};
+use hyper::{HeaderMap, Method, Request, Uri, header::HeaderName};
 use soketto::handshake::http::is_upgrade_request;
 
 use super::proxies::TrustedProxies;
@@ -103,9 +103,26 @@ impl ClientAddresses {
 
 /// Returns whether an HTTP proxy forwarded the request. Some proxies add only one of these headers.
 pub(super) fn is_forwarded(headers: &HeaderMap) -> bool {
-    [FORWARDED_FOR, "forwarded", "via"]
-        .iter()
-        .any(|name| headers.contains_key(*name))
+    let names = [
+        FORWARDED_FOR,
+        "forwarded",
+        "via",
+        "x-real-ip",
+        "x-forwarded-host",
+        "x-forwarded-proto",
+    ];
+    names.iter().any(|name| headers.contains_key(*name))
+}
+
+/// Returns whether a header, `Host` or `Origin`, names another machine. A browser on this machine
+/// sends such requests for pages of other sites, also after DNS rebinding.
+pub(super) fn names_other_machine(headers: &HeaderMap, name: HeaderName) -> bool {
+    let is_loopback = |host: &str| {
+        let ip = host.trim_matches(['[', ']']).parse::<IpAddr>();
+        host == "localhost" || host.ends_with(".localhost") || ip.is_ok_and(|ip| ip.is_loopback())
+    };
+    let uri = headers.get(name).map(|value| Uri::try_from(value.as_bytes()));
+    uri.is_some_and(|uri| !uri.is_ok_and(|uri| uri.host().is_some_and(is_loopback)))
 }
 
 fn is_member_request<B>(request: &Request<B>) -> bool {

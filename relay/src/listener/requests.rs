@@ -15,6 +15,7 @@ use futures::future::Either;
 use hyper::{
     Method, Request, Response,
     body::Incoming,
+    header::{HOST, ORIGIN},
     server::conn::http1::{Builder, UpgradeableConnection},
     service::Service,
     upgrade::{OnUpgrade, Upgraded},
@@ -28,7 +29,7 @@ use tokio::{
 };
 
 use super::{
-    client_addresses::{ClientAddresses, Remote, is_forwarded},
+    client_addresses::{ClientAddresses, Remote, is_forwarded, names_other_machine},
     write_timeout::WriteTimeout,
 };
 use crate::{
@@ -188,8 +189,14 @@ impl Service<Request<Incoming>> for RequestService {
             return Either::Left(ready(Ok(self.upgrade(request, address))));
         }
         self.shared.is_http.notify_one();
-        let source = Source::from(address);
-        let is_local = source.is_local() && !is_forwarded(request.headers());
+        let headers = request.headers();
+        let source = match Source::from(address) {
+            source if source.is_local() && !is_forwarded(headers) && names_other_machine(headers, ORIGIN) => {
+                Source::FOREIGN_PAGES
+            }
+            source => source,
+        };
+        let is_local = source.is_local() && !is_forwarded(headers) && !names_other_machine(headers, HOST);
         let http = Arc::clone(&self.http);
         let shared = Arc::clone(&self.shared);
         Either::Right(Box::pin(async move {

@@ -8,8 +8,10 @@ use std::{
     io,
     pin::Pin,
     task::{Context, Poll, ready},
+    time::Instant,
 };
 
+use crate::token_bucket::{Rate, TokenBucket};
 use bytes::{Buf as _, BytesMut};
 use futures::{AsyncBufRead, AsyncRead, AsyncWrite};
 use soketto::{
@@ -34,6 +36,12 @@ const HEADER_BYTES_MAX: usize = 14;
 /// Maximum payload of a ping, pong or close message, in bytes.
 const CONTROL_BYTES_MAX: usize = 125;
 
+/// Rate limit for frames without data: pings, pongs and empty ones. No limit on bytes sees them.
+const IDLE_FRAME_RATE: Rate = Rate {
+    burst: 32,
+    per_second: 2,
+};
+
 /// A socket after the WebSocket handshake.
 #[derive(Debug)]
 pub(super) struct WebSocket<S> {
@@ -44,6 +52,7 @@ pub(super) struct WebSocket<S> {
     write_buffer: BytesMut,
     /// Whether a close message has been written. No other message may follow it.
     is_closed: bool,
+    idle_frames: TokenBucket,
 }
 
 #[derive(Debug)]
@@ -77,6 +86,7 @@ impl<S: AsyncBufRead + AsyncWrite + Unpin> WebSocket<S> {
             read_state: NEXT_HEADER,
             write_buffer: BytesMut::new(),
             is_closed: false,
+            idle_frames: TokenBucket::new(IDLE_FRAME_RATE, Instant::now()),
         }
     }
 
@@ -91,6 +101,10 @@ impl<S: AsyncBufRead + AsyncWrite + Unpin> WebSocket<S> {
                 ReadState::Header { bytes, count } => {
                     let needed = match self.codec.decode_header(&bytes[..*count]).map_err(invalid)? {
                         Parsing::Done { value, .. } => {
+                            let is_idle = value.opcode().is_control() || value.payload_len() == 0;
+                            if is_idle && !self.idle_frames.try_take(Instant::now()) {
+                                return Poll::Ready(Err(invalid("too many frames without data")));
+                            }
                             self.read_state = payload_state(value)?;
                             continue;
                         }

@@ -193,7 +193,8 @@ impl Mailbox {
             Some(listing) => pack::file_length(end, listing.summary.len()),
             None => end,
         };
-        let added = size_on_disk(length) - size_on_disk(stored);
+        let folder_bytes = if self.size() == 0 { BLOCK_BYTES } else { 0 };
+        let added = size_on_disk(length) - size_on_disk(stored) + folder_bytes;
         // Uploads and listed packs are limited separately, so that a full mailbox can be merged.
         let others: u64 = if part.listing.is_some() {
             self.packs
@@ -218,6 +219,21 @@ impl Mailbox {
         self.append(part, new, length)?;
         self.replace(&replaced);
         Ok(end)
+    }
+
+    /// Deletes the oldest replaced packs, if they are too many or take more than `bytes_max`. A
+    /// member that still wants one reads the list again.
+    pub(super) fn trim_replaced(&mut self, bytes_max: u64) {
+        let mut bytes = 0;
+        let kept = self.replaced.iter().rev().take(PACKS_MAX).take_while(|pack| {
+            bytes += size_on_disk(pack.length);
+            bytes <= bytes_max
+        });
+        let surplus = self.replaced.len() - kept.count();
+        for pack in self.replaced.drain(..surplus) {
+            // If this fails, the file is deleted when it is old enough.
+            let _ = fs::remove_file(self.folder.join(pack.file_name()));
+        }
     }
 
     /// Deletes the mailbox. Renames the folder first, so that a part of the packs never looks like
@@ -355,12 +371,6 @@ impl Mailbox {
             self.replaced.push(pack);
         }
         self.replaced.sort_by_key(|pack| pack.position);
-        // If packs are replaced quickly, only the latest ones are kept.
-        let surplus = self.replaced.len().saturating_sub(PACKS_MAX);
-        for pack in self.replaced.drain(..surplus) {
-            // If this fails, the file is deleted when it is old enough.
-            let _ = fs::remove_file(self.folder.join(pack.file_name()));
-        }
     }
 }
 

@@ -5,13 +5,12 @@
 //! listed, so that members can read everything that the relay has acknowledged.
 //!
 //! All mailboxes lie in one folder: `mailbox` is a folder inside it, `pack` a file in that, and
-//! `sweep` deletes expired data. `sizes` and `quota` limit how much is stored.
+//! `sweep` deletes expired data. `sizes` tells how much is stored.
 
 mod locks;
 mod mailbox;
 mod name;
 mod pack;
-mod quota;
 mod refusal;
 mod reply;
 mod sizes;
@@ -33,14 +32,25 @@ use self::{
     locks::Locks,
     mailbox::{Mailbox, RunId},
     name::Name,
-    quota::Quota,
+    reply::Content,
     sizes::Sizes,
 };
 pub(crate) use self::{
     refusal::Refusal,
     reply::{Remainder, Reply},
 };
-use crate::{cluster::Cluster, folder, metrics::Metrics, source::Source};
+use crate::{
+    cluster::Cluster, folder, metrics::Metrics, site_buckets::SiteBuckets, source::Source, token_bucket::Rate,
+};
+
+const GIB: u64 = 1024 * 1024 * 1024;
+
+/// Bytes that one address may store: 2 GiB at once, then 2 GiB a day. 400 people in one building
+/// can upload a store of 5 MB each.
+const QUOTA: Rate = Rate {
+    burst: 2 * GIB,
+    per_second: 2 * GIB / (24 * 60 * 60),
+};
 
 /// Maximum number of requests that use the disk at the same time. More threads do not make a disk
 /// faster.
@@ -52,7 +62,9 @@ const VISIT_RECORD_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The part of the disk that stays free for other programs, and the most that this can be.
 const FREE_SPACE_DIVISOR: u64 = 10;
-const FREE_BYTES_MAX: u64 = 1024 * 1024 * 1024;
+const FREE_BYTES_MAX: u64 = GIB;
+#[cfg(unix)]
+const FREE_INODES_MAX: u64 = 100_000;
 
 /// The options for the mailboxes of a relay.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -95,7 +107,7 @@ struct Shared {
     run_id: RunId,
     locks: Locks,
     sizes: Sizes,
-    quota: Quota,
+    quota: SiteBuckets,
     metrics: Arc<Metrics>,
     /// Closed when the relay stops.
     disk: Arc<Semaphore>,
@@ -130,7 +142,7 @@ impl Mailboxes {
             run_id: RunId(RandomState::new().build_hasher().finish()),
             locks: Locks::default(),
             sizes: Sizes::default(),
-            quota: Quota::default(),
+            quota: SiteBuckets::new(QUOTA),
             metrics,
             disk: Arc::new(Semaphore::new(DISK_TASKS_MAX as usize)),
             lock,
@@ -148,14 +160,14 @@ impl Mailboxes {
         };
         let cluster = self.0.cluster.as_ref().ok_or(Refusal::NoCluster)?;
         // A full relay takes no further store, but still tells members where to go.
-        let is_provider = self.respond_from_disk(name, request, source).await.is_ok();
-        let relays = cluster.locate(locator, is_provider).await.ok_or(Refusal::ClusterBusy)?;
-        Ok(Reply::short(
-            relays
-                .iter()
-                .flat_map(|relay| format!("{relay}\n").into_bytes())
-                .collect(),
-        ))
+        let is_provider = match self.respond_from_disk(name, request.clone(), source).await {
+            Err(Refusal::OverQuota) => return Err(Refusal::OverQuota),
+            stored => stored.is_ok(),
+        };
+        let relays = cluster.locate(locator, is_provider, source).await;
+        let relays = relays.ok_or(Refusal::ClusterBusy)?;
+        let lines = relays.iter().flat_map(|relay| format!("{relay}\n").into_bytes());
+        Ok(Reply::new(&request, Content::short(lines.collect()))?)
     }
 
     async fn respond_from_disk(&self, name: Name, request: Vec<u8>, source: Source) -> Result<Reply, Refusal> {
@@ -168,7 +180,7 @@ impl Mailboxes {
             let _guards = (lock, permit);
             // The request borrows from its bytes, so it cannot be passed from outside.
             let action = Request::decode(&request)?.action;
-            shared.execute(name, &action, source)
+            Ok(Reply::new(&request, shared.execute(name, &action, source)?)?)
         });
         result.await.map_err(io::Error::other)?
     }
@@ -185,38 +197,39 @@ impl Mailboxes {
 
 impl Shared {
     /// Executes a request. The caller holds the mailbox's lock.
-    fn execute(&self, name: Name, action: &Action<'_>, source: Source) -> Result<Reply, Refusal> {
+    fn execute(&self, name: Name, action: &Action<'_>, source: Source) -> Result<Content, Refusal> {
         let now = SystemTime::now();
         let mut mailbox = Mailbox::open(name.folder(&self.root), self.run_id, now)?;
         self.sizes.set(name, mailbox.size(), &self.metrics);
         match action {
             Action::List => {
                 record_visit(mailbox.folder(), now)?;
-                Ok(Reply::list(mailbox.folder().to_owned(), mailbox.packs().to_vec())?)
+                Ok(Content::list(mailbox.folder().to_owned(), mailbox.packs().to_vec()))
             }
             Action::Get { id, offset } => {
                 let pack = mailbox.read(*id)?;
                 match pack.length {
                     length if *offset > length => Err(Refusal::BeyondEnd { length }),
-                    _ => Ok(Reply::pack(pack, *offset)?),
+                    _ => Ok(Content::pack(pack, *offset)),
                 }
             }
             Action::Put(part) => {
                 let stored = mailbox.put(part, |size, new| self.admit(size, new, source));
+                mailbox.trim_replaced(self.options.mailbox_bytes);
                 self.sizes.set(name, mailbox.size(), &self.metrics);
                 let mut reply = Vec::new();
                 prost::encoding::encode_varint(stored?, &mut reply);
-                Ok(Reply::short(reply))
+                Ok(Content::short(reply))
             }
             Action::Locate(locator) => {
                 mailbox.set_locator(*locator, |size, new| self.admit(size, new, source))?;
                 self.sizes.set(name, mailbox.size(), &self.metrics);
-                Ok(Reply::short(Vec::new()))
+                Ok(Content::default())
             }
             Action::Erase => {
                 mailbox.erase()?;
                 self.sizes.set(name, 0, &self.metrics);
-                Ok(Reply::short(Vec::new()))
+                Ok(Content::default())
             }
         }
     }
@@ -231,7 +244,7 @@ impl Shared {
         if self.sizes.total().saturating_add(new) > self.options.total_bytes || !has_room(&self.options.data, new)? {
             return Err(Refusal::RelayFull);
         }
-        match self.quota.try_charge(source, new, Instant::now()) {
+        match self.quota.try_take(source, new, Instant::now()) {
             true => Ok(()),
             false => Err(Refusal::OverQuota),
         }
@@ -254,5 +267,18 @@ fn record_visit(path: &Path, now: SystemTime) -> io::Result<()> {
 fn has_room(folder: &Path, new: u64) -> io::Result<bool> {
     let disk = fs4::statvfs(folder)?;
     let reserve = (disk.total_space() / FREE_SPACE_DIVISOR).min(FREE_BYTES_MAX);
-    Ok(disk.available_space() >= reserve.saturating_add(new))
+    Ok(disk.available_space() >= reserve.saturating_add(new) && has_inodes(folder)?)
+}
+
+/// Returns whether enough inodes stay free. Tiny mailboxes use them up before the bytes.
+#[cfg(unix)]
+fn has_inodes(folder: &Path) -> io::Result<bool> {
+    // File systems without a fixed number of inodes report 0 for both.
+    let disk = rustix::fs::statvfs(folder)?;
+    Ok(disk.f_favail >= (disk.f_files / FREE_SPACE_DIVISOR).min(FREE_INODES_MAX))
+}
+
+#[cfg(not(unix))]
+fn has_inodes(_: &Path) -> io::Result<bool> {
+    Ok(true)
 }

@@ -28,7 +28,7 @@ pub(crate) enum Refusal {
     MailboxFull { max: u64 },
     /// The mailbox lists as many packs as it may.
     TooManyPacks,
-    /// The client's address sends too many requests at the same time.
+    /// The client's address sends too many requests.
     Busy,
     /// The client's address has stored too many bytes today.
     OverQuota,
@@ -52,9 +52,9 @@ impl Refusal {
             Self::NoCluster => StatusCode::NOT_FOUND,
             // See `STATUS_OUTDATED`.
             Self::NoSuchPack | Self::Gap { .. } | Self::Conflict(_) => StatusCode::RESET_CONTENT,
-            Self::TooLong | Self::MailboxFull { .. } | Self::TooManyPacks => StatusCode::PAYLOAD_TOO_LARGE,
+            Self::TooLong => StatusCode::PAYLOAD_TOO_LARGE,
             Self::Busy | Self::OverQuota => StatusCode::TOO_MANY_REQUESTS,
-            Self::RelayFull => StatusCode::INSUFFICIENT_STORAGE,
+            Self::MailboxFull { .. } | Self::TooManyPacks | Self::RelayFull => StatusCode::INSUFFICIENT_STORAGE,
             Self::Stopping | Self::ClusterBusy => StatusCode::SERVICE_UNAVAILABLE,
             Self::Disk(_) => StatusCode::INTERNAL_SERVER_ERROR,
         }
@@ -74,7 +74,7 @@ impl fmt::Display for Refusal {
             Self::Conflict(rule) => write!(f, "{rule}; read the list again"),
             Self::MailboxFull { max } => write!(f, "the mailbox is full: it may have {} MiB", max / (1024 * 1024)),
             Self::TooManyPacks => write!(f, "the mailbox is full: it may list {PACKS_MAX} packs"),
-            Self::Busy => write!(f, "too many requests from your address at the same time"),
+            Self::Busy => write!(f, "too many requests from your address"),
             Self::OverQuota => write!(f, "your address has stored too much data today"),
             Self::RelayFull => write!(f, "the relay has no room for more data"),
             Self::NoCluster => write!(f, "the relay is not part of a cluster"),

@@ -3,11 +3,12 @@
 use std::{io, path::PathBuf, vec};
 
 use bytes::Bytes;
-use gossipstore_relay_protocol::mailbox::{Listed, PART_BYTES_MAX};
+use gossipstore_relay_protocol::mailbox::{AnswerChecksum, CHECKSUM_BYTES, Listed, PART_BYTES_MAX};
 
 use super::pack::{Pack, PackFile};
 
-/// Size from which on a reply is sent in several chunks, in bytes.
+/// Size from which on a reply is sent in several chunks, in bytes. A client that does not read
+/// keeps only one or two of them in the relay's memory.
 const CHUNK_BYTES: usize = 64 * 1024;
 
 /// Maximum length of a pack that the list contains as a whole, in bytes. Most packs are a few
@@ -22,125 +23,147 @@ const INLINE_TOTAL_BYTES_MAX: u64 = 256 * 1024;
 pub(crate) struct Reply {
     pub(crate) first: Bytes,
     /// `None` if the first chunk is the whole reply.
-    pub(crate) rest: Option<Remainder>,
+    pub(crate) rest: Option<Box<Remainder>>,
     /// Length of the whole reply in bytes, if known.
     pub(crate) length: Option<u64>,
 }
 
+/// What a reply consists of, without its checksum.
+#[derive(Debug, Default)]
+pub(super) struct Content {
+    /// Bytes of a file that come next.
+    range: Option<FileRange>,
+    /// The bytes that follow them.
+    bytes: Vec<u8>,
+    /// The packs that are listed after that.
+    list: Option<List>,
+}
+
 /// Reads the next chunks of a reply. Blocks.
 #[derive(Debug)]
-pub(crate) enum Remainder {
-    List(List),
-    Pack(PackRange),
+pub(crate) struct Remainder {
+    content: Content,
+    checksum: AnswerChecksum,
 }
 
 /// The packs that have not been added to the list yet.
 #[derive(Debug)]
-pub(crate) struct List {
+struct List {
     folder: PathBuf,
     packs: vec::IntoIter<Pack>,
     /// Number of bytes of short packs that may still be included.
     budget: u64,
 }
 
-/// The requested bytes of a pack that have not been read yet.
+/// Bytes of a pack's file that have not been read yet.
 #[derive(Debug)]
-pub(crate) struct PackRange {
+struct FileRange {
     pack: PackFile,
     offset: u64,
     end: u64,
 }
 
 impl Reply {
-    /// Returns a short reply.
-    pub(super) fn short(bytes: Vec<u8>) -> Self {
-        Self {
-            length: Some(bytes.len() as u64),
-            first: bytes.into(),
-            rest: None,
-        }
-    }
-
-    /// Returns the list of these packs.
-    pub(super) fn list(folder: PathBuf, packs: Vec<Pack>) -> io::Result<Self> {
-        let rest = Remainder::List(List {
-            folder,
-            packs: packs.into_iter(),
-            budget: INLINE_TOTAL_BYTES_MAX,
-        });
-        Self::begin(rest, None)
-    }
-
-    /// Returns a part of a pack from an offset, which is not beyond its end.
-    pub(super) fn pack(pack: PackFile, offset: u64) -> io::Result<Self> {
-        let length = (pack.length - offset).min(PART_BYTES_MAX as u64);
-        let end = offset + length;
-        Self::begin(Remainder::Pack(PackRange { pack, offset, end }), Some(length))
-    }
-
-    fn begin(mut rest: Remainder, length: Option<u64>) -> io::Result<Self> {
-        let first = rest.next()?;
-        let is_complete = rest.is_empty();
-        Ok(Self {
-            length: if is_complete { Some(first.len() as u64) } else { length },
-            first,
-            rest: (!is_complete).then_some(rest),
-        })
+    /// Reads the first chunk of the reply to an encoded request.
+    pub(super) fn new(request: &[u8], content: Content) -> io::Result<Self> {
+        let length = content.range.as_ref().map(|range| range.end - range.offset);
+        let checksum = AnswerChecksum::new(request);
+        let (first, rest) = Box::new(Remainder { content, checksum }).next()?;
+        let length = match rest {
+            None => Some(first.len() as u64),
+            Some(_) => length.map(|length| length + CHECKSUM_BYTES as u64),
+        };
+        Ok(Self { first, rest, length })
     }
 }
 
 impl Remainder {
-    /// Returns whether all chunks have been read.
-    pub(crate) fn is_empty(&self) -> bool {
-        match self {
-            Self::List(list) => list.packs.len() == 0,
-            Self::Pack(range) => range.offset == range.end,
-        }
-    }
-
-    /// Returns the next chunk. A chunk of a list ends after a pack, and may therefore exceed
-    /// [`CHUNK_BYTES`] by the longest summary.
-    pub(crate) fn next(&mut self) -> io::Result<Bytes> {
-        match self {
-            Self::List(list) => list.next(),
-            Self::Pack(range) => range.next(),
-        }
-    }
-}
-
-impl List {
-    fn next(&mut self) -> io::Result<Bytes> {
+    /// Returns the next chunk, and the rest unless that chunk is the last.
+    pub(crate) fn next(mut self: Box<Self>) -> io::Result<(Bytes, Option<Box<Self>>)> {
         let mut chunk = Vec::new();
-        while chunk.len() < CHUNK_BYTES
-            && let Some(pack) = self.packs.next()
-        {
-            let mut opened = pack.open(&self.folder)?;
-            let summary = opened.read(opened.length, opened.summary)?;
-            let is_included = opened.length <= INLINE_PACK_BYTES_MAX.min(self.budget);
-            let bytes = match is_included {
-                true => Some(opened.read(0, opened.length as usize)?),
-                false => None,
-            };
-            self.budget -= bytes.as_ref().map_or(0, |bytes| bytes.len() as u64);
-            let listed = Listed {
-                id: pack.id,
-                parent: pack.parent,
-                length: opened.length,
-                summary: &summary,
-                pack: bytes.as_deref(),
-            };
-            listed.write(&mut chunk);
+        let is_complete = self.content.fill(&mut chunk)?;
+        self.checksum.update(&chunk);
+        if is_complete {
+            chunk.extend(self.checksum.finish());
         }
-        Ok(chunk.into())
+        Ok((chunk.into(), (!is_complete).then_some(self)))
     }
 }
 
-impl PackRange {
-    fn next(&mut self) -> io::Result<Bytes> {
-        let remaining = self.end - self.offset;
-        let count = usize::try_from(remaining).unwrap_or(usize::MAX).min(CHUNK_BYTES);
-        let chunk = self.pack.read(self.offset, count)?;
-        self.offset += count as u64;
-        Ok(chunk.into())
+impl Content {
+    /// Returns a short content.
+    pub(super) fn short(bytes: Vec<u8>) -> Self {
+        Self {
+            bytes,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the list of these packs.
+    pub(super) fn list(folder: PathBuf, packs: Vec<Pack>) -> Self {
+        Self {
+            list: Some(List {
+                folder,
+                packs: packs.into_iter(),
+                budget: INLINE_TOTAL_BYTES_MAX,
+            }),
+            ..Self::default()
+        }
+    }
+
+    /// Returns a part of a pack from an offset, which is not beyond its end.
+    pub(super) fn pack(pack: PackFile, offset: u64) -> Self {
+        let end = offset + (pack.length - offset).min(PART_BYTES_MAX as u64);
+        Self {
+            range: Some(FileRange { pack, offset, end }),
+            ..Self::default()
+        }
+    }
+
+    /// Appends about [`CHUNK_BYTES`] to an empty chunk. Returns whether nothing is left.
+    fn fill(&mut self, chunk: &mut Vec<u8>) -> io::Result<bool> {
+        while chunk.len() < CHUNK_BYTES {
+            if let Some(range) = self.range.as_mut().filter(|range| range.offset < range.end) {
+                let count = (range.end - range.offset).min((CHUNK_BYTES - chunk.len()) as u64);
+                chunk.extend(range.pack.read(range.offset, count as usize)?);
+                range.offset += count;
+                continue;
+            }
+            chunk.append(&mut self.bytes);
+            if !self.begin_next_listed(chunk)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Appends the first fields of the next pack of the list, and queues the others. Returns
+    /// whether there was one.
+    fn begin_next_listed(&mut self, chunk: &mut Vec<u8>) -> io::Result<bool> {
+        let Some(list) = &mut self.list else { return Ok(false) };
+        let Some(pack) = list.packs.next() else {
+            return Ok(false);
+        };
+        let mut opened = pack.open(&list.folder)?;
+        let bytes = match opened.length <= INLINE_PACK_BYTES_MAX.min(list.budget) {
+            true => Some(opened.read(0, opened.length as usize)?),
+            false => None,
+        };
+        list.budget -= bytes.as_ref().map_or(0, |bytes| bytes.len() as u64);
+        let listed = Listed {
+            id: pack.id,
+            parent: pack.parent,
+            length: opened.length,
+            summary: &[],
+            pack: bytes.as_deref(),
+        };
+        listed.write_before_summary(opened.summary, chunk);
+        listed.write_after_summary(&mut self.bytes);
+        self.range = Some(FileRange {
+            offset: opened.length,
+            end: opened.length + opened.summary as u64,
+            pack: opened,
+        });
+        Ok(true)
     }
 }

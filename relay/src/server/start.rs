@@ -54,7 +54,7 @@ impl Relay {
             has_mailboxes: mailboxes.is_some(),
             is_in_cluster: options.cluster.is_some(),
         };
-        let http = Arc::new(Http::new(mailboxes, Arc::clone(&metrics), options.public_metrics));
+        let http = Arc::new(Http::new(mailboxes, Arc::clone(&metrics), &options));
         let mut relay = Self {
             swarm: build(&options, tls, services, Arc::clone(&http))
                 .map_err(|error| StartError::Transport { error })?,
@@ -160,6 +160,7 @@ async fn start_stun(
     let refused = |error| StartError::Listen { address, error };
     let socket = UdpSocket::bind(address).await.map_err(refused)?;
     let port = socket.local_addr().map_err(refused)?.port();
+    let socket = stun::Socket::new(socket).map_err(refused)?;
     tasks.spawn(stun::serve(socket, metrics.stun_requests.clone()));
     Ok(port)
 }

@@ -237,7 +237,7 @@ async fn a_relay_and_the_network_learn_nothing_about_a_store() {
     tokio::time::timeout(TIMEOUT, known)
         .await
         .expect("the presence did not arrive");
-    let mailboxes = ann.mailboxes(NativeHttpClient::default());
+    let mailboxes = ann.mailboxes(NativeHttpClient::default(), Default::default());
     tokio::spawn(mailboxes.clone().run());
     mailboxes.flush().await;
     let disk = contents(data.path());

@@ -18,12 +18,16 @@ use crate::{
     ordered,
     sync::{Incoming, SessionError, Staged},
     time::Timestamp,
-    wire::{Frame, LACKS_VALUES},
+    wire::{Frame, INCOMPLETE},
 };
 
 /// How many sessions receive at the same time. More would bring the same events several times. With
 /// only one, a peer that answers slowly would hold up the others.
 pub(super) const SESSIONS_MAX: usize = 2;
+
+/// How many HELLOs may wait in the driver's queue for a peer (backpressure). Otherwise a peer that
+/// ends sessions without reading them could fill the memory.
+const QUEUED_HELLOS_MAX: u32 = 8;
 
 /// How long the stage of an interrupted session is kept. A laptop that was closed for a moment can
 /// resume from it. Keeping it longer would only take memory.
@@ -39,7 +43,6 @@ impl Replica {
     }
 
     pub(super) fn on_peer_down(&mut self, peer: Peer, has_left: bool, now: Timestamp) {
-        self.cancel_reissue(peer);
         if let Some(link) = self.links.remove(&peer) {
             self.on_host_lost(link.host, has_left, now);
             self.keep_stage(link.incoming, now);
@@ -92,15 +95,10 @@ impl Replica {
     /// Opens the requested sessions, up to [`SESSIONS_MAX`] at a time. Peers that were silent for
     /// the longest come first.
     pub(super) fn open_sessions(&mut self, now: Timestamp) {
-        if self.reissue.is_some() {
-            // `reissue_next` opens them when it is done.
-            return;
-        }
         let open = self.links.values().filter(|link| link.incoming.is_some()).count();
-        let candidates = self
-            .links
-            .iter_mut()
-            .filter(|(_, link)| link.wants_session && link.incoming.is_none());
+        let candidates = self.links.iter_mut().filter(|(_, link)| {
+            link.wants_session && link.incoming.is_none() && link.queued_hellos < QUEUED_HELLOS_MAX
+        });
         let mut candidates: Vec<_> = candidates.collect();
         ordered::sort_by(&mut candidates, |(peer, link), (other, other_link)| {
             (link.active_at, *peer) < (other_link.active_at, *other)
@@ -131,8 +129,8 @@ impl Replica {
             },
             Ok(Frame::Digest(digest, content_digest)) => {
                 link.digest = Some((digest, now));
-                link.content_digest = Some(content_digest & !LACKS_VALUES);
-                self.set_lacks_values(peer, content_digest & LACKS_VALUES != 0, now);
+                link.content_digest = Some(content_digest & !INCOMPLETE);
+                self.set_incomplete(peer, content_digest & INCOMPLETE != 0, now);
                 self.update_sync_state(now);
                 Ok(())
             }
@@ -141,7 +139,7 @@ impl Replica {
                 if let Some((_, digest, content_digest)) = link.last_end.filter(|(ended, ..)| *ended == tag) {
                     link.digest = Some((digest, now));
                     link.content_digest = Some(content_digest);
-                    self.set_lacks_values(peer, false, now);
+                    self.set_incomplete(peer, false, now);
                     self.update_sync_state(now);
                 }
                 Ok(())

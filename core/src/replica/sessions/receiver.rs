@@ -13,17 +13,20 @@ use crate::{
     ordered::OrderedSet,
     sync::{Incoming, Outgoing, Progress, SessionError, Staged},
     time::Timestamp,
-    wire::{AuthorTable, Base, Frame, Hello, HelloFlags, LACKS_VALUES, SampleRate, Tag},
+    wire::{AuthorTable, Base, Frame, Hello, HelloFlags, INCOMPLETE, SampleRate, Tag},
 };
 
 impl Replica {
     pub(super) fn open_session(&mut self, peer: Peer, now: Timestamp) {
-        let (digest, vector, mut missing) = (self.digest(), self.snapshot(), self.lost_values());
+        let vector = self.announced_vector();
+        let is_whole = Arc::ptr_eq(&vector, &self.snapshot());
+        let digest = self.digest_of(&vector);
+        let mut missing = self.lost_values();
         let deferred = self.next_deferred_values(now);
         let requested = deferred.len();
         missing.extend(deferred);
         let content_digest = self.content_digest();
-        let announced_digest = self.announced_content_digest();
+        let announced_digest = self.announced_content_digest() | if is_whole { 0 } else { INCOMPLETE };
         let sample_rate = self.sample_rate();
         let audit = self
             .links
@@ -61,7 +64,7 @@ impl Replica {
         let flags = HelloFlags {
             full_keys: link.wants_full_keys,
             have: !staged.is_empty() || !missing.is_empty(),
-            nothing: matches!(base, Base::Hello(_)) && !needs_answer && base_vector.dominates(&vector),
+            nothing: matches!(base, Base::Hello(_)) && is_whole && !needs_answer && base_vector.dominates(&vector),
             audit: link.wants_audit || audit.is_some_and(|(is_needed, _)| is_needed),
         };
         link.inconclusive_audits += u32::from(audit.is_some_and(|(is_needed, _)| is_needed));
@@ -87,6 +90,9 @@ impl Replica {
         (link.values_requested, link.values_fetched) = (requested, 0);
         link.our_hello = Some((tag, vector));
         link.wants_session = false;
+        link.queued_hellos += 1;
+        // The peer forgets its last END when it answers, so an ACK would come too late.
+        link.ended_session = None;
         link.is_auditing = core::mem::take(&mut link.wants_audit);
         link.has_full_keys = core::mem::take(&mut link.wants_full_keys);
         link.active_at = now;
@@ -192,16 +198,6 @@ impl Replica {
             link.incoming = None;
             let fetched = (link.values_requested, link.values_fetched);
             self.on_fetch_done(peer, fetched);
-            self.unmark_unconfirmed(&delta.vector);
-            if self.claims_unsent(&delta.vector) {
-                // Merging now would remove our unsent events. They are written again first, and a
-                // later session brings the peer's events again.
-                if let Some(link) = self.links.get_mut(&peer) {
-                    link.failures += 1;
-                }
-                self.begin_reissue(peer);
-                return Ok(());
-            }
             // Check the bounds before anything is merged: tips of the frontier, then the rate limit
             // of new authors.
             self.add_expected_events(progress.expected);
@@ -218,7 +214,7 @@ impl Replica {
             if let Some(link) = self.links.get_mut(&peer) {
                 link.failures = 0;
                 link.digest = Some((digest, now));
-                link.content_digest = Some(delta.content_digest & !LACKS_VALUES);
+                link.content_digest = Some(delta.content_digest & !INCOMPLETE);
             }
             self.check_vector_collision(&delta.vector);
             delta

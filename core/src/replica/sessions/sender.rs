@@ -3,8 +3,12 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    super::{ENCODED_PER_UNIT, Origin, Output, Replica, equivocation::FINGERPRINT_INTERVAL, link::SessionRequest},
-    send_outputs,
+    super::{
+        ENCODED_PER_UNIT, Origin, Output, Replica,
+        equivocation::FINGERPRINT_INTERVAL,
+        link::{PeerKind, SessionRequest},
+    },
+    QUEUED_HELLOS_MAX, send_outputs,
 };
 use crate::{
     budget::Budget,
@@ -13,7 +17,7 @@ use crate::{
     mutation::Mutation,
     sync::{AnswerOptions, Outgoing, SessionError, VectorDescent},
     time::Timestamp,
-    wire::{Base, Hello, SampleRate},
+    wire::{Base, Hello, INCOMPLETE, SampleRate},
 };
 
 impl Replica {
@@ -42,7 +46,10 @@ impl Replica {
                 .map(|(_, vector)| vector),
         };
         let base = base.cloned();
-        match link.on_hello(hello, base.as_ref())? {
+        let request = link.on_hello(hello, base.as_ref())?;
+        // Not with the answer: a later DIGEST may arrive before the peer's vector is known.
+        self.set_incomplete(peer, hello.content_digest & INCOMPLETE != 0, now);
+        match request {
             Some(request) => self.on_request(peer, request, now),
             None => Ok(()),
         }
@@ -56,6 +63,9 @@ impl Replica {
         mut request: SessionRequest,
         now: Timestamp,
     ) -> Result<(), SessionError> {
+        if self.connected.get(&peer) == Some(&PeerKind::Member) {
+            self.mark_sent();
+        }
         let ours = self.snapshot();
         let Some(link) = self.links.get_mut(&peer) else {
             return Ok(());
@@ -102,8 +112,9 @@ impl Replica {
         // already, or has failed and is retried later.
         link.wants_session |= is_behind && link.incoming.is_none() && link.failures == 0;
         // Different content digests call for an audit. It compares fingerprints only now and then,
-        // because both sides have to hash values for them.
-        let audit = request.flags.audit || !is_same;
+        // because both sides have to hash values for them. The vector of an incomplete peer may
+        // leave out its unsent events, which explains the difference.
+        let audit = request.flags.audit || !is_same && !request.is_incomplete;
         let sends_fingerprints = audit && link.fingerprinted_at.is_none_or(|at| at + FINGERPRINT_INTERVAL <= now);
         if sends_fingerprints {
             link.fingerprinted_at = Some(now);
@@ -130,11 +141,10 @@ impl Replica {
             options,
         ));
         link.their_hello = Some((request.tag, Arc::clone(&vector)));
-        self.set_lacks_values(peer, request.lacks_values, now);
-        self.unmark_unconfirmed(&vector);
         self.check_vector_collision(&vector);
-        if self.claims_unsent(&vector) {
-            self.begin_reissue(peer);
+        if !self.is_stored() {
+            // The answer may be EQUAL, which must not pass for a durable copy.
+            self.send_digest(peer);
         }
         if self.config.mutated.is(Mutation::ContextAtHello) {
             let mut edit = self.store.edit();
@@ -160,18 +170,21 @@ impl Replica {
         Ok(())
     }
 
-    pub(in crate::replica) fn on_drained(&mut self, peer: Peer) {
-        if let Some(link) = self.links.get_mut(&peer) {
-            link.is_drained = true;
-            self.send_answer(peer);
+    pub(in crate::replica) fn on_drained(&mut self, peer: Peer, now: Timestamp) {
+        let Some(link) = self.links.get_mut(&peer) else { return };
+        link.is_drained = true;
+        let was_held_back = core::mem::take(&mut link.queued_hellos) >= QUEUED_HELLOS_MAX;
+        self.send_answer(peer);
+        if was_held_back {
+            self.open_sessions(now);
         }
     }
 
     /// Sends the next frames of the answer to a peer, if the driver's queue for it is empty.
     pub(in crate::replica) fn send_answer(&mut self, peer: Peer) {
-        // The end of a link waits in the queue of inputs. Until then nothing may be sent on it: own
-        // events would count as sent and would not be protected from false claims any more.
-        if !self.gossip_peers.contains(&peer) {
+        // The end of a link waits in the queue of inputs. Until then nothing may be sent on it: the
+        // answer could name the new author of offline writes.
+        if !self.connected.contains_key(&peer) {
             return;
         }
         let Some(link) = self.links.get_mut(&peer) else { return };
@@ -182,13 +195,7 @@ impl Replica {
         let events = self.config.slice_events.max(1);
         let mut budget = Budget::of(events.saturating_mul(ENCODED_PER_UNIT));
         let (tag, mut ended) = (outgoing.tag(), None);
-        let mut sent = Vec::new();
         if outgoing.fill(&self.store, &mut frames, frames_max, &mut budget) {
-            // Unsent events that the peer claimed to have were not part of the answer, so they stay
-            // unsent.
-            let own = self.store.own_authors().unsent();
-            let delivered = own.filter(|(author, sent)| outgoing.announced().get(author) <= *sent);
-            sent.extend(delivered.map(|(author, _)| author));
             link.outgoing = None;
             ended = Some(tag);
         }
@@ -204,9 +211,6 @@ impl Replica {
         }
         self.outputs.extend(send_outputs(peer, frames));
         if let Some(tag) = ended {
-            if !sent.is_empty() {
-                self.mark_sent(sent);
-            }
             let (digest, content_digest) = (self.digest(), self.content_digest());
             if let Some(link) = self.links.get_mut(&peer) {
                 link.last_end = Some((tag, digest, content_digest));

@@ -14,7 +14,7 @@ use gossipstore_core::{
     wire,
 };
 
-use crate::support::{Driver, PEER, config, connect, deliver, disconnect, settle};
+use crate::support::{Driver, PEER, config, connect, deliver, disconnect, gossip, settle};
 
 fn filled(seed: u8, keys: usize) -> Driver {
     let mut driver = Driver::new(seed);
@@ -143,12 +143,10 @@ fn requests_an_omitted_key_that_the_receiver_has_forgotten() {
     // forgets the key of the old value.
     a.set("k", "a's");
     c.set("k", "c's");
-    for other in [&mut b, &mut a] {
-        connect(&mut c, other);
-        deliver(other, &mut c);
-        deliver(&mut c, other);
-        disconnect(&mut c, other);
-    }
+    connect(&mut c, &mut b);
+    settle(&mut c, &mut b);
+    disconnect(&mut c, &mut b);
+    gossip(&mut c, &mut a);
     assert_eq!(
         (a.values("k"), b.values("k")),
         (vec!["a's".into(), "c's".into()], vec!["c's".to_owned()])

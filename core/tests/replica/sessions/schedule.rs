@@ -54,6 +54,9 @@ fn sessions_without_new_events_are_not_repeated() {
 #[test]
 fn a_session_with_a_silent_peer_times_out_and_is_retried() {
     let (mut a, mut b) = (filled(1, 3), Driver::new(2));
+    // A HELLO names only authors that have left their device.
+    let vector = a.replica.vector().clone().into();
+    a.feed(Input::Uploaded { vector });
     connect(&mut a, &mut b);
     b.sent.clear();
     b.advance_time(config(2).session_timeout);

@@ -69,6 +69,8 @@ fn an_answer_with_many_short_events_is_built_over_several_turns() {
     settle(&mut a, &mut b);
     b.feed(Input::PeerDown { peer: PEER });
     a.feed(Input::PeerDown { peer: PEER });
+    // This keeps the author, so that no batch of deliveries is written before the answer.
+    a.feed(Input::Mailbox { is_reachable: true });
     let deletes = keys().map(|key| Write::Delete {
         key: key.into(),
         context: None,

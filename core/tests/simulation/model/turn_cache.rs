@@ -216,8 +216,7 @@ impl TurnCache {
     fn restore(&self, opening: &Opening) -> Result<Replica, Fault> {
         let config = Config {
             ring_records: self.ring_records,
-            // Gossip may reach any replica at any time, linked or not.
-            mutated: Mutated::new(self.mutation).assume_gossip_sent(),
+            mutated: Mutated::new(self.mutation),
             // Each frame has one event, and one frame is sent at a time. Any other step can then
             // happen between two events.
             event_bytes_max: 1,
@@ -235,8 +234,8 @@ impl TurnCache {
         Ok(replica)
     }
 
-    /// Feeds a step and continues while the replica has work left. No batch is ever reported as
-    /// durable, because only replies wait for that.
+    /// Feeds a step and continues while the replica has work left. Each batch is reported as durable
+    /// at once. A crash may lose it nevertheless, like a disk that is restored from a backup.
     fn drive(&self, replica: &mut Replica, step: Step, pauses: u8, mut on_output: impl FnMut(Output)) {
         let mut input = if step == Step::Evict {
             let dot = replica.live_dots().next();
@@ -247,13 +246,18 @@ impl TurnCache {
         };
         for _ in 0..TURNS_MAX {
             replica.handle(input, now(pauses));
+            let mut stored = None;
             while let Some(output) = replica.poll_output() {
+                if let Output::Persist { id, .. } = output {
+                    stored = Some(id);
+                }
                 on_output(output);
             }
-            if !replica.has_work() {
-                return;
-            }
-            input = Input::Tick;
+            input = match stored {
+                Some(id) => Input::Persisted { id },
+                None if replica.has_work() => Input::Tick,
+                None => return,
+            };
         }
         panic!("the replica's work does not end");
     }

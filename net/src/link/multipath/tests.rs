@@ -241,3 +241,20 @@ fn closes_a_connection_that_names_frames_which_were_never_sent() {
         assert_eq!(pair.paths(), []);
     }
 }
+
+#[test]
+fn closes_a_link_whose_other_end_acknowledges_nothing() {
+    let mut pair = Pair::new();
+    pair.connect(PeerPath::Relayed, 1, 1);
+    let link = &mut pair.links[0];
+    let sent = (1..).find(|_| {
+        link.send(vec![0; FRAME_BYTES]);
+        link.connections().is_empty()
+    });
+    assert_eq!(sent, Some(503));
+    assert!(
+        link.outputs
+            .iter()
+            .any(|output| matches!(output, Output::Report(LinkEvent::Lost { .. })))
+    );
+}

@@ -120,7 +120,7 @@ async fn a_store_without_relays_works_offline() {
     let status = alone.handle.status();
     assert_eq!(
         (status.network, status.relays.len(), status.pending),
-        (Network::Offline, 0, 0)
+        (Network::Offline, 0, 1)
     );
     alone.handle.clear().await.unwrap();
     assert_eq!(alone.len(), 0);

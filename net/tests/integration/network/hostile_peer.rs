@@ -240,10 +240,17 @@ fn swarm() -> Swarm<Behaviour> {
     let keypair = Keypair::generate_ed25519();
     let (circuits, relay) = relay::client::new(keypair.public().to_peer_id());
     let sockets = websocket::Config::new(tcp::tokio::Transport::new(tcp::Config::default()));
-    let transport = OrTransport::new(circuits, sockets)
+    let noise = noise::Config::new(&keypair).unwrap();
+    let circuits = circuits
         .upgrade(Version::V1Lazy)
-        .authenticate(noise::Config::new(&keypair).unwrap())
-        .multiplex(yamux::Config::default())
+        .authenticate(noise.clone().with_prologue(b"gossipstore 1 member".into()))
+        .multiplex(yamux::Config::default());
+    let sockets = sockets
+        .upgrade(Version::V1Lazy)
+        .authenticate(noise)
+        .multiplex(yamux::Config::default());
+    let transport = OrTransport::new(circuits.boxed(), sockets.boxed())
+        .map(|either, _| either.into_inner())
         .boxed();
     let behaviour = Behaviour {
         relay,

@@ -7,6 +7,7 @@ use std::{
         Arc,
         atomic::{AtomicUsize, Ordering},
     },
+    time::Duration,
 };
 
 use gossipstore_core::{
@@ -15,40 +16,42 @@ use gossipstore_core::{
 };
 use gossipstore_net::{
     MailboxState, Options, Secret,
-    mailbox::{HttpClient, HttpError, Mailboxes, NativeHttpClient},
+    mailbox::{HttpClient, HttpError, Mailboxes, NativeHttpClient, Referrals},
     storage::Pending,
 };
 
-use super::support::{Member, RunningRelay};
+use super::support::{Member, RunningRelay, TIMEOUT};
 
-async fn start() -> RunningRelay {
+pub(super) async fn start() -> RunningRelay {
     RunningRelay::start_with_mailboxes(|_| {}).await
 }
 
-fn spawn_sync(member: &Member) -> Mailboxes {
-    let mailboxes = member.handle.mailboxes(NativeHttpClient::default());
+pub(super) fn spawn_sync(member: &Member) -> Mailboxes {
+    let mailboxes = member
+        .handle
+        .mailboxes(NativeHttpClient::default(), Referrals::default());
     tokio::spawn(mailboxes.clone().run());
     mailboxes
 }
 
-fn open(relay: &RunningRelay) -> Member {
+pub(super) fn open(relay: &RunningRelay) -> Member {
     let member = Member::open("mailbox", &[relay]);
     spawn_sync(&member);
     member
 }
 
 /// Opens a member, and waits until it has read the copy.
-async fn visit(relay: &RunningRelay) -> Member {
+pub(super) async fn visit(relay: &RunningRelay) -> Member {
     let member = open(relay);
     until_saved(&member).await;
     member
 }
 
-async fn until_saved(member: &Member) {
+pub(super) async fn until_saved(member: &Member) {
     until_states(member, &[MailboxState::Saved]).await;
 }
 
-async fn until_states(member: &Member, states: &[MailboxState]) {
+pub(super) async fn until_states(member: &Member, states: &[MailboxState]) {
     member
         .until_status(&format!("{states:?}"), |status| {
             status.mailboxes.iter().map(|copy| &copy.state).eq(states)
@@ -57,7 +60,7 @@ async fn until_states(member: &Member, states: &[MailboxState]) {
 }
 
 /// Returns the largest file below a folder, with its size.
-fn largest(path: &Path) -> Option<(u64, PathBuf)> {
+pub(super) fn largest(path: &Path) -> Option<(u64, PathBuf)> {
     match fs::read_dir(path) {
         Ok(entries) => entries.filter_map(|entry| largest(&entry.unwrap().path())).max(),
         Err(_) => Some((path.metadata().unwrap().len(), path.into())),
@@ -97,7 +100,9 @@ async fn the_last_write_of_a_closing_page_arrives_and_does_not_return_after_its_
     let folder = tempfile::tempdir().unwrap();
     let [file, final_copy] = ["file", "at the end"].map(|name| folder.path().join(name));
     let first = Member::stored("mailbox", &relay, &file).await;
-    let mailboxes = first.handle.mailboxes(NativeHttpClient::default());
+    let mailboxes = first
+        .handle
+        .mailboxes(NativeHttpClient::default(), Referrals::default());
     let task = tokio::spawn(mailboxes.clone().run());
     until_saved(&first).await;
     assert!(mailboxes.last_requests().is_empty());
@@ -108,7 +113,10 @@ async fn the_last_write_of_a_closing_page_arrives_and_does_not_return_after_its_
     fs::copy(&file, &final_copy).unwrap();
     let [(url, request)] = mailboxes.last_requests().try_into().unwrap();
     assert!(mailboxes.last_requests().is_empty(), "only once");
-    NativeHttpClient::default().post(&url, request, 100).await.unwrap();
+    NativeHttpClient::default()
+        .post(&url, request, 100, TIMEOUT)
+        .await
+        .unwrap();
     first.kill().await;
 
     let second = visit(&relay).await;
@@ -129,7 +137,12 @@ async fn writes_stay_pending_after_an_offline_opening_until_a_mailbox_has_acknow
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("file");
     let member = Member::stored("mailbox", &relay, &file).await;
-    let task = tokio::spawn(member.handle.mailboxes(NativeHttpClient::default()).run());
+    let task = tokio::spawn(
+        member
+            .handle
+            .mailboxes(NativeHttpClient::default(), Referrals::default())
+            .run(),
+    );
     member.put("uploaded", "value").await;
     until_saved(&member).await;
     task.abort();
@@ -138,50 +151,19 @@ async fn writes_stay_pending_after_an_offline_opening_until_a_mailbox_has_acknow
     member.close().await;
 
     let member = Member::stored("mailbox", &relay, &file).await;
-    let mailboxes = member.handle.mailboxes(NativeHttpClient::default());
+    let mailboxes = member
+        .handle
+        .mailboxes(NativeHttpClient::default(), Referrals::default());
     assert_eq!(member.handle.status().pending, 1);
     tokio::spawn(mailboxes.run());
     until_saved(&member).await;
     member.close().await;
 
     let member = Member::stored("mailbox", &relay, &file).await;
-    let _unread = member.handle.mailboxes(NativeHttpClient::default());
+    let _unread = member
+        .handle
+        .mailboxes(NativeHttpClient::default(), Referrals::default());
     assert_eq!(member.handle.status().pending, 0);
-}
-
-#[tokio::test]
-async fn members_repair_a_damaged_or_lost_copy() {
-    let flip = |path: &Path| {
-        let mut bytes = fs::read(path).unwrap();
-        bytes[100] ^= 1;
-        fs::write(path, bytes).unwrap();
-    };
-    let damages: [fn(&Path); 3] = [
-        flip,
-        |path| fs::write(path, "cut").unwrap(),
-        |path| fs::remove_file(path).unwrap(),
-    ];
-    for damage in damages {
-        let relay = start().await;
-        let author = Member::open("mailbox", &[&relay]);
-        author.put_many(0..1_000, "value").await;
-        spawn_sync(&author).flush().await;
-        let backup = author.handle.export().await.unwrap();
-        author.close().await;
-        damage(&largest(relay.data.as_ref().unwrap().path()).unwrap().1);
-
-        let newcomer = visit(&relay).await;
-        assert_eq!(newcomer.len(), 0);
-        newcomer.put("new", "value").await;
-        until_saved(&newcomer).await;
-        newcomer.close().await;
-
-        let author = Member::open("mailbox", &[&relay]);
-        author.handle.import(backup).await.unwrap();
-        spawn_sync(&author).flush().await;
-        author.close().await;
-        assert_eq!(visit(&relay).await.len(), 1_001);
-    }
 }
 
 #[tokio::test]
@@ -235,9 +217,15 @@ struct Withholding {
 }
 
 impl HttpClient for Withholding {
-    fn post(&self, url: &str, body: Vec<u8>, bytes_max: usize) -> Pending<Result<Vec<u8>, HttpError>> {
+    fn post(
+        &self,
+        url: &str,
+        body: Vec<u8>,
+        bytes_max: usize,
+        timeout: Duration,
+    ) -> Pending<Result<Vec<u8>, HttpError>> {
         if !matches!(Request::decode(&body).unwrap().action, Action::Get { .. }) {
-            return NativeHttpClient::default().post(url, body, bytes_max);
+            return NativeHttpClient::default().post(url, body, bytes_max, timeout);
         }
         self.attempts.fetch_add(1, Ordering::Relaxed);
         Box::pin(std::future::ready(self.response.clone()))
@@ -262,10 +250,13 @@ async fn withheld_data_costs_few_requests_and_arrives_when_members_meet() {
         tokio::spawn(
             victim
                 .handle
-                .mailboxes(Withholding {
-                    response,
-                    attempts: Arc::clone(&attempts),
-                })
+                .mailboxes(
+                    Withholding {
+                        response,
+                        attempts: Arc::clone(&attempts),
+                    },
+                    Referrals::default(),
+                )
                 .run(),
         );
         until_states(&victim, &[MailboxState::Waiting]).await;

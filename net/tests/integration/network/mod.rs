@@ -8,9 +8,11 @@ mod catch_up;
 mod discovery;
 mod hostile;
 mod hostile_peer;
+mod hostile_relay;
 mod large_group;
 mod local;
 mod mailbox;
+mod mailbox_faults;
 #[cfg(target_os = "linux")]
 mod member_process;
 mod partition;

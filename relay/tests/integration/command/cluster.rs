@@ -4,7 +4,11 @@ use std::{io::BufRead as _, time::Duration};
 
 use futures::StreamExt as _;
 use gossipstore_core::replica::Write;
-use gossipstore_net::{Handle, MailboxState, Options, Secret, Status, mailbox::NativeHttpClient, open};
+use gossipstore_net::{
+    Handle, MailboxState, Options, Secret, Status,
+    mailbox::{NativeHttpClient, Referrals},
+    open,
+};
 use tempfile::TempDir;
 
 use super::RelayProcess;
@@ -56,6 +60,10 @@ fn folder() -> TempDir {
 }
 
 fn member(relay: &ClusterRelay) -> Handle {
+    member_with(relay, Referrals::new(["127.0.0.1"]))
+}
+
+fn member_with(relay: &ClusterRelay, referrals: Referrals) -> Handle {
     let (node, store) = open(
         Options::new("list")
             .secret(Secret::from_name("list"))
@@ -63,7 +71,7 @@ fn member(relay: &ClusterRelay) -> Handle {
     )
     .unwrap();
     tokio::spawn(node.run());
-    tokio::spawn(store.mailboxes(NativeHttpClient::default()).run());
+    tokio::spawn(store.mailboxes(NativeHttpClient::default(), referrals).run());
     store
 }
 
@@ -110,6 +118,19 @@ async fn members_of_different_relays_meet_and_go_on_when_a_relay_stops() {
         status.storage.used_bytes > 0 && status.peers.iter().any(|peer| peer.in_sync)
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_member_follows_no_referral_to_a_host_that_it_does_not_allow() {
+    let relays = start([(); 2].map(|()| folder()));
+    for referrals in [Referrals::default(), Referrals::new(["*.example.org"])] {
+        let store = member_with(&relays[0], referrals);
+        until(&store, |status| {
+            status.refused.referrals > 0 && status.mailboxes[0].state == MailboxState::Saved
+        })
+        .await;
+        assert_eq!(store.status().relays.len(), 1);
+    }
 }
 
 #[tokio::test]

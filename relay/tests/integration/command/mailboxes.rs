@@ -2,11 +2,14 @@
 
 use std::{
     fs,
-    io::{BufRead as _, BufReader},
-    time::{Duration, SystemTime},
+    io::{BufRead as _, BufReader, Read as _, Write as _},
+    net::TcpStream,
+    time::{Duration, Instant, SystemTime},
 };
 
-use gossipstore_core::mailbox::{AccessKey, Action, Listing, PackId, Part, Request, STATUS_OUTDATED, read_list};
+use gossipstore_core::mailbox::{
+    AccessKey, Action, AnswerChecksum, Listing, PackId, Part, Request, STATUS_OUTDATED, read_list,
+};
 use gossipstore_net::mailbox::{HttpClient as _, NativeHttpClient};
 
 use super::RelayProcess;
@@ -41,10 +44,42 @@ impl Mailbox {
             access: AccessKey([self.access; 32]),
             action,
         };
-        self.http
-            .post(&self.url, request.encode(), 1 << 24)
-            .await
-            .map_err(|error| error.status)
+        let request = request.encode();
+        let checksum = AnswerChecksum::new(&request);
+        let answer = self
+            .http
+            .post(&self.url, request, 1 << 24, Duration::from_secs(60))
+            .await;
+        Ok(checksum.verify(answer.map_err(|error| error.status)?).unwrap())
+    }
+
+    /// Stores a pack of one part that builds on nothing.
+    async fn put_whole(&self, pack: u128, replaces: &[u128], bytes: &[u8], summary: &[u8]) {
+        let listing = Listing {
+            parent: None,
+            replaces: replaces.iter().copied().map(id).collect(),
+            summary,
+        };
+        let part = Part {
+            id: id(pack),
+            offset: 0,
+            listing: Some(listing),
+            bytes,
+        };
+        self.send(Action::Put(part)).await.unwrap();
+    }
+
+    /// Sends a request on a new connection, and returns that without reading from it.
+    fn send_unread(&self, relay: &RelayProcess, action: Action<'_>, headers: &str) -> TcpStream {
+        let access = AccessKey([self.access; 32]);
+        let body = Request { access, action }.encode();
+        let head = format!(
+            "POST /mailbox HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Length: {}\r\n{headers}\r\n",
+            body.len()
+        );
+        let mut socket = TcpStream::connect(("127.0.0.1", relay.port())).unwrap();
+        socket.write_all(&[head.as_bytes(), &body].concat()).unwrap();
+        socket
     }
 
     async fn put(&self, pack: u128, parent: Option<u128>, replaces: &[u128]) -> Result<(), Refused> {
@@ -168,9 +203,64 @@ async fn a_full_mailbox_can_be_merged() {
     let relay = RelayProcess::with_data(data.path(), &["--max-mailbox-mib", "1"]);
     let mailbox = Mailbox::at(&relay, 1);
     for pack in 1..50 {
-        let expected = if pack <= 17 { Ok(()) } else { Err(Some(413)) };
+        let expected = if pack <= 17 { Ok(()) } else { Err(Some(507)) };
         assert_eq!(mailbox.put(pack, None, &[]).await, expected);
     }
     mailbox.put(50, None, &mailbox.list().await).await.unwrap();
     assert_eq!(mailbox.list().await, [50]);
+}
+
+#[tokio::test]
+async fn replaced_packs_take_no_more_room_than_a_mailbox() {
+    let data = tempfile::tempdir().unwrap();
+    let relay = RelayProcess::with_data(data.path(), &["--max-mailbox-mib", "1"]);
+    let mailbox = Mailbox::at(&relay, 1);
+    for pack in 1..=20 {
+        mailbox.put_whole(pack + 1, &[pack], &[7; 400_000], b"").await;
+    }
+    // One listed pack, two replaced ones, and the folder.
+    relay.until("/metrics", &format!("mailbox_bytes {}\n", 3 * 401_408 + 4_096));
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn clients_that_do_not_read_a_long_list_hold_little_memory() {
+    let data = tempfile::tempdir().unwrap();
+    let relay = RelayProcess::with_data(data.path(), &[]);
+    let mailbox = Mailbox::at(&relay, 1);
+    let summary = Vec::from_iter((0..1 << 20).map(|at: u32| (at % 251) as u8));
+    for pack in 1..=12 {
+        mailbox.put_whole(pack, &[], b"pack", &summary).await;
+    }
+    let list = mailbox.send(Action::List).await.unwrap();
+    let list = read_list(&list).unwrap();
+    assert!(
+        list.len() == 12
+            && list
+                .iter()
+                .all(|pack| pack.summary == summary && pack.pack == Some(b"pack"))
+    );
+    let before = super::peak_memory(relay.child.id());
+    let sockets = [(); 100].map(|()| mailbox.send_unread(&relay, Action::List, ""));
+    assert!(sockets.iter().all(|socket| socket.peek(&mut [0]).unwrap() == 1));
+    let each = (super::peak_memory(relay.child.id()) - before) / sockets.len() as u64;
+    assert!(each < 400, "{each} KiB per connection");
+}
+
+#[tokio::test]
+async fn downloads_of_another_address_or_of_a_foreign_page_are_throttled() {
+    let data = tempfile::tempdir().unwrap();
+    let arguments = ["--trusted-proxy=127.0.0.1", "--max-address-kib-per-second=16"];
+    let relay = RelayProcess::with_data(data.path(), &arguments);
+    let mailbox = Mailbox::at(&relay, 1);
+    // The burst of 32 seconds, and one more second.
+    let pack = vec![7; 33 * 16 * 1024];
+    mailbox.put_whole(1, &[], &pack, b"").await;
+    for header in ["X-Forwarded-For: 203.0.113.9\r\n", "Origin: https://example.org\r\n"] {
+        let started_at = Instant::now();
+        let mut socket = mailbox.send_unread(&relay, Action::Get { id: id(1), offset: 0 }, header);
+        assert!(socket.read_to_end(&mut Vec::new()).unwrap() > pack.len());
+        // A lower bound, which a busy machine cannot break.
+        assert!(started_at.elapsed() >= Duration::from_secs(1), "{header}");
+    }
 }

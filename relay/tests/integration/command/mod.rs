@@ -78,9 +78,14 @@ impl RelayProcess {
     /// Returns the whole answer to a GET request. Each of the `headers` ends with a line break.
     fn get(&self, path: &str, headers: &str) -> String {
         let mut socket = TcpStream::connect(("127.0.0.1", self.port())).unwrap();
+        let host = if headers.contains("Host:") {
+            ""
+        } else {
+            "Host: localhost\r\n"
+        };
         write!(
             socket,
-            "GET {path} HTTP/1.1\r\nHost: relay\r\nConnection: close\r\n{headers}\r\n"
+            "GET {path} HTTP/1.1\r\n{host}Connection: close\r\n{headers}\r\n"
         )
         .unwrap();
         std::io::read_to_string(socket).unwrap()
@@ -407,6 +412,17 @@ fn announced_messages_allocate_no_memory_before_their_payload_arrives() {
     drop(websocket(&relay, ""));
     let each = (peak_memory(relay.child.id()) - before) / sockets.len() as u64;
     assert!(each < 40, "{each} KiB per connection");
+}
+
+#[test]
+fn closes_connections_that_send_only_frames_without_data() {
+    let relay = RelayProcess::start(&[]);
+    let [ping, empty] = [0x89, 0x82].map(|first| [first, 0x80, 0, 0, 0, 0]);
+    for frame in [ping, empty] {
+        let mut socket = websocket(&relay, "");
+        // 60 MB are more than the buffers of the sockets hold, so this fails once it is closed.
+        assert!((0..1_000).any(|_| socket.write_all(&frame.repeat(10_000)).is_err()));
+    }
 }
 
 #[test]

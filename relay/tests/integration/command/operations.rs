@@ -27,6 +27,24 @@ fn flags_override_the_environment_and_both_the_file() {
 }
 
 #[test]
+fn empty_variables_and_switches_that_are_off_count_as_not_set() {
+    let mut command = command(&[
+        "--listen-ws=127.0.0.1:0",
+        "--ephemeral-identity",
+        "--listen-stun=127.0.0.1:0",
+    ]);
+    for (name, value) in [
+        ("NO_STUN", "false"),
+        ("DOMAIN", ""),
+        ("MAX_CIRCUITS", ""),
+        ("QUIET", ""),
+    ] {
+        command.env(format!("GOSSIPSTORE_RELAY_{name}"), value);
+    }
+    assert_eq!(RelayProcess::spawn(&mut command).stop("-TERM").0, Some(0));
+}
+
+#[test]
 fn reports_an_invalid_configuration_in_one_line() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("relay.toml");
@@ -75,6 +93,21 @@ fn only_this_machine_reads_the_metrics_unless_they_are_public() {
     let through_proxy = |arguments| RelayProcess::start(arguments).get("/metrics", "X-Forwarded-For: 203.0.113.9\r\n");
     assert!(through_proxy(&[]).starts_with("HTTP/1.1 403"));
     assert!(through_proxy(&["--public-metrics"]).starts_with("HTTP/1.1 200"));
+    let relay = RelayProcess::start(&[]);
+    for header in [
+        "X-Real-IP: 203.0.113.9",
+        "Host: relay.example.org",
+        "Origin: https://example.org",
+    ] {
+        assert!(
+            relay
+                .get("/metrics", &format!("{header}\r\n"))
+                .starts_with("HTTP/1.1 403"),
+            "{header}"
+        );
+    }
+    let answer = relay.get("/metrics", "Host: [::1]:9091\r\n");
+    assert!(answer.starts_with("HTTP/1.1 200") && !answer.contains("access-control-allow-origin"));
 }
 
 #[test]

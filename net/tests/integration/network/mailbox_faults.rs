@@ -1,0 +1,278 @@
+//! Mailboxes behind faulty lines and proxies, on damaged disks, and with a hostile member's packs.
+
+use std::{
+    fs,
+    path::Path,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use gossipstore_core::{
+    budget::Budget,
+    causality::VersionVector,
+    id::AuthorId,
+    mailbox::{Action, Listing, PackId, Packs, Part, Request},
+};
+use gossipstore_net::{
+    MailboxState::Waiting,
+    Secret, SyncState,
+    mailbox::{HttpClient, HttpError, NativeHttpClient, Referrals},
+    storage::Pending,
+};
+use libp2p::PeerId;
+
+use super::{
+    mailbox::{largest, open, spawn_sync, start, until_saved, until_states, visit},
+    support::{Member, RunningRelay, TIMEOUT},
+};
+
+type Answer = Result<Vec<u8>, HttpError>;
+type Tamper = dyn Fn(&mut Vec<u8>) -> Option<Answer> + Send + Sync;
+
+/// A proxy that may change or answer each request, and change each answer.
+#[derive(Clone)]
+struct Proxy {
+    on_request: Arc<Tamper>,
+    on_answer: fn(&mut Vec<u8>),
+    is_faulty: Arc<AtomicBool>,
+}
+
+impl Proxy {
+    fn new(on_request: impl Fn(&mut Vec<u8>) -> Option<Answer> + Send + Sync + 'static) -> Self {
+        Self {
+            on_request: Arc::new(on_request),
+            on_answer: |_| {},
+            is_faulty: Arc::new(true.into()),
+        }
+    }
+
+    fn open(&self, relay: &RunningRelay) -> Member {
+        let member = Member::open("mailbox", &[relay]);
+        tokio::spawn(member.handle.mailboxes(self.clone(), Referrals::default()).run());
+        member
+    }
+}
+
+impl HttpClient for Proxy {
+    fn post(&self, url: &str, mut body: Vec<u8>, bytes_max: usize, timeout: Duration) -> Pending<Answer> {
+        let is_faulty = self.is_faulty.load(Relaxed);
+        if let Some(answer) = is_faulty.then(|| (self.on_request)(&mut body)).flatten() {
+            return Box::pin(std::future::ready(answer));
+        }
+        let answer = NativeHttpClient::default().post(url, body, bytes_max, timeout);
+        let on_answer = self.on_answer;
+        Box::pin(async move {
+            let mut answer = answer.await?;
+            if is_faulty {
+                on_answer(&mut answer);
+            }
+            Ok(answer)
+        })
+    }
+}
+
+fn refusal(status: u16, reason: String) -> Option<Answer> {
+    let status = Some(status);
+    Some(Err(HttpError { status, reason }))
+}
+
+fn is_upload(request: &[u8]) -> bool {
+    matches!(Request::decode(request).unwrap().action, Action::Put(_))
+}
+
+/// Uploads 1,000 entries and leaves. Returns a backup of them.
+async fn fill(relay: &RunningRelay) -> Vec<u8> {
+    let author = Member::open("mailbox", &[relay]);
+    author.put_many(0..1_000, "value").await;
+    spawn_sync(&author).flush().await;
+    let backup = author.handle.export().await.unwrap();
+    author.close().await;
+    backup
+}
+
+#[tokio::test]
+async fn only_an_intact_upload_that_the_relay_has_answered_counts() {
+    let faults: [fn(&mut Vec<u8>) -> Option<Answer>; 3] = [
+        |request| is_upload(request).then(|| Ok("<h1>Sign in</h1>".into())),
+        |request| is_upload(request).then(|| Ok(Vec::new())),
+        |request| request.get_mut(3_000).map(|byte| *byte ^= 1).and(None),
+    ];
+    let run = async |fault| {
+        let (relay, proxy) = (start().await, Proxy::new(fault));
+        let member = proxy.open(&relay);
+        member.put("key", &"value".repeat(1_000)).await;
+        until_states(&member, &[Waiting]).await;
+        let status = member.handle.status();
+        assert_eq!((status.pending, status.sync), (1, SyncState::Blocked));
+        proxy.is_faulty.store(false, Relaxed);
+        until_saved(&member).await;
+        member.kill().await;
+        assert_eq!(visit(&relay).await.len(), 1);
+    };
+    futures::future::join_all(faults.map(run)).await;
+}
+
+#[tokio::test]
+async fn a_damaged_or_foreign_download_destroys_nothing() {
+    let faults: [fn(&mut Vec<u8>); 3] = [
+        |answer| answer.get_mut(5_000).into_iter().for_each(|byte| *byte ^= 1),
+        |answer| answer.get_mut(40).into_iter().for_each(|byte| *byte ^= 1),
+        Vec::clear,
+    ];
+    let run = async |on_answer| {
+        let relay = start().await;
+        fill(&relay).await;
+        let proxy = Proxy {
+            on_answer,
+            ..Proxy::new(|_| None)
+        };
+        let newcomer = proxy.open(&relay);
+        newcomer.put("new", "value").await;
+        until_states(&newcomer, &[Waiting]).await;
+        proxy.is_faulty.store(false, Relaxed);
+        until_saved(&newcomer).await;
+        assert_eq!(newcomer.len(), 1_001);
+    };
+    futures::future::join_all(faults.map(run)).await;
+}
+
+#[tokio::test]
+async fn uploads_stay_within_the_limit_of_a_proxy() {
+    for (limit, refusals_max) in [(1 << 20, 0), (100_000, 4)] {
+        let relay = start().await;
+        let refused = Arc::new(Mutex::new(0));
+        let counted = Arc::clone(&refused);
+        let proxy = Proxy::new(move |request| {
+            *counted.lock().unwrap() += usize::from(request.len() > limit);
+            refusal(413, String::new()).filter(|_| request.len() > limit)
+        });
+        let member = Member::open("mailbox", &[&relay]);
+        member.put("large", &"x".repeat(2_500_000)).await;
+        let mailboxes = member.handle.mailboxes(proxy, Referrals::default());
+        tokio::spawn(mailboxes.clone().run());
+        mailboxes.flush().await;
+        member.kill().await;
+        assert_eq!(*refused.lock().unwrap(), refusals_max);
+        assert_eq!(visit(&relay).await.get("large").unwrap().len(), 2_500_000);
+    }
+}
+
+#[tokio::test]
+async fn the_text_of_a_refusal_is_shortened_and_has_no_control_characters() {
+    let relay = start().await;
+    let member = Proxy::new(|_| refusal(500, "\x1b[2J\nforged ".repeat(100_000))).open(&relay);
+    until_states(&member, &[Waiting]).await;
+    let error = member.handle.status().mailboxes.remove(0).error.unwrap();
+    assert!(error.len() < 300 && !error.contains(char::is_control), "{error:.300}");
+}
+
+#[tokio::test]
+async fn a_rotten_pack_is_reported_and_kept_until_a_member_with_its_data_replaces_it() {
+    let relay = start().await;
+    let backup = fill(&relay).await;
+    let (_, path) = largest(relay.data.as_ref().unwrap().path()).unwrap();
+    let mut bytes = fs::read(&path).unwrap();
+    bytes[100] ^= 1;
+    fs::write(&path, bytes).unwrap();
+
+    let newcomer = open(&relay);
+    newcomer.put("new", "value").await;
+    let is_uploaded = |status: &gossipstore_net::Status| status.pending == 0 && status.mailboxes[0].state == Waiting;
+    newcomer.until_status("the upload beside the damage", is_uploaded).await;
+    assert!(
+        newcomer.handle.status().mailboxes[0]
+            .error
+            .as_ref()
+            .unwrap()
+            .contains("eraseMailbox")
+    );
+    newcomer.close().await;
+    assert!(path.exists());
+
+    // The author has no reason to read the pack, and learns of the damage from the newcomer's.
+    let author = Member::open("mailbox", &[&relay]);
+    author.handle.import(backup).await.unwrap();
+    spawn_sync(&author).flush().await;
+    author.close().await;
+    assert!(!path.exists());
+    assert_eq!(visit(&relay).await.len(), 1_001);
+}
+
+#[tokio::test]
+async fn members_repair_a_cut_or_lost_copy() {
+    let damages: [fn(&Path); 2] = [
+        |path| fs::write(path, "cut").unwrap(),
+        |path| fs::remove_file(path).unwrap(),
+    ];
+    for damage in damages {
+        let relay = start().await;
+        let backup = fill(&relay).await;
+        damage(&largest(relay.data.as_ref().unwrap().path()).unwrap().1);
+
+        let newcomer = open(&relay);
+        newcomer.put("new", "value").await;
+        until_saved(&newcomer).await;
+        newcomer.close().await;
+
+        let author = Member::open("mailbox", &[&relay]);
+        author.handle.import(backup).await.unwrap();
+        spawn_sync(&author).flush().await;
+        author.close().await;
+        assert_eq!(visit(&relay).await.len(), 1_001);
+    }
+}
+
+/// Uploads a pack whose summary names an event that it does not have. It is a valid empty session,
+/// or else garbage.
+async fn upload_false_pack(relay: &RunningRelay, is_sealed: bool) {
+    let secret = Secret::from_name("mailbox");
+    let packs = Packs::read(secret.mailbox_key(), &[]).unwrap();
+    let mut claimed = VersionVector::new();
+    claimed.advance(AuthorId([7; 16]), 1);
+    let upload = packs.plan(PackId([7; 16]), &claimed, true).unwrap();
+    let empty = Member::open("mailbox", &[]).handle.read(|replica| {
+        let mut recorder = packs.record(&upload, replica.store());
+        recorder.step(replica.store(), &mut Budget::unlimited());
+        recorder.take()
+    });
+    let summary = packs.summary(&upload, &claimed).unwrap();
+    let part = Part {
+        id: upload.id,
+        offset: 0,
+        listing: Some(Listing {
+            parent: None,
+            replaces: Vec::new(),
+            summary: &summary,
+        }),
+        bytes: if is_sealed { &empty } else { b"\x03bad" },
+    };
+    let parts = Vec::from_iter(relay.address.split('/'));
+    let access = secret.mailbox_access(&parts.last().unwrap().parse::<PeerId>().unwrap().to_bytes());
+    let action = Action::Put(part);
+    let url = format!("http://127.0.0.1:{}/mailbox", parts[4]);
+    let request = Request { access, action }.encode();
+    NativeHttpClient::default()
+        .post(&url, request, 100, TIMEOUT)
+        .await
+        .unwrap();
+}
+
+#[tokio::test]
+async fn a_false_pack_does_not_block_the_writes_of_others() {
+    for is_sealed in [true, false] {
+        let relay = start().await;
+        upload_false_pack(&relay, is_sealed).await;
+        let ben = open(&relay);
+        ben.put("key", "value").await;
+        ben.until_status("the upload", |status| status.pending == 0).await;
+        ben.kill().await;
+        let cat = open(&relay);
+        cat.until("Ben's write", |cat| cat.len() == 1).await;
+        if is_sealed {
+            until_saved(&cat).await;
+        }
+    }
+}
