@@ -30,14 +30,3 @@ export function median(numbers) {
 export function percentile(numbers, percent) {
   return numbers.toSorted((a, b) => a - b)[Math.floor((numbers.length * percent) / 100)];
 }
-
-/** Returns a generator of floats from 0 up to 1 (mulberry32). One seed gives one sequence. */
-export function seededRandom(seed) {
-  let state = seed >>> 0;
-  return () => {
-    state = (state + 0x6d2b79f5) >>> 0;
-    let mixed = Math.imul(state ^ (state >>> 15), state | 1);
-    mixed ^= mixed + Math.imul(mixed ^ (mixed >>> 7), mixed | 61);
-    return ((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32;
-  };
-}

@@ -42,7 +42,6 @@ impl Failure {
 }
 
 /// Returns the message of a value that JavaScript has thrown.
-#[cfg(target_arch = "wasm32")]
 pub(crate) fn message_of(thrown: &JsValue) -> String {
     let message = js_sys::Reflect::get(thrown, &"message".into()).unwrap_or_else(|_| thrown.clone());
     message.as_string().unwrap_or_else(|| "no reason was given".into())

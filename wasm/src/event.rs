@@ -13,6 +13,7 @@ use tsify::Tsify;
 use wasm_bindgen::prelude::*;
 
 use crate::{
+    catch_up::version,
     convert::{self, OtherSiblings, ValueBytes},
     error::{Failure, storage_code},
 };
@@ -52,8 +53,9 @@ pub(crate) enum EngineEvent {
 }
 
 /// The changes of one transaction or session, which become visible together. `keys`, `values`,
-/// `previous`, `origins`, `by` and `at` are columns of equal length.
+/// `previous`, `origins`, `by`, `at` and `versions` are columns of equal length.
 #[derive(Debug, Default, Serialize, Tsify)]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct Changes {
     /// How often the visible data has changed, including these changes, since the leading tab
     /// opened the store. Data with a revision that is not lower includes them.
@@ -71,11 +73,26 @@ pub(crate) struct Changes {
     by: Vec<Option<String>>,
     /// The time of each value by its writer's clock, in milliseconds since 1970.
     at: Vec<Option<f64>>,
+    /// A hash of each key's state, for `catchUp`; 0 for deletions.
+    versions: Vec<f64>,
+    /// Whether watched keys are left out, because their values have yet to arrive.
+    has_deferred: bool,
     /// All changed keys that have concurrent values, watched or not.
     #[tsify(type = "string[]")]
     conflicts: Vec<Key>,
     /// The number of keys after the change.
     size: usize,
+}
+
+impl Changes {
+    /// Reports a previous value that cannot be read for each key that `had_value` accepts.
+    pub(crate) fn set_previous_unknown(&mut self, had_value: impl Fn(&Key) -> bool) {
+        self.previous = self
+            .keys
+            .iter()
+            .map(|key| had_value(key).then_some(ValueBytes(None)))
+            .collect();
+    }
 }
 
 /// Converts an event. `watched` are the prefixes under which changes carry values.
@@ -119,7 +136,7 @@ pub(crate) async fn from_node(event: NodeEvent, watched: &[String], handle: &Han
 /// reported. Current and previous values are passed only under a watched prefix, because a first
 /// sync may change 100,000 keys that nobody is watching. The change of a deferred value is reported
 /// when the value has arrived.
-async fn to_columns(revision: u64, changes: &[Change], watched: &[String], handle: &Handle) -> Changes {
+pub(crate) async fn to_columns(revision: u64, changes: &[Change], watched: &[String], handle: &Handle) -> Changes {
     let is_watched = |change: &&Change| watched.iter().any(|prefix| change.key.starts_with(prefix.as_str()));
     let reported: Vec<&Change> = changes.iter().filter(is_watched).collect();
     let others = handle.read(|replica| others(&reported, replica));
@@ -138,6 +155,7 @@ async fn to_columns(revision: u64, changes: &[Change], watched: &[String], handl
         siblings: siblings.collect(),
         conflicts: conflicts.map(|change| change.key.clone()).collect(),
         size,
+        has_deferred: !deferred.is_empty(),
         ..Changes::default()
     };
     for change in reported {
@@ -155,6 +173,9 @@ async fn to_columns(revision: u64, changes: &[Change], watched: &[String], handl
         columns.values.push(current.map(winner_bytes));
         columns.previous.push(previous.map(winner_bytes));
         columns.by.push(by);
+        columns
+            .versions
+            .push(current.map_or(0, |winner| version(winner.dot, &winner.value)) as f64);
         columns.at.push(current.map(|winner| winner.time.timestamp().0 as f64));
         columns.origins.push(match change.origin {
             Origin::Local => "local",

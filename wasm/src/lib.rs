@@ -17,6 +17,7 @@
 //! Architecture invariant: applications never see the names in this crate. The facade's `host.ts`
 //! is between.
 
+mod catch_up;
 mod convert;
 pub mod error;
 pub mod event;

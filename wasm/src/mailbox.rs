@@ -1,8 +1,10 @@
 //! Sends the requests to mailboxes with a function of the facade, which uses `fetch`.
 
+use std::time::Duration;
+
 use futures::FutureExt as _;
 use gossipstore_net::{
-    mailbox::{HttpClient, HttpError, Mailboxes},
+    mailbox::{HttpClient, HttpError, Mailboxes, Referrals},
     storage::Pending,
 };
 use js_sys::{Array, Function, Promise, Reflect, Uint8Array};
@@ -19,14 +21,18 @@ use crate::{
 impl WasmStore {
     /// Reads and updates the encrypted copies at the relays until the store is closed. `post` sends
     /// bytes to a URL, and resolves to the answer. It rejects with an error that has the HTTP
-    /// `status`, if there was an answer.
+    /// `status`, if there was an answer. A cluster may name further relays on the hosts of
+    /// `referrals`.
     #[wasm_bindgen(js_name = syncMailboxes)]
     pub fn sync_mailboxes(
         &self,
-        #[wasm_bindgen(unchecked_param_type = "(url: string, body: Bytes, bytesMax: number) => Promise<Uint8Array>")]
+        #[wasm_bindgen(
+            unchecked_param_type = "(url: string, body: Bytes, bytesMax: number, timeoutMs: number) => Promise<Uint8Array>"
+        )]
         post: Function,
+        referrals: Vec<String>,
     ) -> Result<(), Failure> {
-        let mailboxes = self.handle()?.mailboxes(JsHttpClient(post));
+        let mailboxes = self.handle()?.mailboxes(JsHttpClient(post), Referrals::new(referrals));
         if self.mailboxes.set(mailboxes.clone()).is_ok() {
             spawn_local(mailboxes.run());
         }
@@ -69,9 +75,17 @@ impl WasmStore {
 struct JsHttpClient(Function);
 
 impl HttpClient for JsHttpClient {
-    fn post(&self, url: &str, body: Vec<u8>, bytes_max: usize) -> Pending<Result<Vec<u8>, HttpError>> {
+    fn post(
+        &self,
+        url: &str,
+        body: Vec<u8>,
+        bytes_max: usize,
+        timeout: Duration,
+    ) -> Pending<Result<Vec<u8>, HttpError>> {
         let body = Uint8Array::from(&body[..]);
-        let response = self.0.call3(&JsValue::UNDEFINED, &url.into(), &body, &bytes_max.into());
+        let timeout_ms = (timeout.as_millis() as f64).into();
+        let arguments = Array::of4(&url.into(), &body, &bytes_max.into(), &timeout_ms);
+        let response = self.0.apply(&JsValue::UNDEFINED, &arguments);
         async move {
             let response = JsFuture::from(Promise::from(response.map_err(http_error)?)).await;
             response

@@ -11,9 +11,7 @@ import type * as Core from '@gossipstore/core';
 import { build, transform } from 'esbuild';
 import { type Browser, chromium, type Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
-// @ts-expect-error a plain script, without types
 import { CHROMIUM_FLAGS } from '../../scripts/chromium.mjs';
-// @ts-expect-error a plain script, without types
 import { findChromium } from '../../scripts/paths.mjs';
 
 const DIST = fileURLToPath(new URL('../dist', import.meta.url));
@@ -167,7 +165,7 @@ async function openWith(before: () => void): Promise<{ kind: string; problem?: s
     const { kind, problem } = store.status.storage;
     const value = await store.get('k');
     await store.close();
-    await GossipStore.forget('x');
+    await GossipStore.forget('x', { discard: true });
     return { kind, value, ...(problem !== undefined && { problem }) };
   });
 }
@@ -325,7 +323,7 @@ it('names the `wasm` option if a classic script cannot determine its own URL', a
   expect(await opened).toBe('x');
 });
 
-it('joins a store under the next free name if its name is taken, and finds it there again', async () => {
+it('joins a store under a name with a part of its id, and finds it there again', async () => {
   await visit();
   const joined = await page.evaluate(async () => {
     const { GossipStore } = (globalThis as unknown as { core: typeof Core }).core;
@@ -345,7 +343,7 @@ it('joins a store under the next free name if its name is taken, and finds it th
     const refused = await GossipStore.join(invitations[0] as string, { name: 'list' }).catch(({ code }) => code);
     return { seen, refused };
   });
-  expect(joined.seen.map(([name]) => name)).toEqual(['list (2)', 'list (3)', 'list (2)']);
+  expect(joined.seen.map(([name]) => name)).toEqual(joined.seen.map(([, id]) => `list (${id.slice(0, 8)})`));
   expect(joined.seen[2]).toEqual(joined.seen[0]);
   expect(joined.refused, 'a name that the caller gives is not changed').toBe('NameTaken');
 });
@@ -372,7 +370,7 @@ it('forgets a store in memory without touching the stored one of the same name',
     await stored.set('k', 'stored');
     const other = await GossipStore.open('same', { relays: [], storage: 'memory' });
     await other.set('k', 'in memory');
-    await other.forget();
+    await other.forget({ discard: true });
     const code = await other.get('k').then(String, (error) => error.code);
     await stored.close();
     const again = await GossipStore.open('same', { relays: [] });

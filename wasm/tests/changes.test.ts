@@ -116,7 +116,14 @@ it('validates its options', async () => {
 describe('the buffer', () => {
   const event = (key: string, previous: number | undefined, value: number | undefined): ChangedEvent => {
     const bytes = (number: number | undefined) => (number === undefined ? undefined : encodeValue(number));
-    const columns = { keys: [key], previous: [bytes(previous)], values: [bytes(value)], origins: ['remote'] as const };
+    const columns = {
+      keys: [key],
+      previous: [bytes(previous)],
+      values: [bytes(value)],
+      origins: ['remote'] as const,
+      versions: [1],
+      hasDeferred: false,
+    };
     return { event: 'changed', ...columns, by: [''], at: [0], siblings: [], revision: 0, conflicts: [], size: 0 };
   };
 

@@ -34,7 +34,8 @@ function offlineEvent(reason: string): HostEvent {
       storage: { kind: 'memory', persisted: false, usedBytes: 0 },
       relays: [{ address: ADDRESS, state: 'waiting', error: expect.stringContaining(reason) }],
       mailboxes: [],
-      pending: 0,
+      pending: 1,
+      sync: 'offline',
       refused: NOTHING_REFUSED,
     },
   };

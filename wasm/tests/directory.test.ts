@@ -1,19 +1,17 @@
 /** Stores in a directory, for Node processes. */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { cpSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join, relative } from 'node:path';
 import { GossipStore } from '@gossipstore/core';
-import { afterEach, beforeEach, expect, it } from 'vitest';
-import { failure, open } from './store.js';
+import { connect } from '@gossipstore/core/testing';
+import { beforeEach, describe, expect, it } from 'vitest';
+import { failure, meet, member, open, temporaryFolder } from './store.js';
 
 let directory: string;
 
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'gossipstore-directory-'));
+  directory = temporaryFolder();
 });
-
-afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
 /** Counts a visit in a process of its own. Returns the number, or the error's code and message. */
 function visit(): string {
@@ -53,15 +51,104 @@ it('refuses a store that another process has open, and says so', async () => {
 it('deletes a store from the device', async () => {
   const store = await open({ relays: [], storage: { directory } }, 'a/b');
   await store.set('k', 1);
-  await store.forget();
+  await store.forget({ discard: true });
   await failure('Closed', () => store.get('k'));
   expect(readdirSync(directory)).toEqual([]);
   expect(visit()).toBe('1');
-  await GossipStore.forget('a/b', { storage: { directory } });
+  await GossipStore.forget('a/b', { storage: { directory }, discard: true });
   expect(readdirSync(directory)).toEqual([]);
 });
 
 it('explains what a directory is', async () => {
   const error = await failure('InvalidOptions', () => open({ storage: { directory: 7 } as never }));
   expect(error.message).toContain('{ directory }');
+});
+
+const HOSTILE_NAMES = ['..', '.', '...', '../other', '/', '..\\other', '%2E%2E', 'con', 'NUL', 'a.', 'ü'.repeat(100)];
+
+it.each(HOSTILE_NAMES)('keeps a store named %j in a folder of its own, and deletes only that', async (name) => {
+  const storage = { directory: join(directory, 'data') };
+  writeFileSync(join(directory, '20261224.log'), 'of the application');
+  await (await open({ relays: [], storage }, 'other')).close();
+  const stranger = await open({ relays: [], storage: 'memory' }, name);
+  const invitation = await stranger.invite({ withoutRelays: true });
+  for (const opening of [() => GossipStore.join(invitation, { storage }), () => open({ relays: [], storage }, name)]) {
+    const store = await opening();
+    expect(readdirSync(storage.directory)).toHaveLength(2);
+    await store.forget();
+    expect([readdirSync(directory), readdirSync(storage.directory)]).toEqual([['20261224.log', 'data'], ['other']]);
+  }
+});
+
+it('gives stores different folders also where case is ignored', async () => {
+  const names = ['List', 'list', '%4Cist', `${'x'.repeat(150)}A`, `${'x'.repeat(150)}a`];
+  for (const name of names) await open({ relays: [], storage: { directory } }, name);
+  expect(new Set(readdirSync(directory).map((folder) => folder.toLowerCase())).size).toBe(names.length);
+});
+
+it('neither uses nor deletes a folder with files of the application', async () => {
+  mkdirSync(join(directory, 'src'));
+  writeFileSync(join(directory, 'src', 'LOG'), 'mine');
+  await failure('InvalidOptions', () => open({ relays: [], storage: { directory } }, 'src'));
+  await GossipStore.forget('src', { storage: { directory }, discard: true });
+  expect(readFileSync(join(directory, 'src', 'LOG'), 'utf8')).toBe('mine');
+});
+
+it('refuses an empty path', () => failure('InvalidOptions', () => open({ storage: { directory: '' } })));
+
+it('treats all spellings of a path as one store', async () => {
+  const data = join(directory, 'data');
+  mkdirSync(data);
+  symlinkSync(data, join(directory, 'link'));
+  const paths = [data, `${data}/`, `${data}/../data`, relative('.', data), join(directory, 'link')];
+  const stores = await Promise.all(paths.map((directory) => open({ relays: [], storage: { directory } }, 's')));
+  for (const [n, store] of stores.entries()) await store.set(`key ${n}`, n);
+  for (const store of stores) await store.close();
+  expect((await open({ relays: [], storage: { directory: data } }, 's')).size).toBe(paths.length);
+});
+
+it.skipIf(process.platform === 'win32')('lets only its owner into the folder with the secret', async () => {
+  await open({ relays: [], storage: { directory } }, 's');
+  expect(statSync(join(directory, 's')).mode & 0o777).toBe(0o700);
+});
+
+it('opens a store again that was closed while it was connected', async () => {
+  const store = await member({ storage: { directory } }, 's');
+  await connect(await member(), store);
+  await store.set('k', 1);
+  await store.close();
+  expect(await (await member({ storage: { directory } }, 's')).get('k')).toBe(1);
+});
+
+describe('a folder that is restored from a backup with unsent writes', () => {
+  const openCopy = (copy: string) => member({ storage: { directory: join(directory, copy) } }, 's');
+  const copy = (to: string) => cpSync(join(directory, 'original'), join(directory, to), { recursive: true });
+
+  it('does not bring back deleted keys', async () => {
+    const [ada, ben] = [await openCopy('original'), await member()];
+    await ada.set('k', 'secret');
+    await ada.close();
+    copy('backup');
+    const original = await openCopy('original');
+    await meet(original, ben);
+    await original.close();
+    await ben.delete('k');
+    const restored = await openCopy('backup');
+    await meet(restored, ben);
+    expect([await ben.get('k'), await restored.get('k')]).toEqual([undefined, undefined]);
+  });
+
+  it('counts each increment once, and keeps the later writes of all copies', async () => {
+    const [ada, ben] = [await openCopy('original'), await member()];
+    await ada.counter('k').increment(5);
+    await ada.close();
+    for (const name of ['one', 'two']) copy(name);
+    for (const name of ['original', 'one', 'two']) {
+      const store = await openCopy(name);
+      await store.counter('k').increment(100);
+      await meet(store, ben);
+      await store.close();
+    }
+    expect(await ben.get('k')).toBe(305);
+  });
 });

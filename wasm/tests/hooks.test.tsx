@@ -2,6 +2,7 @@
 import { type Collection, GossipStore } from '@gossipstore/core';
 import { useField, useOthers, useRows, useStatus, useValue } from '@gossipstore/core/react';
 import { type ReactElement, StrictMode } from 'react';
+import { renderToString } from 'react-dom/server';
 // @ts-expect-error it has no types
 import { act, create } from 'react-test-renderer';
 import { expect, it } from 'vitest';
@@ -50,6 +51,16 @@ it('renders rows, values, status and others, and follows each change', async () 
   await act(() => items.update(milk, { done: true }));
   expect(list.toJSON()).toBe('Shopping: bread 0 0');
   await act(async () => list.unmount());
+});
+
+it('renders nothing of the store on the server and in hydration, even if it is loaded', async () => {
+  const store = await open<unknown>({ relays: [], storage: 'memory' });
+  const items: Collection<Item> = store.collection<Item>('items');
+  items.insert({ text: 'milk', done: false });
+  await store.set('title', 'Shopping');
+  await Promise.all([items.view().ready, store.view('title').ready]);
+  const List = () => `${useValue(store, 'title')} ${useRows(items).length}`;
+  expect(renderToString(<List />)).toBe('undefined 0');
 });
 
 it('keeps the typed text of a field until it loses the focus', async () => {

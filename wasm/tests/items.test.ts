@@ -1,10 +1,8 @@
-/** The storage of items, with the packages that it is for. */
+/** The storage of items, with the package that it is for. */
 import { itemStorage } from '@gossipstore/core/items';
 import { createStorage } from 'unstorage';
 import { expect, it, vi } from 'vitest';
-import { createJSONStorage, persist } from 'zustand/middleware';
-import { createStore } from 'zustand/vanilla';
-import { open } from './store.js';
+import { errorsOf, open } from './store.js';
 
 it('is a driver of unstorage', async () => {
   const store = await open({ relays: [], storage: 'memory' });
@@ -25,19 +23,10 @@ it('is a driver of unstorage', async () => {
   expect(await store.toArray()).toEqual([['other', 1]]);
 });
 
-it('persists a store of Zustand', async () => {
+it('reports that a closed store cannot be watched', async () => {
   const store = await open({ relays: [], storage: 'memory' });
-  const bears = () =>
-    createStore<{ bears: number; add(): void }>()(
-      persist((set) => ({ bears: 0, add: () => set(({ bears }) => ({ bears: bears + 1 })) }), {
-        name: 'bears',
-        storage: createJSONStorage(() => itemStorage(store)),
-      }),
-    );
-  const first = bears();
-  await vi.waitFor(() => expect(first.persist.hasHydrated()).toBe(true));
-  first.getState().add();
-  await vi.waitFor(async () => expect(await store.get('item/bears')).toContain('"bears":1'));
-  const second = bears();
-  await vi.waitFor(() => expect(second.getState().bears).toBe(1));
+  const errors = errorsOf(store);
+  await store.close();
+  itemStorage(store).watch(() => {});
+  await expect.poll(() => errors).toMatchObject([{ code: 'Closed' }]);
 });

@@ -20,6 +20,7 @@ const STATUS: Status = {
   relays: [],
   mailboxes: [],
   pending: 0,
+  sync: 'saved',
   refused: NOTHING_REFUSED,
 };
 
@@ -48,6 +49,8 @@ class LoadingStore {
     await LoadingStore.openGate;
     return new LoadingStore();
   }
+
+  durable(): undefined {}
 
   status(): Status {
     return STATUS;

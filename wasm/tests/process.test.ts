@@ -1,7 +1,9 @@
 /** Stores in a Node process: when the process ends. */
 import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
 import { promisify } from 'node:util';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 
 const START = "import { GossipStore } from '@gossipstore/core';";
 
@@ -20,6 +22,36 @@ it('ends when the work is done, also if the store is not closed', async () => {
     await view.ready;
     console.log(store.size, view.current.size);`;
   expect(await run(script)).toBe('20000 11111');
+});
+
+/** Returns the address of a server that accepts connections and never answers. */
+async function silentRelay(): Promise<string> {
+  const server = createServer((socket) => socket.on('error', () => {}).resume());
+  onTestFinished(() => void server.close());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  return `ws://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+it('outlives a relay that never answers, and warns about it once', async () => {
+  const script = `
+    const store = await GossipStore.open('x', { relays: ['${await silentRelay()}'], storage: 'memory' });
+    const running = setInterval(() => {}, 1_000);
+    console.log(await new Promise((resolve) => (console.warn = (_, text) => resolve(text))));
+    console.warn = () => console.log('again');
+    await store.close();
+    clearInterval(running);`;
+  expect(await run(script)).toMatch(/^GossipStore "x": the relay ws:.* cannot be used: .* that the relay runs\.$/);
+});
+
+it('outlives closing a store while it waits for a relay', async () => {
+  const script = `
+    import { subscribe } from 'node:diagnostics_channel';
+    const connected = new Promise((resolve) => subscribe('net.client.socket', ({ socket }) => socket.on('connect', resolve)));
+    const store = await GossipStore.open('x', { relays: ['${await silentRelay()}'], storage: 'memory' });
+    await connected;
+    await store.close();
+    console.log('closed');`;
+  expect(await run(script)).toBe('closed');
 });
 
 it('reports a trap that no caller sees, with the functions of its stack', async () => {

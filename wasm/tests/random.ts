@@ -1,17 +1,7 @@
 /** Reproducible random tests: a failed run prints its seed, and `GOSSIPSTORE_SEED` repeats it. */
+import { seededRandom } from '../../scripts/random.mjs';
 
-/**
- * Returns a generator of floats from 0 up to 1 (mulberry32). The same seed gives the same sequence.
- */
-export function seededRandom(seed: number): () => number {
-  let state = seed >>> 0;
-  return () => {
-    state = (state + 0x6d2b79f5) >>> 0;
-    let mixed = Math.imul(state ^ (state >>> 15), state | 1);
-    mixed ^= mixed + Math.imul(mixed ^ (mixed >>> 7), mixed | 61);
-    return ((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32;
-  };
-}
+export { seededRandom };
 
 /**
  * Returns the seeds of a run: only the one in `GOSSIPSTORE_SEED` if it is set, otherwise `count`

@@ -37,7 +37,8 @@ it('reports once that a closed store is offline, and why its relays are not conn
     peers: [],
     relays: [{ address: UNREACHABLE_RELAY, state: 'waiting', error: expect.stringContaining('closed') }],
     storage: { ...before.storage, usedBytes: 0 },
-    pending: 0,
+    pending: 1,
+    sync: 'offline',
   });
   const last = statuses.length;
   await store.close();

@@ -1,7 +1,11 @@
 /**
  * Helpers for the tests of the API: stores that are closed after each test, and checks of errors.
  */
+import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { type ErrorCode, GossipStore, GossipStoreError, type OpenOptions, type Refusals } from '@gossipstore/core';
+import { connect } from '@gossipstore/core/testing';
 import { afterEach, expect } from 'vitest';
 
 /** The `refused` counters of a new store. */
@@ -16,13 +20,16 @@ export const NOTHING_REFUSED: Refusals = {
   presences: 0,
   transactions: 0,
   members: 0,
+  referrals: 0,
 };
 
 const opened: GossipStore<never>[] = [];
+const folders: string[] = [];
 let names = 0;
 
 afterEach(async () => {
   await Promise.all(opened.splice(0).map((store) => store.close()));
+  for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true });
 });
 
 /** Opens a store that no other test uses. It stays on this device unless `options` name relays. */
@@ -30,6 +37,32 @@ export async function open<V = unknown>(options?: OpenOptions, name = `store ${n
   const store = await GossipStore.open<V>(name, options);
   opened.push(store as unknown as GossipStore<never>);
   return store;
+}
+
+/** Opens a replica of one common store, which only `connect` or `meet` joins to others. */
+export function member<V = unknown>(options?: OpenOptions, name?: string): Promise<GossipStore<V>> {
+  return open({ secret: new Uint8Array(32).fill(7), relays: [], storage: 'memory', ...options }, name);
+}
+
+/** Connects two members until they are in sync. */
+export async function meet<V>(one: GossipStore<V>, other: GossipStore<V>): Promise<void> {
+  const separate = await connect(one, other);
+  await Promise.all([one.synced(), other.synced()]);
+  separate();
+}
+
+/** Returns a new folder, which is deleted after the test. */
+export function temporaryFolder(): string {
+  const folder = realpathSync(mkdtempSync(join(tmpdir(), 'gossipstore-test-')));
+  folders.push(folder);
+  return folder;
+}
+
+/** Returns a list that collects the store's `error` events. */
+export function errorsOf<V>(store: GossipStore<V>): GossipStoreError[] {
+  const errors: GossipStoreError[] = [];
+  store.addEventListener('error', ({ error }) => errors.push(error));
+  return errors;
 }
 
 /** Returns the error of a call that must throw or reject with `code` and a meaningful message. */

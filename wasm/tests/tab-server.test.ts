@@ -90,7 +90,7 @@ const has = (key: string): Partial<ToLeader> => ({ type: 'call', id: 10 + sentCo
 function changed(key: string, value: number | undefined, previous?: number): ChangedEvent {
   const maybe = (n: number | undefined) => (n === undefined ? undefined : bytes(n));
   const columns = { keys: [key], values: [maybe(value)], previous: [maybe(previous)] };
-  const writers = { origins: ['remote'], by: [''], at: [0] } as const;
+  const writers = { origins: ['remote'], by: [''], at: [0], versions: [1], hasDeferred: false } as const;
   return { event: 'changed', ...columns, ...writers, siblings: [], revision: 0, conflicts: [], size: 5 };
 }
 

@@ -1,103 +1,8 @@
-/**
- * Several tabs of one browser with the same store, in pages that load the package over HTTP in
- * Chromium.
- */
-import { fileURLToPath } from 'node:url';
-import type * as Core from '@gossipstore/core';
-import type { GossipStore, OpenOptions, Transaction } from '@gossipstore/core';
-import { type Browser, type BrowserContext, chromium, type Page } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
-// @ts-expect-error a plain script, without types
-import { CHROMIUM_FLAGS } from '../../scripts/chromium.mjs';
-// @ts-expect-error a plain script, without types
-import { findChromium } from '../../scripts/paths.mjs';
-// @ts-expect-error a plain script, without types
-import { serve } from '../../scripts/serve.mjs';
-
-declare global {
-  var core: typeof Core;
-  /** The open stores of the tab, by name. */
-  var stores: Record<string, GossipStore<number>>;
-  var errors: string[];
-}
-
-const PAGE = `<!doctype html><title>test</title><script type="module">
-  import * as core from '/index.js';
-  Object.assign(globalThis, { core, stores: {}, errors: [] });
-</script>`;
-
-/** The worker opens a store, and answers each message with its role. */
-const WORKER = `import { GossipStore } from '/index.js';
-  const opened = GossipStore.open('list', { relays: [] });
-  onmessage = async () => postMessage((await opened).status.role);
-  opened.then(() => postMessage('open'));`;
-
-let site: { origin: string; close(): Promise<void> };
-let browser: Browser;
-let context: BrowserContext;
-
-beforeAll(async () => {
-  site = await serve(fileURLToPath(new URL('../dist', import.meta.url)));
-  browser = await chromium.launch({ executablePath: findChromium(), args: CHROMIUM_FLAGS });
-});
-afterAll(async () => {
-  await browser.close();
-  await site.close();
-});
-beforeEach(async () => {
-  context = await browser.newContext();
-  await context.route('**/tab', (route) => route.fulfill({ contentType: 'text/html', body: PAGE }));
-  await context.route('**/worker.js', (route) => route.fulfill({ contentType: 'text/javascript', body: WORKER }));
-});
-afterEach(() => context.close());
-
-/** Opens a new tab with an open store. */
-async function tab(name = 'list', options: OpenOptions = { relays: [] }): Promise<Page> {
-  const page = await context.newPage();
-  await page.goto(`${site.origin}/tab`);
-  await page.waitForFunction(() => 'core' in globalThis);
-  await open(page, name, options);
-  return page;
-}
-
-async function open(page: Page, name: string, options: OpenOptions = { relays: [] }): Promise<void> {
-  await page.evaluate(
-    async ({ name, options }) => {
-      const store = await core.GossipStore.open<number>(name, options);
-      store.addEventListener('error', ({ error }) => errors.push(error.code));
-      stores[name] = store;
-    },
-    { name, options },
-  );
-}
-
-const get = (page: Page, key: string, name = 'list') =>
-  page.evaluate(async ({ key, name }) => stores[name]?.get(key), { key, name });
-
-const set = (page: Page, key: string, value: number) =>
-  page.evaluate(async ({ key, value }) => stores.list?.set(key, value), { key, value });
-
-const role = (page: Page) => page.evaluate(() => stores.list?.status.role);
-
-/** Blocks a tab, so that nothing runs in it. */
-async function freeze(page: Page): Promise<void> {
-  const dialogOpened = page.waitForEvent('dialog');
-  // The call gets no answer, because the dialog stays open.
-  page.evaluate(() => alert('nothing runs until this is closed')).catch(() => {});
-  await dialogOpened;
-}
-
-/** Takes all Web Locks away from a tab, as WebKit does with pages in its back/forward cache. */
-async function loseLocks(page: Page): Promise<void> {
-  await page.evaluate(async () => {
-    const mine = await navigator.locks.request('me', async () => {
-      const { held = [] } = await navigator.locks.query();
-      const me = held.find(({ name }) => name === 'me')?.clientId;
-      return held.filter(({ name, clientId }) => clientId === me && name !== 'me').map(({ name }) => name as string);
-    });
-    await Promise.all(mine.map((name) => navigator.locks.request(name, { steal: true }, () => {})));
-  });
-}
+/** Several tabs of one browser with the same store. */
+import type { Transaction } from '@gossipstore/core';
+import type { Page } from 'playwright-core';
+import { expect, it } from 'vitest';
+import { emptyTab, freeze, get, loseLocks, open, role, set, tab } from './tabs.js';
 
 it('sums up concurrent increments by transactions in several tabs', async () => {
   const pages = [await tab(), await tab(), await tab()];
@@ -196,9 +101,7 @@ it('uses the newest options in all tabs, and keeps them if a tab passes none', a
 });
 
 it('hands the lead over from a worker to a page', async () => {
-  const page = await context.newPage();
-  await page.goto(`${site.origin}/tab`);
-  await page.waitForFunction(() => 'core' in globalThis);
+  const page = await emptyTab();
   await page.evaluate(async () => {
     const worker = new Worker('/worker.js', { type: 'module' });
     await new Promise((resolve) => {
@@ -216,7 +119,7 @@ it('deletes a store from the device, and a new one with its name starts empty', 
   await set(first, 'k', 1);
   const ids = await second.evaluate(async () => {
     const before = stores.list?.id;
-    await stores.list?.forget();
+    await stores.list?.forget({ discard: true });
     // All stores share the database `gossipstore`.
     const kept = (await indexedDB.databases()).filter(({ name }) => name !== 'gossipstore');
     return { before, kept, remembered: Object.keys(localStorage) };
@@ -231,7 +134,7 @@ it('deletes a store from the device, and a new one with its name starts empty', 
   // `forget` also works for a store that is not open, or does not exist.
   await first.evaluate(async () => {
     await stores.list?.close();
-    await core.GossipStore.forget('list');
+    await core.GossipStore.forget('list', { discard: true });
     await core.GossipStore.forget('never there');
   });
 });
@@ -248,7 +151,7 @@ it('rejects `forget` while a tab that does not respond has the database open', a
     });
   });
   const failure = await first.evaluate(() =>
-    core.GossipStore.forget('list').catch(({ code, message }) => [code, message]),
+    core.GossipStore.forget('list', { discard: true }).catch(({ code, message }) => [code, message]),
   );
   expect(failure).toEqual(['NotDurable', expect.stringContaining('close it')]);
   await second.close();
@@ -273,4 +176,21 @@ it('adds the relays of an invitation to those that the store has', async () => {
     return { name: store.name, relays };
   }, invitation);
   expect(joined).toEqual({ name: 'list', relays: [chosen, old] });
+});
+
+it('finds a joined store again after a reload, and opens a link that is pasted into the open page', async () => {
+  const openLink = (page: Page) =>
+    page.evaluate(async () => (await core.GossipStore.openLink(location, { name: 'app', relays: [] })).id);
+  const page = await emptyTab('#/board');
+  const own = await openLink(page);
+  const { id, link } = await page.evaluate(async () => {
+    const store = await core.GossipStore.open('theirs', { relays: [], storage: 'memory' });
+    return { id: store.id, link: await store.link({ withoutRelays: true }) };
+  });
+  await Promise.all([page.waitForEvent('load'), page.evaluate((link) => location.assign(link), link)]);
+  expect(await openLink(page)).toBe(id);
+  expect(new URL(page.url()).hash).toBe(`#/board?store=app%20(${id.slice(0, 8)})`);
+  await page.reload();
+  expect(await openLink(page)).toBe(id);
+  expect(await openLink(await emptyTab())).toBe(own);
 });

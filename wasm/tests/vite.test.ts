@@ -10,9 +10,7 @@ import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { chromium } from 'playwright-core';
 import { expect, it } from 'vitest';
-// @ts-expect-error a plain script, without types
 import { CHROMIUM_FLAGS } from '../../scripts/chromium.mjs';
-// @ts-expect-error a plain script, without types
 import { findChromium } from '../../scripts/paths.mjs';
 
 /** Loads a version of Vite. Vitest depends on Vite 7. */

@@ -66,13 +66,11 @@ export interface StoreEventMap {
   error: StoreErrorEvent;
 }
 
-/** Returns the events with which a store reports an event of its host. */
+/** Returns the events with which a store reports an event of its host, other than a status. */
 export function eventsOf(event: HostEvent): readonly Event[] {
   switch (event.event) {
     case 'changed':
       return event.conflicts.map((key) => new ConflictEvent(key));
-    case 'status':
-      return [new StatusEvent(event.status)];
     case 'progress':
       return [new SyncProgressEvent(event.peer, event.done, event.expected)];
     case 'error':

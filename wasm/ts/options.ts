@@ -71,7 +71,20 @@ export interface OpenOptions extends EngineOptions {
    * somebody visits the store. Default: `true`.
    */
   mailbox?: boolean | undefined;
+  /**
+   * The hosts of a cluster of relays, such as `['*.relays.example.org']`. A relay may refer this
+   * device to other relays on these hosts, and to no others. Default: none.
+   */
+  referrals?: readonly string[] | undefined;
 }
+
+export interface ForgetOptions extends EngineOptions, Pick<OpenOptions, 'storage'> {
+  /** Whether to delete the store even if some of its writes exist only on this device. */
+  discard?: boolean | undefined;
+}
+
+/** The options of `open` that `join` takes as well. */
+export const SHARED_OPTIONS = ['relays', 'ice', 'storage', 'cache', 'mailbox', 'referrals', 'wasm'] as const;
 
 /** The length of a store secret. */
 const SECRET_BYTES = 32;
@@ -96,6 +109,7 @@ export interface CheckedOptions {
   readonly storage: StorageOption;
   readonly cache: CacheOptions | undefined;
   readonly mailbox: boolean | undefined;
+  readonly referrals: readonly string[] | undefined;
 }
 
 export interface CheckedIceServer {
@@ -115,9 +129,11 @@ export function checkOpen(name: unknown, options: OpenOptions | undefined): Chec
     storage = 'indexeddb',
     cache,
     mailbox,
+    referrals,
     wasm,
-  } = checkOptions('open', options, ['secret', 'relays', 'ice', 'storage', 'cache', 'mailbox', 'wasm']);
-  if (storage !== 'indexeddb' && storage !== 'memory' && typeof storage?.directory !== 'string') {
+  } = checkOptions('open', options, ['secret', ...SHARED_OPTIONS]);
+  const isDirectory = (path: unknown) => typeof path === 'string' && path !== '';
+  if (storage !== 'indexeddb' && storage !== 'memory' && !isDirectory(storage?.directory)) {
     throw invalidOptions('open', '`storage` must be `indexeddb`, `memory` or `{ directory }` with a path');
   }
   const secretBytes = bytesOf(secret);
@@ -133,16 +149,21 @@ export function checkOpen(name: unknown, options: OpenOptions | undefined): Chec
   if (mailbox !== undefined && typeof mailbox !== 'boolean') {
     throw invalidOptions('open', '`mailbox` must be true or false');
   }
+  const isHost = (host: unknown) => typeof host === 'string' && /^((\*\.)?[^\s*/:]+|\[[\da-f:]+\])$/i.test(host);
+  if (referrals !== undefined && !(Array.isArray(referrals) && referrals.every(isHost))) {
+    throw invalidOptions('open', "`referrals` must be an array of hosts without ports, such as ['*.example.org']");
+  }
   locateWasm('open', wasm);
   if (ice !== undefined && !Array.isArray(ice)) throw invalidOptions('open', '`ice` is not an array of servers');
   return {
     name: checked,
     secret: secretBytes?.slice(),
     relays: relays && [...relays],
-    storage,
+    storage: typeof storage === 'string' ? storage : { directory: storage.directory },
     ice: ice?.map(checkIce),
     cache: cache === undefined ? undefined : checkCache(cache),
     mailbox,
+    referrals: referrals && [...referrals],
   };
 }
 

@@ -15,7 +15,15 @@ export type { Context } from './engine/host.js';
 export type { WasmSource } from './engine/wasm-source.js';
 export { type ErrorCode, GossipStoreError } from './errors.js';
 export { ConflictEvent, StatusEvent, StoreErrorEvent, type StoreEventMap, SyncProgressEvent } from './events.js';
-export type { MailboxStatus, PeerStatus, Refusals, RelayStatus, Status, StorageStatus } from './gossipstore.js';
+export type {
+  MailboxStatus,
+  PeerStatus,
+  Refusals,
+  RelayStatus,
+  Status,
+  StorageStatus,
+  SyncState,
+} from './gossipstore.js';
 export type { Invitation, InviteOptions, JoinOptions } from './membership/invitation.js';
 export type { LinkOptions, OpenLinkOptions } from './membership/link.js';
 export type { BatchOptions } from './operations/batch.js';
@@ -27,7 +35,7 @@ export type { Range } from './operations/range.js';
 export type { Sibling, Siblings, WriteOptions } from './operations/siblings.js';
 export type { SyncedOptions } from './operations/synced.js';
 export type { Transaction } from './operations/transaction.js';
-export type { CacheOptions, EngineOptions, IceServer, OpenOptions, StorageOption } from './options.js';
+export type { CacheOptions, EngineOptions, ForgetOptions, IceServer, OpenOptions, StorageOption } from './options.js';
 export type { Rescued } from './storage/rescue.js';
 export { GossipStore } from './store.js';
 export type { View } from './views/view.js';

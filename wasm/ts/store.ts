@@ -13,19 +13,21 @@ import { Client } from './engine/client.js';
 import { toError, toFailure } from './engine/failure.js';
 import type { Calls, HostEvent, StoreHost, Writes } from './engine/host.js';
 import { type AcquiredStore, acquire } from './engine/open-stores.js';
+import { StatusTracker } from './engine/status-tracker.js';
 import { GossipStoreError } from './errors.js';
-import { eventsOf, StoreErrorEvent, StoreEventTarget } from './events.js';
+import { eventsOf, StatusEvent, StoreErrorEvent, StoreEventTarget } from './events.js';
 import type { Limits, Status, ValueBytes } from './gossipstore.js';
 import {
   checkInvite,
   type Invitation,
   type InviteOptions,
   type JoinOptions,
-  join,
   readInvitation,
 } from './membership/invitation.js';
+import { join } from './membership/join.js';
 import { checkLink, type LinkOptions, type OpenLinkOptions, openLink, toLink } from './membership/link.js';
 import { type BatchOptions, checkBatch, type EncodeItem, writeBatch } from './operations/batch.js';
+import { CallQueue } from './operations/call-queue.js';
 import { type Change, ChangeStreams, type ChangesOptions, checkChanges } from './operations/changes.js';
 import { Counter } from './operations/counter.js';
 import { PendingOperations } from './operations/pending-operations.js';
@@ -36,9 +38,10 @@ import { checkSynced, type SyncedOptions, untilSynced } from './operations/synce
 import { type CommitRequest, type Transaction, Transactions } from './operations/transaction.js';
 import { UndoRecorder } from './operations/undo-recorder.js';
 import { WatchedPrefixes } from './operations/watched-prefixes.js';
-import { type CheckedOptions, checkOpen, type EngineOptions, type OpenOptions, type StorageOption } from './options.js';
+import { type CheckedOptions, checkOpen, type EngineOptions, type ForgetOptions, type OpenOptions } from './options.js';
 import { forget } from './storage/forget.js';
 import { list } from './storage/list.js';
+import type { Place } from './storage/place.js';
 import { type Rescued, rescue } from './storage/rescue.js';
 import { LiveRanges } from './views/live-ranges.js';
 import type { View } from './views/view.js';
@@ -48,21 +51,24 @@ import type { View } from './views/view.js';
  * whenever they are connected.
  *
  * Calls take effect in the order in which they are made: a read sees every earlier write, even one
- * that was not awaited.
+ * that was not awaited. A long batch and a transaction that awaits something are the exceptions.
  */
 export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   readonly #host: StoreHost;
   readonly #client: Client;
-  readonly #storage: StorageOption;
+  readonly #queue: CallQueue;
+  readonly #place: Place;
   readonly #limits: Limits;
   readonly #transactions: Transactions<V>;
   readonly #undo: UndoRecorder;
   readonly #pending = new PendingOperations();
+  /** The application's transactions. Their callbacks may take for ever, so `close` does not wait. */
+  readonly #running = new PendingOperations();
   readonly #ranges = new RangeReader((request) => this.#client.call(request));
   readonly #streams: ChangeStreams;
   readonly #liveRanges: LiveRanges;
   readonly #collections: Collections;
-  #status: Status;
+  readonly #status: StatusTracker;
   #size: number;
   #isClosed = false;
   #closing: Promise<void> | undefined;
@@ -82,35 +88,48 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    */
   readonly me: string;
 
-  private constructor({ name, storage }: CheckedOptions, { host, opened, presence }: AcquiredStore) {
+  private constructor({ name }: CheckedOptions, { host, opened, place, presence }: AcquiredStore) {
     super();
-    this.#storage = storage;
+    this.#place = place;
     this.name = name;
     this.id = opened.store;
     this.me = opened.me;
     this.#host = host;
-    this.#client = new Client(host);
     this.#limits = opened.limits;
-    this.#status = opened.status;
+    this.#status = new StatusTracker(opened.status, (status) => this.dispatchEvent(new StatusEvent(status)));
     this.#size = opened.size;
     this.presence = presence as Presence<P>;
-    const siblings = (key: string) => this.#client.call({ call: 'siblings', key });
-    const commit = async (request: CommitRequest, written: Promise<unknown>) => {
-      await written;
-      this.#ranges.skip(request.keys.filter((_, i) => request.values[i] === null));
-    };
     const { limits } = opened;
-    this.#transactions = new Transactions(limits, siblings, (request) =>
-      commit(request, this.#transactUndoable(request)),
+    const toTransactions = <T>(client: Client, commit: (request: CommitRequest) => Promise<void>) =>
+      new Transactions<T>(
+        limits,
+        (key) => client.call({ call: 'siblings', key, isExpected: true }),
+        async (request) => {
+          await commit(request);
+          this.#ranges.skip(request.keys.filter((_, i) => request.values[i] === null));
+        },
+      );
+    const direct = new Client(host);
+    this.#queue = new CallQueue(
+      host,
+      toTransactions(direct, (request) => this.#commit(direct, request)),
     );
+    const client = new Client(this.#queue);
+    this.#client = client;
+    this.#transactions = toTransactions(client, (request) => this.#commit(client, request));
     // `undo` does not see these. Collections record their rows themselves.
-    const unrecorded = new Transactions(limits, siblings, (request) => commit(request, this.#transact(request)));
-    const watched = new WatchedPrefixes((prefixes) => {
-      // Fails only if the engine has stopped. The streams are then ended by its `error` event.
-      if (!this.#isClosed) this.#client.call({ call: 'watch', prefixes }).catch(() => {});
-    });
-    this.#streams = new ChangeStreams(watched);
-    this.#liveRanges = new LiveRanges({ scan: (request) => this.#client.call({ call: 'scan', ...request }) }, watched);
+    const unrecorded = toTransactions(client, (request) => this.#transact(request));
+    const watched = new WatchedPrefixes((prefixes) => void host.call({ call: 'watch', prefixes }));
+    const isShared = opened.status.storage.kind === 'indexeddb';
+    this.#streams = new ChangeStreams(
+      watched,
+      isShared ? (request) => client.call({ call: 'catchUp', ...request }) : undefined,
+    );
+    this.#liveRanges = new LiveRanges(
+      { scan: (request) => client.call({ call: 'scan', ...request }) },
+      watched,
+      (error) => this.reportError(error),
+    );
     const transact = (keys: readonly string[], values: Writes['values']) => this.#transact({ keys, values });
     this.#undo = new UndoRecorder(this.#liveRanges, unrecorded, (key, amount) => transact([key], [amount]));
     this.#collections = new Collections({
@@ -119,9 +138,10 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
       undo: this.#undo,
       writer: opened.me + Math.random().toString(36).slice(2, 6),
       transact,
-      transaction: (work) => this.#pending.add(unrecorded.run(work)),
+      transaction: (work) => this.#addPendingWrite(unrecorded.run(work)),
+      addPendingWrite: (operation) => this.#addPendingWrite(operation),
       counter: (key) => this.counter(key),
-      reportError: (error) => this.#reportError(error),
+      reportError: (error) => this.reportError(error),
     });
     host.subscribe((event) => this.#onHostEvent(event));
     const { lost } = opened.status.storage;
@@ -144,10 +164,10 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   }
 
   /**
-   * Opens the store of an invitation that `invite` has made. Afterwards `open` with the store's
-   * name opens it, too. Joining a store again is harmless: the invitation's relays are added to
-   * those that the store has. If another store has the same name in this browser, a number is added
-   * to the name, as in `list (2)`. If you pass `name`, the call rejects with `NameTaken` instead.
+   * Opens the store of an invitation or of a link. Afterwards `open` with
+   * `store.name` opens it, too. That is the option `name`, or the name in the invitation and a part
+   * of the store's id, as in `list (5f0c21d7)`. Rejects with `NameTaken` if another store has the
+   * requested name. Joining a store again is harmless, also after the invitation has expired.
    */
   static async join<V = unknown, P = unknown>(invitation: string, options?: JoinOptions): Promise<GossipStore<V, P>> {
     return join(invitation, options, true, (checked) => GossipStore.#open(checked));
@@ -155,9 +175,12 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
 
   /**
    * Opens the store that a link leads to: `GossipStore.openLink(location, { name: 'board' })`.
-   * Without an invitation in the link, it opens the store of this name, or creates it. If `link` is
-   * the page's own address, the invitation is removed from there, because it makes every reader a
-   * member.
+   * Without an invitation in the link, it opens the visitor's own store of this name, or creates
+   * it. A joined store never takes that name.
+   *
+   * If `link` is the page's own address, the invitation is removed from there, because it makes
+   * every reader a member. The field `store` takes its place; on other devices, such an address
+   * rejects with `NoSuchStore`. The page is reloaded when another link is pasted into its address.
    */
   static async openLink<V = unknown, P = unknown>(
     link: string | { readonly href: string },
@@ -173,10 +196,14 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * calls fail with `Forgotten`. Call it in a page: a worker cannot delete the recovery invitation
    * in `localStorage`. Does nothing if there is no such store. A store in memory or in a directory
    * is closed first, and is found only with its option `storage`.
+   *
+   * Rejects with `UnsavedWrites` while some writes exist only on this device, unless `discard` is
+   * set. It waits up to five seconds for writes that are on their way.
    */
-  static async forget(name: string, options?: Pick<OpenOptions, 'storage'>): Promise<void> {
-    const checked = checkOpen(name, options);
-    await forget(checked.name, checked.storage);
+  static async forget(name: string, options?: ForgetOptions): Promise<void> {
+    const { discard, ...rest } = checkOptions('forget', options, ['storage', 'discard', 'wasm']);
+    const checked = checkOpen(name, rest);
+    await forget(checked.name, checked.storage, discard);
   }
 
   /**
@@ -237,10 +264,11 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
 
   /**
    * Where the data is stored, which members are connected, and why something does not work. A new
-   * object after each `status` event, at most about 0.1 s old.
+   * object after each `status` event, at most about 0.1 s old. `sync` and `pending` include the
+   * writes of this tab as soon as their calls return.
    */
   get status(): Status {
-    return this.#status;
+    return this.#status.current;
   }
 
   /**
@@ -249,7 +277,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * `NoRelay` for a store without relays, because its members could not find each other.
    */
   async invite(options?: InviteOptions): Promise<string> {
-    return this.#client.call({ call: 'invite', expires: checkInvite(options, this.#status.relays.length) });
+    return this.#client.call({ call: 'invite', expires: checkInvite(options, this.status.relays.length) });
   }
 
   /**
@@ -318,6 +346,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   async clear(): Promise<void> {
     this.#ranges.skip(undefined);
     const done = this.#client.call({ call: 'clear' });
+    this.#status.track(done);
     this.#liveRanges.clear(done);
     await done;
   }
@@ -325,7 +354,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   /**
    * Writes many entries, in as few transactions as gossip can carry. All keys and values are
    * checked first: if one cannot be stored, nothing is written. The batch as a whole is not atomic
-   * (`transaction` is), and other calls may take effect in the middle of a long one.
+   * (`transaction` is), and other calls may take effect in the middle of one above 300 KB.
    */
   async setMany(entries: Iterable<readonly [key: string, value: V]>, options?: BatchOptions): Promise<void> {
     checkIterable('setMany', 'entries, each an array of a key and a value', entries);
@@ -390,17 +419,12 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   /**
    * Replaces the value of a key by one that depends on it: `update('version', (n = 0) => n + 1)`.
    * `undefined` deletes the key. As in a transaction, `change` is run again if the key has changed
-   * meanwhile.
+   * meanwhile. Later calls wait for it.
    */
   async update<T = V>(key: string, change: (value: T | undefined) => T | undefined): Promise<void> {
     checkFunction('update', 'change', change);
     checkKey(key, this.#limits);
-    const updated = this.#transactions.run(async (tx) => {
-      const value = change(await tx.get<T>(key));
-      if (value === undefined) tx.delete(key);
-      else tx.set(key, value as unknown as V);
-    });
-    await this.#pending.add(updated);
+    await this.#addPendingWrite(this.#queue.update(key, change as (value: unknown) => unknown));
   }
 
   /**
@@ -411,11 +435,12 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * Transactions of one browser are serializable: they act as if they ran one after the other. If a
    * key that the callback has read through `tx` changes before the commit, the callback is run
    * again, up to 100 times; then the call rejects with `TransactionConflict`. So side effects of
-   * the callback must be safe to repeat.
+   * the callback must be safe to repeat. A transaction that reads takes effect, and is shown in
+   * views, when it is committed. `synced` waits for it, so do not await that inside the callback.
    */
   async transaction<T>(work: (tx: Transaction<V>) => T | PromiseLike<T>): Promise<T> {
     checkFunction('transaction', 'work', work);
-    return this.#transactions.run(work);
+    return this.#running.add(this.#transactions.run(work));
   }
 
   /**
@@ -424,12 +449,12 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * `setMany`, `deleteMany` and `clear` cannot be undone. Resolves when the result is durable.
    */
   async undo(): Promise<void> {
-    await this.#pending.add(this.#undo.history.undo());
+    await this.#addPendingWrite(this.#undo.history.undo());
   }
 
   /** Repeats the changes that `undo` has last undone. */
   async redo(): Promise<void> {
-    await this.#pending.add(this.#undo.history.redo());
+    await this.#addPendingWrite(this.#undo.history.redo());
   }
 
   /** Whether there is something to undo. */
@@ -510,13 +535,14 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   /**
    * Waits until another member holds everything that is here, and this one holds everything that it
    * has. While no member is linked, a mailbox counts, unless `peers` asks for a number of members.
+   * That includes the writes of all earlier calls, awaited or not.
    */
   async synced(options?: SyncedOptions): Promise<void> {
     const checked = checkSynced(options);
-    await this.#pending.settled();
+    await this.#settled(checked.signal);
     await untilSynced(checked, {
-      read: () => this.#client.call({ call: 'status' }),
-      subscribe: (listener) => this.#host.subscribe((event) => event.event === 'status' && listener()),
+      call: (request) => this.#client.call(request),
+      subscribe: (listener) => this.#host.subscribe(listener),
     });
   }
 
@@ -526,8 +552,11 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   }
 
   /** Deletes the store from this device only; see `GossipStore.forget`. */
-  async forget(): Promise<void> {
-    await forget(this.name, this.#storage);
+  async forget(options?: Pick<ForgetOptions, 'discard'>): Promise<void> {
+    const { discard } = checkOptions('forget', options, ['discard']);
+    const pending = !discard && this.#settled(undefined);
+    if (pending) await pending;
+    await forget(this.name, this.#place, discard);
   }
 
   /**
@@ -539,6 +568,11 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     this.#isClosed = true;
     this.#closing ??= this.#close();
     return this.#closing;
+  }
+
+  /** @internal Dispatches an `error` event, also for the adapters. */
+  reportError(error: unknown): void {
+    this.dispatchEvent(new StoreErrorEvent(toError(toFailure(error))));
   }
 
   [asyncDispose](): Promise<void> {
@@ -558,7 +592,25 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     encodeItem: EncodeItem<T>,
   ): Promise<void> {
     const transact = (writes: Writes) => this.#transact(writes);
-    await writeBatch(items, encodeItem, this.#limits, transact, checkBatch(method, options));
+    await this.#addPendingWrite(writeBatch(items, encodeItem, this.#limits, transact, checkBatch(method, options)));
+  }
+
+  /** Counts an operation that writes later: for the status, and for calls that wait for it. */
+  #addPendingWrite<T>(operation: Promise<T>): Promise<T> {
+    this.#status.track(operation);
+    return this.#pending.add(operation);
+  }
+
+  /** Waits until all earlier calls have written. `undefined` if they have. */
+  #settled(signal: AbortSignal | undefined): Promise<unknown> | undefined {
+    const operations = [this.#pending.settled(), this.#running.settled()];
+    if (!operations.some(Boolean) || signal?.aborted) return undefined;
+    return new Promise((resolve) => {
+      signal?.addEventListener('abort', resolve, { once: true });
+      void Promise.all(operations)
+        .then(resolve)
+        .then(() => signal?.removeEventListener('abort', resolve));
+    });
   }
 
   /**
@@ -566,8 +618,22 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    */
   #transact(request: Calls['transact']['request']): Promise<void> {
     const { reply, written } = this.#client.write(request);
+    if (request.keys.length > 0) this.#status.track(reply);
     this.#liveRanges.write(request, reply);
     return written;
+  }
+
+  /**
+   * Commits a transaction. One that has read may still be repeated, so views show it only
+   * afterwards.
+   */
+  #commit(client: Client, request: CommitRequest): Promise<void> {
+    if (!request.expected) return this.#transactUndoable(request);
+    return this.#undo.record(request, async () => {
+      const committed = client.call({ call: 'transact', ...request });
+      if (request.keys.length > 0) this.#status.track(committed);
+      await this.#liveRanges.whenShown(request.keys, await committed);
+    });
   }
 
   /** As `#transact`, for writes that can be undone. */
@@ -575,15 +641,18 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     return this.#undo.record(request, () => this.#transact(request));
   }
 
-  #reportError(error: unknown): void {
-    this.dispatchEvent(new StoreErrorEvent(toError(toFailure(error))));
-  }
-
   #onHostEvent(event: HostEvent): void {
-    this.#liveRanges.onHostEvent(event);
-    if (event.event === 'changed') this.#streams.push(event);
-    if (event.event === 'status') this.#status = event.status;
     if ('size' in event) this.#size = event.size;
+    for (const consumer of [this.#liveRanges, this.#streams]) {
+      try {
+        consumer.onHostEvent(event);
+      } catch (error) {
+        this.reportError(error);
+      }
+    }
+    if (event.event === 'status') this.#status.report(event.status);
+    // Another opening of this page may have deleted the store.
+    if (this.#host.hasEnded) this.#liveRanges.end();
     for (const domEvent of eventsOf(event)) {
       // The engine has stopped, or the store was deleted: no more changes will come.
       const isFatal = domEvent instanceof StoreErrorEvent && ['Internal', 'Forgotten'].includes(domEvent.error.code);
@@ -596,6 +665,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     this.#streams.end();
     const pending = this.#pending.settled();
     if (pending) await pending;
+    this.#liveRanges.end();
     try {
       await this.#client.call({ call: 'close' });
     } catch (error) {

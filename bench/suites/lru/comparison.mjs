@@ -5,7 +5,8 @@ import { createLRU } from 'lru.min';
 import { LRUCache as NpmLRUCache } from 'lru-cache';
 import { LRUMap } from 'mnemonist';
 import { lru } from 'tiny-lru';
-import { runRounds, seededRandom } from '../../harness/statistics.mjs';
+import { seededRandom } from '../../../scripts/random.mjs';
+import { runRounds } from '../../harness/statistics.mjs';
 // One copy of the loops for each cache; see there.
 import * as loops0 from './workloads.mjs?0';
 import * as loops1 from './workloads.mjs?1';

@@ -22,8 +22,8 @@ use wasm_bindgen_futures::spawn_local;
 
 use crate::{
     convert::{self, Bytes},
-    error::Failure,
-    event::{self, EventListener},
+    error::{Failure, message_of},
+    event::{self, EngineEvent, EventListener},
     options,
     promise::promise,
 };
@@ -280,9 +280,11 @@ fn run(node: Node, handle: &Handle, watched: &WatchedPrefixes, listener: EventLi
             // The prefixes at this moment. If the facade begins to watch a prefix later, it reads
             // the changed values itself.
             let event = event::from_node(event, &watched.get(), &handle).await;
-            // An exception in the listener is a defect of the facade. It must not stop later
-            // events.
-            let _ = listener.notify(&event);
+            // The listener reports its own exceptions. Later events must still reach it.
+            if let Err(error) = listener.notify(&event) {
+                let failure = Failure::internal(message_of(&error));
+                let _ = listener.notify(&EngineEvent::Error { failure });
+            }
         }
     });
     spawn_local(node.run());

@@ -9,6 +9,7 @@ use wasm_bindgen::prelude::*;
 
 use super::WasmStore;
 use crate::{
+    catch_up,
     convert::{self, Bytes, ValueBytes},
     error::Failure,
     page::ScanRequest,
@@ -91,6 +92,37 @@ impl WasmStore {
         // Read first, so that the page is never older than its revision.
         let revision = self.revision();
         self.read_values(move |replica, values| request.page(replica, values, revision))
+    }
+
+    /// Returns a snapshot of the keys under a prefix. With an earlier `snapshot`, also returns the
+    /// changes since. `keys` and `versions` are the changes after it that the caller has seen.
+    #[wasm_bindgen(js_name = catchUp, unchecked_return_type = "Promise<CatchUp>")]
+    pub fn catch_up(
+        &self,
+        prefix: String,
+        snapshot: Option<Vec<u8>>,
+        #[wasm_bindgen(unchecked_param_type = "string[]")] keys: &Array,
+        versions: &[f64],
+    ) -> Result<Promise, Failure> {
+        let later = convert::keys(keys)?
+            .into_iter()
+            .zip(versions.iter().map(|version| *version as u64));
+        let known = snapshot
+            .map(|snapshot| catch_up::read_known(&snapshot, later))
+            .transpose();
+        let known = known.map_err(|_| Failure::internal("a snapshot of keys is damaged"))?;
+        let caught_up = catch_up::catch_up(self.handle()?.clone(), prefix, known);
+        Ok(promise(async move { convert::to_js(&caught_up.await) }))
+    }
+
+    /// Resolves when everything that is visible now is durable, or the storage has failed.
+    /// `undefined` if that is so already. Rejects if another tab takes the store over first.
+    pub fn durable(&self) -> Option<Promise> {
+        let durable = self.handle.get()?.durable()?;
+        Some(promise(async move {
+            durable.await?;
+            Ok(JsValue::UNDEFINED)
+        }))
     }
 
     /// Exports the whole replica as the bytes of a file.

@@ -1,6 +1,7 @@
 /**
  * `@gossipstore/core/items`: a store as a storage with `getItem` and `setItem`. It is a driver of
- * unstorage, and a storage for `createJSONStorage` of Zustand.
+ * unstorage. Do not use it for a package that reads once and writes its whole state, as Zustand's
+ * `persist` does: that erases the changes of others. `@gossipstore/core/zustand` does not.
  */
 import { keysIn } from '../operations/keys-in.js';
 import type { GossipStore } from '../replicated-store.js';
@@ -12,8 +13,7 @@ export interface ItemStorageOptions {
 
 export interface ItemStorage {
   readonly name: string;
-  // Zustand and unstorage each have a type of their own for values.
-  // biome-ignore lint/suspicious/noExplicitAny: it has to fit both.
+  // biome-ignore lint/suspicious/noExplicitAny: each package has a type of its own for values.
   getItem(key: string): Promise<any>;
   // biome-ignore lint/suspicious/noExplicitAny: as above.
   getItemRaw(key: string): Promise<any>;
@@ -24,7 +24,10 @@ export interface ItemStorage {
   getKeys(base?: string): Promise<string[]>;
   /** Deletes the items whose keys begin with `base`, on all replicas. */
   clear(base?: string): Promise<void>;
-  /** Reports changes, also by others, until the returned function is called. */
+  /**
+   * Reports changes, also by others, until the returned function is called. If that is not
+   * possible, the store has an `error` event.
+   */
   watch(callback: (event: 'update' | 'remove', key: string) => void): () => void;
 }
 
@@ -46,14 +49,19 @@ export function itemStorage(
     getKeys: async (base) => (await keys(base)).map((key) => key.slice(prefix.length)),
     clear: async (base) => (await store).deleteMany(await keys(base)),
     watch(callback) {
-      const stream = Promise.resolve(store).then((open) => open.changes({ prefix }));
-      const forwardChanges = async () => {
-        for await (const { key, value } of await stream) {
-          callback(value === undefined ? 'remove' : 'update', key.slice(prefix.length));
+      const watching = new AbortController();
+      const forwardChanges = async (open: GossipStore) => {
+        try {
+          for await (const { key, value } of open.changes({ prefix, signal: watching.signal })) {
+            callback(value === undefined ? 'remove' : 'update', key.slice(prefix.length));
+          }
+        } catch (error) {
+          if (!watching.signal.aborted) open.reportError(error);
         }
       };
-      void forwardChanges();
-      return () => void stream.then((changes) => changes.return?.());
+      // If the store cannot be opened, every other call rejects with the reason.
+      Promise.resolve(store).then(forwardChanges, () => {});
+      return () => watching.abort();
     },
   };
 }

@@ -10,11 +10,14 @@ interface KeyvEntry {
   value: unknown;
 }
 
-/** Keys are those of Keyv, such as `keyv:user`. Values are what Keyv serialises. */
+/**
+ * The storage of one Keyv. Its entries lie under `keyv/NAMESPACE/`, with the values that Keyv
+ * serialises. It has no `has`, so that Keyv reads the value and checks its expiry.
+ */
 export class KeyvGossip {
   /** Keyv expects this property. */
   readonly opts = {};
-  /** Keyv sets this. It also puts it before each key. */
+  /** Keyv sets this. */
   namespace: string | undefined;
   readonly #store: GossipStore | Promise<GossipStore>;
 
@@ -23,23 +26,19 @@ export class KeyvGossip {
   }
 
   async get<T>(key: string): Promise<T | undefined> {
-    return (await this.#store).get<T>(key);
+    return (await this.#store).get<T>(this.#prefix + key);
   }
 
   async getMany<T>(keys: string[]): Promise<(T | undefined)[]> {
-    return (await this.#store).getMany<T>(keys);
-  }
-
-  async has(key: string): Promise<boolean> {
-    return (await this.#store).has(key);
+    return (await this.#store).getMany<T>(keys.map((key) => this.#prefix + key));
   }
 
   async set(key: string, value: unknown): Promise<void> {
-    await (await this.#store).set(key, value);
+    await (await this.#store).set(this.#prefix + key, value);
   }
 
   async setMany(entries: KeyvEntry[]): Promise<void> {
-    await (await this.#store).setMany(entries.map(({ key, value }) => [key, value]));
+    await (await this.#store).setMany(entries.map(({ key, value }) => [this.#prefix + key, value]));
   }
 
   async delete(key: string): Promise<boolean> {
@@ -49,20 +48,24 @@ export class KeyvGossip {
   /** Returns whether one of the keys had a value. */
   async deleteMany(keys: string[]): Promise<boolean> {
     const store = await this.#store;
-    const values = await store.getMany(keys);
-    await store.deleteMany(keys);
+    const stored = keys.map((key) => this.#prefix + key);
+    // Both at once, so that a later `set` is not deleted.
+    const [values] = await Promise.all([store.getMany(stored), store.deleteMany(stored)]);
     return values.some((value) => value !== undefined);
   }
 
   /** Deletes the keys of the namespace, on all replicas. */
   async clear(): Promise<void> {
     const store = await this.#store;
-    const range = this.namespace === undefined ? {} : { prefix: `${this.namespace}:` };
-    await store.deleteMany(await keysIn(store, range));
+    await store.deleteMany(await keysIn(store, { prefix: this.#prefix }));
   }
 
   /** Keyv listens to errors here. This class rejects instead. */
   on(): this {
     return this;
+  }
+
+  get #prefix(): string {
+    return `keyv/${encodeURIComponent(this.namespace ?? '')}/`;
   }
 }

@@ -16,10 +16,16 @@ interface ObservedStore<P> {
   removeEventListener(type: 'status', listener: () => void): void;
 }
 
+/** The other tabs in server rendering and hydration. */
+const NOBODY: readonly never[] = [];
+
 /** Renders the current result of a view. */
 export function useView<T>(view: View<T>): T {
-  const read = () => view.current;
-  return useSyncExternalStore(view.subscribe, read, read);
+  return useSyncExternalStore(
+    view.subscribe,
+    () => view.current,
+    () => view.initial,
+  );
 }
 
 /** Renders the rows of a query. Equal queries share one view. */
@@ -34,8 +40,11 @@ export function useValue<T>(store: { view(key: string): View<unknown> }, key: st
 
 /** Renders the other tabs that have the store open, on this and other devices. */
 export function useOthers<P>({ presence }: Pick<ObservedStore<P>, 'presence'>): readonly P[] {
-  const read = () => presence.others;
-  return useSyncExternalStore(presence.subscribe, read, read);
+  return useSyncExternalStore(
+    presence.subscribe,
+    () => presence.others,
+    () => NOBODY,
+  );
 }
 
 /** Renders where the data is stored and which members are connected. */

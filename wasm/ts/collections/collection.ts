@@ -37,6 +37,8 @@ export interface CollectionStore {
   transact(keys: readonly string[], values: readonly (Uint8Array | null)[]): Promise<unknown>;
   /** Runs a transaction that is not recorded. */
   transaction<R>(callback: (tx: Transaction) => Promise<R>): Promise<R>;
+  /** Makes `close` and `synced` wait for an operation that writes later. */
+  addPendingWrite<R>(operation: Promise<R>): Promise<R>;
   counter(key: string): Counter;
   /** Records changes, so that they can be undone. */
   readonly undo: UndoRecorder;
@@ -109,7 +111,9 @@ export class Collection<T extends object = Record<string, unknown>> {
    */
   async update(id: string, changes: RowChanges<T>): Promise<void> {
     // Awaited only if necessary, so that views show the change when this call returns.
-    if (!this.#rows.range.isLoaded) await this.#rows.range.loaded;
+    if (!this.#rows.range.isLoaded) {
+      return this.#store.addPendingWrite(this.#rows.range.loaded.then(() => this.update(id, changes)));
+    }
     if (typeof changes === 'function') {
       let changed: Partial<T> = {};
       const before = this.get(id);

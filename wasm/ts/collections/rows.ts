@@ -174,6 +174,7 @@ function valuesOf(values: object, fields: readonly string[]): unknown[] {
 
 /** The rows of a query. The same array until one of them changes, appears or disappears. */
 export class RowsView<T extends object> extends RangeView<readonly Row<T>[]> {
+  readonly initial: readonly Row<T>[] = [];
   /** Held, because the rows are kept up to date only for as long as somebody refers to them. */
   protected readonly rows: Rows<T>;
   readonly #bucket: ReadonlyMap<string, Row<T>>;

@@ -6,6 +6,14 @@
 import { takePreconnectedSocket } from './preconnect.js';
 import { importOnServer, isServer } from './server.js';
 
+/** The function as it was when the package was imported. A test may replace the global one. */
+const realSetTimeout = globalThis.setTimeout;
+
+/** As `setTimeout` below, for the facade's own pauses, which fake timers must not stop. */
+export function setRealTimeout(callback: () => void, delay: number): void {
+  (realSetTimeout(callback, delay) as { unref?(): void }).unref?.();
+}
+
 /** As the global function, but the timer does not keep a process running. */
 export function setTimeout(callback: () => void, delay: number): unknown {
   const timer: unknown = globalThis.setTimeout(callback, delay);
@@ -46,7 +54,11 @@ export async function provideWebSocket(): Promise<void> {
 
 /** The bindings call this with `new`, which yields the returned object. */
 function openSocket(url: string): WebSocket {
-  return takePreconnectedSocket(url) ?? new Socket(url);
+  const socket = takePreconnectedSocket(url) ?? new Socket(url);
+  // The package `ws` reports an error also after the engine has closed the socket and removed its
+  // handler. Without a listener, that would end the process.
+  socket.addEventListener('error', () => {});
+  return socket;
 }
 
 export { Channel as MessageChannel, openSocket as WebSocket };

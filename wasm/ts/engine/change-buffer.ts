@@ -18,6 +18,8 @@ export interface BufferedChange {
   /** Who wrote the current value, and when. */
   readonly by: string | undefined;
   readonly at: number | undefined;
+  /** See `Changes.versions`. */
+  readonly version: number;
 }
 
 export class ChangeBuffer {
@@ -28,7 +30,10 @@ export class ChangeBuffer {
   }
 
   /** Adds the wanted changes of an event. */
-  push({ keys, values, previous, origins, by, at: times }: ChangedEvent, isWanted: (key: string) => boolean): void {
+  push(
+    { keys, values, previous, origins, by, at: times, versions }: ChangedEvent,
+    isWanted: (key: string) => boolean,
+  ): void {
     for (const [i, key] of keys.entries()) {
       if (!isWanted(key)) continue;
       const earlier = this.#changes.get(key);
@@ -37,7 +42,8 @@ export class ChangeBuffer {
       // Removed first, because setting an existing key of a `Map` would not move it to the end.
       this.#changes.delete(key);
       if (earlier && before === undefined && value === undefined) continue;
-      this.#changes.set(key, { value, previous: before, origin: origins[i] ?? 'remote', by: by[i], at: times[i] });
+      const origin = origins[i] ?? 'remote';
+      this.#changes.set(key, { value, previous: before, origin, by: by[i], at: times[i], version: versions[i] ?? 0 });
     }
   }
 

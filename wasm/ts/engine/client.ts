@@ -6,12 +6,12 @@ import { toError, toFailure } from './failure.js';
 import type { Calls, Reply, Request, StoreHost } from './host.js';
 
 export class Client {
-  readonly #host: StoreHost;
+  readonly #host: Pick<StoreHost, 'call'>;
   /** The last reply to a write, and the promise that the writers of that turn have got for it. */
   #lastReply: Promise<number> | undefined;
   #written: Promise<void> = Promise.resolve();
 
-  constructor(host: StoreHost) {
+  constructor(host: Pick<StoreHost, 'call'>) {
     this.#host = host;
   }
 

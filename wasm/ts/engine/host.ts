@@ -10,6 +10,7 @@
 import type { PackedValues } from '../codec/packed-values.js';
 import type { ErrorCode } from '../errors.js';
 import type {
+  CatchUp,
   Changes,
   EncodedSiblings,
   EngineEvent,
@@ -21,7 +22,7 @@ import type {
   StoreOptions,
   ValueBytes,
 } from '../gossipstore.js';
-import type { StorageOption } from '../options.js';
+import type { Place } from '../storage/place.js';
 import type { SharedOptions } from '../tabs/settings.js';
 
 /**
@@ -69,9 +70,12 @@ export interface Calls {
     request: Omit<StoreOptions, 'recoveryInvitation'> & {
       /** The store id that follows from `secret`. */
       store?: string | undefined;
-      storage: StorageOption;
+      storage: Place;
       /** Whether relays may keep encrypted copies. Default: `true`. */
       mailbox?: boolean | undefined;
+      referrals?: readonly string[] | undefined;
+      /** Whether the store is opened only to look at its state, and so uploads nothing. */
+      isInspection?: boolean | undefined;
       /**
        * Whether to take the store over from a tab that may still have it open. That tab can no
        * longer write afterwards.
@@ -111,8 +115,16 @@ export interface Calls {
   status: { request: object; reply: Status };
   get: { request: { keys: readonly string[] }; reply: readonly (ValueBytes | undefined)[] };
   has: { request: { key: string }; reply: boolean };
-  /** All siblings of a key, with the winner first. */
-  siblings: { request: { key: string }; reply: EncodedSiblings };
+  /**
+   * All siblings of a key, with the winner first. Other reads are answered when their result is
+   * durable. One that `isExpected` by a later `transact` need not wait for that.
+   */
+  siblings: { request: { key: string; isExpected?: boolean }; reply: EncodedSiblings };
+  /** The changes under a prefix since a snapshot, and since the changes `keys` after that. */
+  catchUp: {
+    request: { prefix: string; snapshot?: Uint8Array; keys: readonly string[]; versions: readonly number[] };
+    reply: CatchUp;
+  };
   scan: { request: ScanRequest; reply: Page };
   /** Makes an invitation; `expires` is in seconds since 1970. */
   invite: { request: { expires?: number | undefined }; reply: string };
@@ -122,15 +134,23 @@ export interface Calls {
   export: { request: object; reply: Uint8Array<ArrayBuffer> };
   /** Merges an exported file, as if a peer had sent it. The reply comes when that is durable. */
   import: { request: { file: Uint8Array }; reply: number };
-  /** Publishes this tab's presence until the next call. `undefined` withdraws it. */
+  /** Publishes this tab's presence until the next call. `undefined` withdraws it. Never rejects. */
   present: { request: { id: string; value: Uint8Array | undefined }; reply: undefined };
-  /** Sets the prefixes under which `changed` events carry values. Replaces the earlier prefixes. */
+  /**
+   * Sets the prefixes under which `changed` events carry values, instead of the earlier ones. Never
+   * rejects: a failure is an `error` event, unless the store has ended.
+   */
   watch: { request: { prefixes: readonly string[] }; reply: undefined };
   /**
    * The last request. All pending calls are answered first. The reply is the store's last event,
    * from which one next opening can continue; see `resumeFrom`.
    */
   close: { request: object; reply: string | undefined };
+}
+
+/** Returns whether a request is one that never rejects, so that its caller need not wait. */
+export function isNotice({ call }: Request): boolean {
+  return call === 'watch' || call === 'present';
 }
 
 export type Call = keyof Calls;

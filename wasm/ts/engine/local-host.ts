@@ -2,9 +2,19 @@
 
 import type { EngineEvent, Status, ValueBytes, WasmStore } from '../gossipstore.js';
 import { openDirectory } from '../storage/directory.js';
+import { setRealTimeout } from './background.js';
 import { onDefect, unlessDefect } from './defects.js';
+import { DurabilityGate } from './durability-gate.js';
 import { toError, toFailure } from './failure.js';
-import type { Calls, Failure, HostEvent, Reply, Request, StoreHost } from './host.js';
+import {
+  type Calls,
+  type Failure,
+  type HostEvent,
+  isNotice,
+  type Reply,
+  type Request,
+  type StoreHost,
+} from './host.js';
 import { keepAlive } from './keep-alive.js';
 import { type Bindings, loadWasm } from './load.js';
 import { post, UnloadUploader } from './mailbox.js';
@@ -37,6 +47,11 @@ export class LocalHost implements StoreHost {
   #store: WasmStore | undefined;
   /** Calls that wait until the store is loaded, in order; `undefined` when it is loaded. */
   #queuedCalls: (() => void)[] | undefined;
+  /** Whether one of those calls may write. Reads must not overtake it. */
+  #isWriteQueued = false;
+  /** The store, for as long as another tab could take it over. */
+  #sharedStore: WasmStore | undefined;
+  readonly #gate = new DurabilityGate();
   /** Steps that must run after loading and before the queued calls. */
   readonly #loadHooks: (() => void)[] = [];
   /** The error of calls while no store is open. */
@@ -57,8 +72,8 @@ export class LocalHost implements StoreHost {
   #presenceVersion = 0;
   /** Why the store is in memory although that was not asked for. */
   #storageProblem: string | undefined;
-  /** Set for a short time after a status event; further ones wait for its end. */
-  #statusTimer: ReturnType<typeof setTimeout> | undefined;
+  /** True for a short time after a status event; further ones wait for its end. */
+  #isStatusThrottled = false;
   #isStatusDirty = false;
 
   /** @param load loads the engine; tests pass one that fails */
@@ -67,11 +82,12 @@ export class LocalHost implements StoreHost {
   }
 
   call<R extends Request>(request: R): Promise<Reply<R>> {
-    const reply =
-      this.#queuedCalls && !canRunWhileLoading(request, this.#queuedCalls.length)
-        ? new Promise<unknown>((resolve) => this.#queuedCalls?.push(() => resolve(this.#call(request))))
-        : this.#call(request);
-    return reply as Promise<Reply<R>>;
+    const mustWait = this.#queuedCalls && !canRunWhileLoading(request, this.#isWriteQueued);
+    if (mustWait) this.#isWriteQueued ||= !['get', 'has', 'siblings', 'scan', 'catchUp'].includes(request.call);
+    const reply = mustWait
+      ? new Promise<unknown>((resolve) => this.#queuedCalls?.push(() => resolve(this.#call(request))))
+      : this.#call(request);
+    return (isNotice(request) ? reply.catch(this.#reportUnlessEnded) : reply) as Promise<Reply<R>>;
   }
 
   subscribe(listener: (event: HostEvent) => void): () => void {
@@ -124,20 +140,29 @@ export class LocalHost implements StoreHost {
         return this.#awaitWrite(transact(store, request));
       case 'clear':
         return this.#awaitWrite(store.clear(request.requestId?.caller, request.requestId?.n));
-      case 'status':
-        return this.#readStatus(store);
+      case 'status': {
+        const status = this.#readStatus(store);
+        // After `await synced()`, an event that is still throttled must not leave "saving" standing.
+        if (status.sync !== this.#state?.status.sync) this.#emit({ event: 'status', status });
+        return status;
+      }
       case 'get': {
         if (this.#queuedCalls) return this.#getWhileLoading(store, request.keys, (values) => values);
         const [key] = request.keys;
-        return request.keys.length === 1 && key !== undefined ? inArray(store.get(key)) : store.getMany(request.keys);
+        const isSingle = request.keys.length === 1 && key !== undefined;
+        return this.#whenDurable(isSingle ? inArray(store.get(key)) : store.getMany(request.keys));
       }
       case 'has':
         if (this.#queuedCalls) return this.#getWhileLoading(store, [request.key], ([value]) => value !== undefined);
-        return store.has(request.key);
+        return this.#whenDurable(store.has(request.key));
       case 'siblings':
-        return store.siblings(request.key);
+        return request.isExpected ? store.siblings(request.key) : this.#whenDurable(store.siblings(request.key));
       case 'scan':
-        return store.scan(request);
+        return this.#whenDurable(store.scan(request));
+      case 'catchUp': {
+        const { prefix, snapshot, keys, versions } = request;
+        return this.#whenDurable(store.catchUp(prefix, snapshot, keys, Float64Array.from(versions)));
+      }
       case 'export':
         return store.exportFile();
       case 'import':
@@ -176,7 +201,7 @@ export class LocalHost implements StoreHost {
     else if (storage === 'indexeddb') {
       store = await unlessDefect(WasmStore.openStored(options, takesOver, this.#openAbort.signal, onEvent));
     } else {
-      const records = await openDirectory(storage.directory, request.name);
+      const records = await openDirectory(storage.folder);
       store = await unlessDefect(WasmStore.openRecords(options, records, onEvent));
     }
     if (this.#openAbort.signal.aborted) {
@@ -184,6 +209,7 @@ export class LocalHost implements StoreHost {
       throw SUPERSEDED;
     }
     this.#store = store;
+    if (usesIndexedDb) this.#sharedStore = store;
     this.#unsubscribeNetwork = onNetworkChange(() => store.networkChanged());
     this.#unsubscribeDefects = onDefect((failure) => this.#fail(failure));
     this.#storageProblem = request.problem;
@@ -204,8 +230,17 @@ export class LocalHost implements StoreHost {
       );
     }
     if (usesIndexedDb) this.#afterLoad(() => this.#saveRecoveryInvitation(request.name));
-    if (request.mailbox !== false && status.relays.length > 0) this.#afterLoad(() => this.#startMailboxSync());
+    if (request.mailbox !== false && !request.isInspection && status.relays.length > 0) {
+      this.#afterLoad(() => this.#startMailboxSync(request.referrals ?? []));
+    }
     return this.opened();
+  }
+
+  /** Returns the result of a read when the state that it shows is durable. */
+  #whenDurable<T>(result: T | Promise<T>): T | Promise<T> {
+    if (result instanceof Promise) return result.then((value) => this.#whenDurable(value));
+    if (this.#failure === SUPERSEDED) throw SUPERSEDED;
+    return this.#gate.pass(this.#sharedStore?.durable(), () => result);
   }
 
   /** Reads keys while the store is still loading. */
@@ -221,7 +256,7 @@ export class LocalHost implements StoreHost {
       // If the stored data is damaged, loading fails, and so does this.
       await this.#whenLoaded();
       if (!this.#store) throw this.#failure;
-      return read(await this.#store.getMany(keys));
+      return read(await this.#whenDurable(this.#store.getMany(keys)));
     }
   }
 
@@ -231,9 +266,9 @@ export class LocalHost implements StoreHost {
     else hook();
   }
 
-  #startMailboxSync(): void {
+  #startMailboxSync(referrals: readonly string[]): void {
     if (!this.#store) return;
-    this.#store.syncMailboxes(post);
+    this.#store.syncMailboxes(post, [...referrals]);
     this.#unloadUploader = new UnloadUploader(this.#store);
   }
 
@@ -241,8 +276,9 @@ export class LocalHost implements StoreHost {
     try {
       const invitation = this.#store?.invite(undefined);
       if (invitation !== undefined) saveRecoveryInvitation(name, invitation);
-    } catch {
-      // The store's name is too long for an invitation, or the engine has stopped.
+    } catch (error) {
+      // The store works without a recovery invitation if its name is too long for one.
+      if (toFailure(error).code === 'Internal') this.#reportUnlessEnded(error);
     }
   }
 
@@ -323,12 +359,14 @@ export class LocalHost implements StoreHost {
     if (!store) return;
     this.#detach(SUPERSEDED);
     this.#unsubscribeDefects();
+    this.#sharedStore = undefined;
     freeSuperseded(store);
   }
 
   /**
    * Waits until a write is durable. Its `changed` event may arrive later than its reply, so this
-   * reports the new size first: a caller can rely on `size` after awaiting a write.
+   * reports the new size first: a caller can rely on `size` after awaiting a write. For the same
+   * reason it does not leave a status standing that says that all is saved.
    */
   #awaitWrite(done: Promise<undefined> | undefined): number | Promise<number> {
     this.#quota?.onWrite();
@@ -339,13 +377,24 @@ export class LocalHost implements StoreHost {
   #finishWrite(): number {
     const size = this.#store?.size;
     if (size !== undefined && size !== this.#state?.size) this.#emit({ event: 'size', size });
+    const status = this.#state?.status;
+    if (this.#store && (status?.sync === 'saved' || status?.pending === 0)) {
+      this.#emit({ event: 'status', status: this.#readStatus(this.#store) });
+    }
     return this.#store?.revision ?? 0;
   }
 
   async #close(store: WasmStore): Promise<string | undefined> {
     const uploader = this.#unloadUploader;
     this.#detach({ code: 'Closed', message: 'the store is closed; open it again' });
-    await (uploader ? uploader.closeStore() : store.close());
+    try {
+      if (uploader) await uploader.flush();
+      if (this.#state) this.#state.status = this.#readStatus(store);
+    } finally {
+      await store.close();
+    }
+    this.#sharedStore = undefined;
+    await this.#gate.drained;
     this.#emitFinalStatus('the store is closed');
     this.#unsubscribeDefects();
     const lastEvent = store.lastEvent();
@@ -354,29 +403,41 @@ export class LocalHost implements StoreHost {
   }
 
   #onEvent(event: EngineEvent): void {
-    if (event.event === 'statusChanged') {
-      this.#emitStatus();
-      return;
+    if (event.event === 'statusChanged') this.#emitStatus();
+    else if (event.event === 'presenceChanged') this.#emitPresence();
+    else if (event.event !== 'changed') this.#emit(event);
+    else if (this.#failure !== SUPERSEDED) {
+      const shown = this.#gate.pass(this.#sharedStore?.durable(), () => {
+        // The size may have been reported since, with the reply to a write.
+        this.#emit({ ...event, size: this.#store?.size ?? event.size });
+        // The size of the stored data is part of the status.
+        this.#emitStatus();
+      });
+      shown?.catch(this.#reportUnlessEnded);
     }
-    if (event.event === 'presenceChanged') {
-      this.#emitPresence();
-      return;
-    }
-    this.#emit(event);
-    // The size of the stored data is part of the status.
-    if (event.event === 'changed') this.#emitStatus();
   }
+
+  /** Reports an error that belongs to no pending call. The end of the store is reported anyway. */
+  readonly #reportUnlessEnded = (error: unknown): void => {
+    const failure = toFailure(error);
+    if (this.#store && failure.code !== 'Superseded') this.#emit({ event: 'error', failure });
+  };
 
   #emitStatus(): void {
     // Throttled: if a status was reported a short time ago, the timer below reports the next one.
     this.#isStatusDirty = true;
-    if (this.#statusTimer !== undefined || !this.#store) return;
+    if (this.#isStatusThrottled || !this.#store) return;
     this.#isStatusDirty = false;
-    this.#emit({ event: 'status', status: this.#readStatus(this.#store) });
-    this.#statusTimer = setTimeout(() => {
-      this.#statusTimer = undefined;
+    this.#isStatusThrottled = true;
+    setRealTimeout(() => {
+      this.#isStatusThrottled = false;
       if (this.#isStatusDirty) this.#emitStatus();
     }, STATUS_INTERVAL_MS);
+    try {
+      this.#emit({ event: 'status', status: this.#readStatus(this.#store) });
+    } catch (error) {
+      this.#reportUnlessEnded(error);
+    }
   }
 
   #emitPresence(): void {
@@ -401,7 +462,6 @@ export class LocalHost implements StoreHost {
     this.#store = undefined;
     this.#unloadUploader?.stop();
     this.#unloadUploader = undefined;
-    clearTimeout(this.#statusTimer);
     for (const release of this.#keepAlives) release();
     this.#keepAlives.clear();
     this.#drainQueue();
@@ -424,6 +484,7 @@ export class LocalHost implements StoreHost {
 
   #fail(failure: Failure): void {
     this.#detach(failure);
+    this.#sharedStore = undefined;
     for (const reject of this.#pendingRejects) reject(failure);
     this.#pendingRejects.clear();
     const isDefect = failure.code === 'Internal';
@@ -465,17 +526,17 @@ function inArray<T>(value: T | Promise<T>): T[] | Promise<T[]> {
 }
 
 /**
- * Returns whether a request can be executed while the store is still loading and `queued` other
- * calls are queued for that. Reads must not overtake queued writes.
+ * Returns whether a request can be executed while the store is still loading. Reads must not
+ * overtake queued writes.
  */
-function canRunWhileLoading(request: Request, queued: number): boolean {
+function canRunWhileLoading(request: Request, isWriteQueued: boolean): boolean {
   switch (request.call) {
     case 'watch':
       return true;
     case 'has':
-      return queued === 0;
+      return !isWriteQueued;
     case 'get':
-      return queued === 0 && request.keys.length <= KEYS_WHILE_LOADING_MAX;
+      return !isWriteQueued && request.keys.length <= KEYS_WHILE_LOADING_MAX;
     default:
       return false;
   }

@@ -5,6 +5,9 @@ import type { WasmStore } from '../gossipstore.js';
 /** How long a closing store waits for the relays, in milliseconds. */
 const CLOSE_TIMEOUT_MS = 2_000;
 
+/** How much of a refusal is read. The engine shows only its beginning. */
+const REASON_BYTES_MAX = 1_024;
+
 /** Without headers of its own, so that the browser need not ask the relay for permission first. */
 const REQUEST_INIT = { method: 'POST', credentials: 'omit', referrerPolicy: 'no-referrer', redirect: 'error' } as const;
 
@@ -12,18 +15,32 @@ const REQUEST_INIT = { method: 'POST', credentials: 'omit', referrerPolicy: 'no-
  * Sends bytes to a URL, and resolves to the answer. Rejects with an error that has the HTTP
  * `status`, if there was an answer.
  */
-export async function post(url: string, body: Uint8Array<ArrayBuffer>, bytesMax: number): Promise<Uint8Array> {
-  const response = await fetch(url, { ...REQUEST_INIT, body }).catch((error) => {
-    throw new Error(`the request to ${url} failed (${error}); a Content Security Policy must allow it in connect-src`);
-  });
-  const content = await readBody(response, bytesMax);
-  if (response.status === 200) return content;
+export async function post(
+  url: string,
+  body: Uint8Array<ArrayBuffer>,
+  bytesMax: number,
+  timeoutMs: number,
+): Promise<Uint8Array> {
+  const response = await fetch(url, { ...REQUEST_INIT, body, signal: AbortSignal.timeout(timeoutMs) }).catch(
+    (error) => {
+      throw new Error(
+        `the request to ${url} failed (${error}); a Content Security Policy must allow it in connect-src`,
+      );
+    },
+  );
+  if (response.status === 200) {
+    const content = await readBody(response, bytesMax);
+    if (content.length > bytesMax) throw new Error('the response of the relay is too long');
+    return content;
+  }
+  const content = (await readBody(response, REASON_BYTES_MAX)).subarray(0, REASON_BYTES_MAX);
   // A proxy answers with a whole page.
   const isText = response.headers.get('content-type')?.startsWith('text/plain');
-  const reason = isText ? new TextDecoder().decode(content).trim() : `${url} answered with status ${response.status}`;
+  const reason = isText ? new TextDecoder().decode(content) : `${url} answered with status ${response.status}`;
   throw Object.assign(new Error(reason), { status: response.status });
 }
 
+/** Reads a body, or a little more than `bytesMax` of it. */
 async function readBody({ body }: Response, bytesMax: number): Promise<Uint8Array> {
   const reader = body?.getReader();
   const chunks: [chunk: Uint8Array, offset: number][] = [];
@@ -33,7 +50,7 @@ async function readBody({ body }: Response, bytesMax: number): Promise<Uint8Arra
     length += next.value.length;
     if (length > bytesMax) {
       await reader?.cancel();
-      throw new Error('the response of the relay is too long');
+      break;
     }
   }
   const bytes = new Uint8Array(length);
@@ -53,6 +70,7 @@ function postDetached(url: string, body: Uint8Array<ArrayBuffer>): void {
   } catch {
     // The function is missing, the URL is not secure, or the quota is used up. `sendBeacon` is no
     // alternative, because Firefox loses it in a page with a service worker.
+    // The writes stay pending until a later request finds them in the mailbox.
     fetch(url, { ...REQUEST_INIT, body, keepalive: true })
       .then((response) => response.body?.cancel())
       .catch(() => {});
@@ -93,14 +111,13 @@ export class UnloadUploader {
     if (this.#isUnloaded || this.#mayUnload) this.#send();
   }
 
-  /** Uploads the last writes, and closes the store. */
-  async closeStore(): Promise<void> {
+  /** Uploads the last writes of a store that is about to be closed. */
+  async flush(): Promise<void> {
     // The page may close the store because it is being closed itself.
     this.#send();
     const { pending, mailboxes } = this.#store.status();
     const isUnsaved = pending > 0 || mailboxes.some(({ state }) => state === 'saving');
     if (isUnsaved && !this.#isUnloaded) await waitForUploads(this.#store.flushMailboxes());
-    await this.#store.close();
   }
 
   /** Stops listening to the page. */

@@ -12,6 +12,6 @@ export function offlineStatus(last: Status, reason: string): Status {
     relays: last.relays.map(({ address }) => ({ address, state: 'waiting', error: reason })),
     storage: { ...last.storage, usedBytes: 0 },
     mailboxes: [],
-    pending: 0,
+    sync: last.sync === 'saved' ? 'saved' : 'offline',
   };
 }

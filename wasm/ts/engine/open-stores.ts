@@ -4,13 +4,24 @@
  */
 
 import { Presence } from '../operations/presence.js';
-import type { CheckedOptions, StorageOption } from '../options.js';
+import type { CheckedOptions } from '../options.js';
+import { type Place, placeOf } from '../storage/place.js';
 import { SharedHost } from '../tabs/shared-host.js';
-import type { Calls, Failure, HostEvent, Reply, Request, StoreHost } from './host.js';
+import {
+  type Calls,
+  type Failure,
+  type HostEvent,
+  isNotice,
+  type Reply,
+  type Request,
+  type StoreHost,
+} from './host.js';
 import { loadWasm } from './load.js';
 import { LocalHost } from './local-host.js';
 import { offlineStatus } from './offline-status.js';
+import { ProblemLog } from './problem-log.js';
 import { type EngineHost, openStores } from './registry.js';
+import { isServer } from './server.js';
 import { StoreState } from './store-state.js';
 import { WriteBuffer } from './write-buffer.js';
 
@@ -24,20 +35,57 @@ export interface AcquiredStore {
   /** A host for this opening alone. It can be closed while other openings continue. */
   readonly host: StoreHost;
   readonly opened: OpenReply;
+  readonly place: Place;
   /** One object for all openings, because a page is present once. */
   readonly presence: Presence<unknown>;
 }
 
+/** The calls of `forget` in progress, by the names of their stores. */
+const deletions = new Map<string, Promise<unknown>>();
+
 /**
- * Opens a store, or shares the one that this page has open. If the store is being closed, it waits
- * for that first.
+ * Opens a store, or shares the one that this page has open. If the store is being closed or
+ * deleted, it waits for that first.
  */
 export async function acquire(options: CheckedOptions): Promise<AcquiredStore> {
-  const { name, secret, storage } = options;
+  const { name, secret } = options;
+  while (deletions.has(name)) await deletions.get(name);
   const id = secret && (await loadWasm()).storeOf(secret);
-  const request: OpenRequest = { call: 'open', ...options, store: id };
+  const place = placeOf(name, options.storage);
+  return share({ call: 'open', ...options, storage: place instanceof Promise ? await place : place, store: id });
+}
+
+/**
+ * Opens a store that exists without changing its options, calls `look` with it, and closes it
+ * again.
+ */
+export async function inspect<T>(name: string, storage: Place, look: (store: AcquiredStore) => Promise<T>): Promise<T> {
+  const store = await share({ call: 'open', name, storage, isInspection: true });
+  try {
+    return await look(store);
+  } finally {
+    await store.host.call({ call: 'close' });
+  }
+}
+
+/** Runs the deletion of a store. Later calls of `open` with its name wait for the end. */
+export function whileDeleting(name: string, remove: () => Promise<void>): Promise<void> {
+  const removed = deletions.get(name)?.then(remove) ?? remove();
+  const onSettled = () => deletions.get(name) === settled && deletions.delete(name);
+  const settled: Promise<unknown> = removed.then(onSettled, onSettled);
+  deletions.set(name, settled);
+  return removed;
+}
+
+/** Returns whether this page has a store open, or is opening it. */
+export function isOpen(name: string, place: Place): boolean {
+  const store = openStores<OpenStore>().get(keyOf(place, name));
+  return store !== undefined && !store.closing && !store.host.hasEnded;
+}
+
+async function share(request: OpenRequest): Promise<AcquiredStore> {
   const stores = openStores<OpenStore>();
-  const key = keyOf(storage, name);
+  const key = keyOf(request.storage, request.name);
   let store = stores.get(key);
   for (; store?.closing; store = stores.get(key)) await store.closing;
   if (!store || store.host.hasEnded) {
@@ -54,16 +102,16 @@ export async function acquire(options: CheckedOptions): Promise<AcquiredStore> {
  * Removes a store from the list because it is being deleted from this device. A later `open`
  * creates a new one. Returns the store's host, if the store is open.
  */
-export function unregister(name: string, storage: StorageOption = 'indexeddb'): StoreHost | undefined {
-  const key = keyOf(storage, name);
+export function unregister(name: string, place: Place): StoreHost | undefined {
+  const key = keyOf(place, name);
   const host = openStores().get(key)?.host;
   openStores().delete(key);
   return host;
 }
 
 /** A store in memory and a stored one are different stores, even if they have the same name. */
-function keyOf(storage: OpenRequest['storage'], name: string): string {
-  return `${typeof storage === 'string' ? storage : storage.directory}/${name}`;
+function keyOf(place: Place, name: string): string {
+  return typeof place === 'string' ? `${place}/${name}` : place.folder;
 }
 
 class OpenStore {
@@ -102,9 +150,9 @@ class OpenStore {
       const message = `a store named \`${request.name}\` is open in this page, and it is not the store of the invitation or secret; ${remedy}`;
       throw { code: 'NameTaken', message } satisfies Failure;
     }
-    const { relays, ice, cache, mailbox } = request;
-    if (request !== this.#request) await this.host.call({ call: 'configure', relays, ice, cache, mailbox });
-    return { host: handle, opened: state.opened, presence };
+    const { relays, ice, cache, mailbox, referrals } = request;
+    if (request !== this.#request) await this.host.call({ call: 'configure', relays, ice, cache, mailbox, referrals });
+    return { host: handle, opened: state.opened, place: request.storage, presence };
   }
 
   /** Asks the host for the values of changes under the prefixes of all openings. */
@@ -120,12 +168,11 @@ class OpenStore {
   release(handle: StoreHandle): Promise<string | undefined> | undefined {
     this.#handles.delete(handle);
     if (this.#handles.size > 0) {
-      // Fails only if the engine has stopped, which the `error` event reports.
-      this.watch().catch(() => {});
+      void this.watch();
       return undefined;
     }
     const closed = this.#close();
-    this.closing = closed.catch(() => {}).finally(this.#unregister);
+    this.closing = closed.then(this.#unregister, this.#unregister);
     return closed;
   }
 
@@ -138,15 +185,20 @@ class OpenStore {
     });
     const state = new StoreState(opened);
     this.state = state;
-    this.host.subscribe((event) => state.apply(event));
+    // A process without `storage` has not asked for any.
+    const problems = new ProblemLog(request.name, request.storage !== 'indexeddb' || !isServer());
+    problems.update(state.status);
+    this.host.subscribe((event) => {
+      state.apply(event);
+      if (event.event === 'status') problems.update(this.host.hasEnded || this.closing ? undefined : event.status);
+    });
     return { state, presence: new Presence(this.host, opened) };
   }
 
   async #close(): Promise<string | undefined> {
     const { presence } = await this.#opening;
-    // Other tabs see at once that this one leaves, instead of after a timeout. If the engine has
-    // stopped this fails, and so does `close` below.
-    this.host.call({ call: 'present', id: presence.id, value: undefined }).catch(() => {});
+    // Other tabs see at once that this one leaves, instead of after a timeout.
+    void this.host.call({ call: 'present', id: presence.id, value: undefined });
     return this.host.call({ call: 'close' });
   }
 }
@@ -169,7 +221,7 @@ class StoreHandle implements StoreHost {
   }
 
   call<R extends Request>(request: R): Promise<Reply<R>> {
-    if (this.#isClosed) return Promise.reject(CLOSED);
+    if (this.#isClosed) return (isNotice(request) ? Promise.resolve() : Promise.reject(CLOSED)) as Promise<Reply<R>>;
     return this.#execute(request) as Promise<Reply<R>>;
   }
 

@@ -3,17 +3,17 @@ import { classOf } from '../built-in.js';
 import { checkOptions, checkText, invalidOptions } from '../check.js';
 import { toError, toFailure } from '../engine/failure.js';
 import { loadWasm } from '../engine/load.js';
-import { loadRecoveryInvitation } from '../engine/recovery-invitation.js';
 import { locateWasm } from '../engine/wasm-source.js';
 import { GossipStoreError } from '../errors.js';
 import type { DecodedInvitation } from '../gossipstore.js';
-import { type CheckedOptions, checkOpen, type EngineOptions, type OpenOptions } from '../options.js';
+import { type EngineOptions, type OpenOptions, SHARED_OPTIONS } from '../options.js';
+import { readField } from './url-fields.js';
 
-/** The highest number of relays of a store. */
-const RELAYS_MAX = 16;
+/** The field of a link's fragment with the invitation. */
+export const INVITATION_FIELD = 'join';
 
-/** How many names `join` tries, as in `list (2)`, before the caller has to pass a free one. */
-const SAME_NAME_MAX = 100;
+/** How many digits of its id the name of a joined store has. */
+const SUFFIX_DIGITS = 8;
 
 export interface InviteOptions {
   /**
@@ -29,7 +29,10 @@ export interface InviteOptions {
 }
 
 export interface JoinOptions extends Omit<OpenOptions, 'secret'> {
-  /** The store's name in this browser. Default: its name in the invitation. */
+  /**
+   * The store's name on this device. Default: its name in the invitation and a part of its id, as
+   * in `list (5f0c21d7)`, so that an invitation cannot take a name that the application uses.
+   */
   name?: string | undefined;
 }
 
@@ -64,77 +67,42 @@ function checkExpiry(expires: Date | undefined): number | undefined {
   return Math.ceil(time / 1_000);
 }
 
-function checkInvitation(method: string, invitation: unknown): string {
+/** Returns the invitation in a text, which may be a whole link. */
+export function checkInvitation(method: string, invitation: unknown): string {
   const text = checkText(method, 'invitation', invitation);
   if (text === undefined)
     throw invalidOptions(method, 'the invitation is missing; pass the text that `invite` returned');
-  return text;
+  return readField(text.trim(), INVITATION_FIELD) ?? text;
 }
 
-function checkJoin(options: JoinOptions | undefined): JoinOptions {
-  const { name, wasm } = checkOptions('join', options, [
-    'name',
-    'relays',
-    'ice',
-    'storage',
-    'cache',
-    'mailbox',
-    'wasm',
-  ]);
-  locateWasm('join', wasm);
-  checkText('join', 'name', name);
+export function checkJoin(method: string, options: JoinOptions | undefined): JoinOptions {
+  const { name, wasm } = checkOptions(method, options, ['name', ...SHARED_OPTIONS]);
+  locateWasm(method, wasm);
+  checkText(method, 'name', name);
   return options ?? {};
 }
 
 /** Returns the readable contents of an invitation, for `GossipStore.readInvitation`. */
 export async function readInvitation(invitation: string, options: EngineOptions | undefined): Promise<Invitation> {
   locateWasm('readInvitation', checkOptions('readInvitation', options, ['wasm']).wasm);
-  const { name, relays, expires } = await decode(checkInvitation('readInvitation', invitation));
+  const { name, relays, expires } = await decode(checkInvitation('readInvitation', invitation), Date.now());
   return { name, relays, ...(expires !== undefined && { expires: new Date(expires * 1_000) }) };
 }
 
-/** Parses an invitation. Rejects if it is malformed or has expired. */
-async function decode(text: string): Promise<DecodedInvitation> {
+/** Returns what `join` adds to the name of a store. */
+export function nameSuffix(storeId: string): string {
+  return ` (${storeId.slice(0, SUFFIX_DIGITS)})`;
+}
+
+/** Parses an invitation. Rejects if it is malformed, or has expired at `now`, in milliseconds. */
+export async function decode(text: string, now: number): Promise<DecodedInvitation & { store: string }> {
   try {
     const engine = await loadWasm();
-    return engine.readInvitation(text, Date.now() / 1_000);
+    const decoded = engine.readInvitation(text, now / 1_000);
+    const store = engine.storeOf(decoded.secret);
+    // A member who has joined passes on the name that the store has there.
+    return { ...decoded, store, name: decoded.name.replace(nameSuffix(store), '') || decoded.name };
   } catch (error) {
     throw toError(toFailure(error));
   }
-}
-
-/**
- * Opens the store of an invitation under the name of the options, or else under the store's own. If
- * another store has that name, a number is added, except to a requested name if `isNameExact`.
- */
-export async function join<S>(
-  invitation: string,
-  options: JoinOptions | undefined,
-  isNameExact: boolean,
-  open: (options: CheckedOptions) => Promise<S>,
-): Promise<S> {
-  const { name: requestedName, ...rest } = checkJoin(options);
-  const decoded = await decode(checkInvitation('join', invitation));
-  const name = requestedName ?? decoded.name;
-  for (let nth = 1; ; nth += 1) {
-    const localName = nth === 1 ? name : `${name} (${nth})`;
-    const relays = rest.relays ?? (await relaysToJoin(localName, decoded));
-    try {
-      return await open(checkOpen(localName, { ...rest, relays, secret: decoded.secret }));
-    } catch (error) {
-      const isTaken = error instanceof GossipStoreError && error.code === 'NameTaken';
-      if (!isTaken || (isNameExact && requestedName !== undefined) || nth === SAME_NAME_MAX) throw error;
-    }
-  }
-}
-
-/**
- * Returns the relays to join with: those that the store has in this browser, then those of the
- * invitation. An old invitation must not replace relays that were chosen later.
- */
-async function relaysToJoin(name: string, decoded: DecodedInvitation): Promise<readonly string[]> {
-  const recovery = loadRecoveryInvitation(name);
-  const existing = recovery === undefined ? undefined : await decode(recovery).catch(() => undefined);
-  if (String(existing?.secret) !== String(decoded.secret)) return decoded.relays;
-  return [...new Set([...(existing?.relays ?? []), ...decoded.relays])].slice(0, RELAYS_MAX);
 }

@@ -1,7 +1,11 @@
 /** Links that open a store: the address of a page, with an invitation in the fragment. */
 import { checkOptions, checkText, invalidOptions } from '../check.js';
+import { isServer } from '../engine/server.js';
+import { GossipStoreError } from '../errors.js';
 import { type CheckedOptions, checkOpen } from '../options.js';
-import { type InviteOptions, type JoinOptions, join } from './invitation.js';
+import { checkJoin, INVITATION_FIELD, type InviteOptions, type JoinOptions } from './invitation.js';
+import { hasStore, join } from './join.js';
+import { readField, withField, withoutField } from './url-fields.js';
 
 export interface LinkOptions extends InviteOptions {
   /** The address of the page that opens the store. Default: that of this page. */
@@ -9,13 +13,17 @@ export interface LinkOptions extends InviteOptions {
 }
 
 export interface OpenLinkOptions extends JoinOptions {
-  /** The name under which the store is kept in this browser, if no other store has it. */
+  /**
+   * The name of the visitor's own store, which an address without an invitation opens. A joined
+   * store is kept under this name and a part of its id, as in `board (5f0c21d7)`.
+   */
   name: string;
 }
 
-/** The fields of the fragment. Browsers do not send the fragment to the server. */
-const INVITATION_FIELD = 'join';
+/** The field of the fragment that names a joined store of this browser. */
 const NAME_FIELD = 'store';
+
+let isFollowingAddress = false;
 
 /** Returns the options of `link` for `invite`, and the address of the page. */
 export function checkLink(options: LinkOptions | undefined): { page: URL; invite: InviteOptions } {
@@ -25,9 +33,7 @@ export function checkLink(options: LinkOptions | undefined): { page: URL; invite
 
 /** Returns the address that opens the store of an invitation. */
 export function toLink(page: URL, invitation: string): string {
-  const link = new URL(page);
-  link.hash = `${INVITATION_FIELD}=${invitation}`;
-  return link.href;
+  return withField(withoutStore(page.href), INVITATION_FIELD, invitation);
 }
 
 /** Opens the store that a link leads to; see `GossipStore.openLink`. */
@@ -36,31 +42,47 @@ export async function openLink<S extends { readonly name: string }>(
   options: OpenLinkOptions,
   open: (checked: CheckedOptions) => Promise<S>,
 ): Promise<S> {
-  const { name, ...rest } = options;
-  const address = typeof link === 'string' ? link : link.href;
-  const { invitation, name: localName = name } = readLink(address);
-  if (invitation === undefined) return open(checkOpen(localName, rest));
-  const store = await join(invitation, options, false, open);
-  removeInvitationFromUrl(address, store.name, name);
+  const { name, ...rest } = checkJoin('openLink', options);
+  const own = checkOpen(name, rest);
+  const address = toUrl('openLink', typeof link === 'string' ? link : link?.href).href;
+  const isPageAddress = address === globalThis.location?.href;
+  if (isPageAddress) reloadOnNewLink();
+  const invitation = readField(address, INVITATION_FIELD);
+  if (invitation === undefined) return open({ ...own, name: await nameToOpen(address, own) });
+  const store = await join(invitation, { ...rest, name: own.name }, false, open);
+  // Others could read the invitation there. The name lets a reload find the store.
+  if (isPageAddress && readField(location.href, INVITATION_FIELD) === invitation) {
+    const page = withoutStore(location.href);
+    globalThis.history?.replaceState(
+      history.state,
+      '',
+      store.name === name ? page : withField(page, NAME_FIELD, store.name),
+    );
+  }
   return store;
 }
 
-/** Returns the invitation in a link, or the name of a store in this browser. */
-function readLink(link: string): { invitation: string | undefined; name: string | undefined } {
-  const fields = new URLSearchParams(toUrl('openLink', link).hash.slice(1));
-  return { invitation: fields.get(INVITATION_FIELD) ?? undefined, name: fields.get(NAME_FIELD) ?? undefined };
+/** Returns the store that an address without an invitation names, or else the visitor's own. */
+async function nameToOpen(address: string, own: CheckedOptions): Promise<string> {
+  const name = readField(address, NAME_FIELD) ?? own.name;
+  if (name === own.name) return name;
+  if (!isServer() && name.startsWith(`${own.name} (`) && (await hasStore(name, own.storage))) return name;
+  const reason = 'this address names a store of another device, and has no invitation';
+  throw new GossipStoreError('NoSuchStore', `${reason}; ask a member for the link that \`link()\` returns`);
 }
 
-/**
- * Removes the invitation from the page's address, where others could read it. If the store has
- * another name than the page expects, the address keeps the name for a reload.
- */
-function removeInvitationFromUrl(link: string, name: string, expected: string): void {
-  const { location, history } = globalThis;
-  if (!history || link !== location?.href) return;
-  const page = new URL(location.href);
-  page.hash = name === expected ? '' : `${NAME_FIELD}=${encodeURIComponent(name)}`;
-  history.replaceState(history.state, '', page);
+/** A browser does not load the page again if a link that is pasted differs only in the fragment. */
+function reloadOnNewLink(): void {
+  if (isFollowingAddress) return;
+  isFollowingAddress = true;
+  globalThis.addEventListener?.('hashchange', ({ oldURL, newURL }) => {
+    const isNew = (field: string) => ![undefined, readField(oldURL, field)].includes(readField(newURL, field));
+    if (isNew(INVITATION_FIELD) || isNew(NAME_FIELD)) location.reload();
+  });
+}
+
+function withoutStore(url: string): string {
+  return withoutField(withoutField(url, INVITATION_FIELD), NAME_FIELD);
 }
 
 function toUrl(method: string, address: string | URL | undefined): URL {

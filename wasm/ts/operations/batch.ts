@@ -81,7 +81,7 @@ export async function writeBatch<T>(
   const splitter = new BatchSplitter(limits);
   for (const item of items) {
     splitter.add(item, encodeItem);
-    if (splitter.count % ITEMS_PER_CLOCK_CHECK === 0 && slice.isExpired()) {
+    if (splitter.isLong && splitter.count % ITEMS_PER_CLOCK_CHECK === 0 && slice.isExpired()) {
       await slice.yield();
       signal?.throwIfAborted();
     }
@@ -97,10 +97,11 @@ export async function writeBatch<T>(
     done += oldest.count;
     onProgress?.(done, splitter.count);
   };
+  const { isLong } = splitter;
   try {
     for (const transaction of splitter.finish()) {
       if (inFlight.length === TRANSACTIONS_IN_FLIGHT_MAX) await awaitOldest();
-      if (slice.isExpired()) await slice.yield();
+      if (isLong && slice.isExpired()) await slice.yield();
       signal?.throwIfAborted();
       const durable = transact(transaction);
       // The promise is awaited later, by `awaitOldest`. Without this handler an earlier rejection
@@ -131,6 +132,14 @@ export class BatchSplitter {
     this.#limits = limits;
   }
 
+  /**
+   * Whether the writes need more transactions than may be in flight. Other batches never yield, so
+   * their writes are sent before the call returns.
+   */
+  get isLong(): boolean {
+    return this.#transactions.length >= TRANSACTIONS_IN_FLIGHT_MAX;
+  }
+
   add<T>(item: T, encodeItem: EncodeItem<T>): void {
     const key = encodeItem(item, this.count, this.#values);
     this.count += 1;
@@ -159,10 +168,7 @@ export class BatchSplitter {
   }
 }
 
-/**
- * Measures how long a batch has blocked the thread. A small batch never yields, so its writes are
- * sent before the call returns.
- */
+/** Measures how long a batch has blocked the thread. */
 class TimeSlice {
   #startedAt = performance.now();
 

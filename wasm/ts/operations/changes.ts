@@ -3,7 +3,8 @@
 import { checkOptions, checkSignal, checkText } from '../check.js';
 import { fromBytes } from '../codec/payload.js';
 import { ChangeBuffer } from '../engine/change-buffer.js';
-import type { ChangedEvent } from '../engine/host.js';
+import type { ChangedEvent, HostEvent } from '../engine/host.js';
+import { type CatchUp, GapFiller } from './gap-filler.js';
 import type { WatchedPrefixes } from './watched-prefixes.js';
 
 /** A change of one key. */
@@ -12,7 +13,10 @@ export interface Change<V = unknown> {
   readonly key: string;
   /** The new value; `undefined` if the key was deleted. */
   readonly value: V | undefined;
-  /** The value before this change, or before the first of several changes that were coalesced. */
+  /**
+   * The value before this change, or before the first of several changes that were coalesced. An
+   * `UnreadableValue` if it is gone, as for a change that was made while the leading tab changed.
+   */
   readonly previous: V | undefined;
   /** Whether the latest change was made on this device or by a peer. */
   readonly origin: 'local' | 'remote';
@@ -151,18 +155,22 @@ export class ChangeStream<V> implements LiveStream, AsyncIterableIterator<Change
   #take(): IteratorYieldResult<Change<V>> {
     const first = this.#buffer.take();
     if (!first) throw new Error('no change is waiting');
-    const [key, { value, previous, ...rest }] = first;
+    const [key, { value, previous, version: _, ...rest }] = first;
     return { done: false, value: { key, value: fromBytes<V>(value), previous: fromBytes<V>(previous), ...rest } };
   }
 }
 
 /** The streams of a store that have not ended. */
 export class ChangeStreams {
-  readonly #streams = new Set<LiveStream>();
+  /** Each with its gap filler, if the store is shared with other tabs. */
+  readonly #streams = new Map<LiveStream, GapFiller | undefined>();
   readonly #watched: WatchedPrefixes;
+  readonly #catchUp: CatchUp | undefined;
 
-  constructor(watched: WatchedPrefixes) {
+  /** @param catchUp `undefined` if no other tab can become the leader */
+  constructor(watched: WatchedPrefixes, catchUp: CatchUp | undefined) {
     this.#watched = watched;
+    this.#catchUp = catchUp;
   }
 
   open<V>(prefix: string, signal: AbortSignal | undefined): ChangeStream<V> {
@@ -172,21 +180,26 @@ export class ChangeStreams {
       unwatch();
     });
     if (!stream.hasEnded) {
-      this.#streams.add(stream);
       unwatch = this.#watched.add(prefix);
+      this.#streams.set(stream, this.#catchUp && new GapFiller(stream, this.#catchUp));
     }
     return stream;
   }
 
-  push(event: ChangedEvent): void {
-    for (const stream of this.#streams) stream.push(event);
+  onHostEvent(event: HostEvent): void {
+    for (const [stream, gapFiller] of this.#streams) {
+      if (event.event === 'reopened') gapFiller?.onReopened();
+      else if (event.event !== 'changed') return;
+      else if (gapFiller) gapFiller.onChanged(event);
+      else stream.push(event);
+    }
   }
 
   end(): void {
-    for (const stream of [...this.#streams]) stream.end();
+    for (const stream of [...this.#streams.keys()]) stream.end();
   }
 
   fail(reason: unknown): void {
-    for (const stream of [...this.#streams]) stream.fail(reason);
+    for (const stream of [...this.#streams.keys()]) stream.fail(reason);
   }
 }

@@ -17,8 +17,8 @@ interface CounterAccess {
  * not, are summed: none is lost and none counts twice.
  *
  * `get`, `entries` and `changes` show it as the number that `value` returns. `set` and `delete`
- * supersede the additions that this replica has seen. If another replica adds concurrently,
- * everything that it has added since it opened the store remains.
+ * supersede the additions that this replica has seen. If another replica adds concurrently, that
+ * addition remains, and so do its others since it last opened the store or went offline.
  */
 export class Counter {
   readonly #access: CounterAccess;

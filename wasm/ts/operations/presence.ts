@@ -75,8 +75,7 @@ export class Presence<P = unknown> extends PresenceChannel<P> {
       throw new GossipStoreError('ValueTooLarge', text);
     }
     this.#values = values;
-    // Fails only if the store is closed or the engine has stopped. Nobody can be notified then.
-    this.#host.call({ call: 'present', id: this.id, value: message }).catch(() => {});
+    void this.#host.call({ call: 'present', id: this.id, value: message });
   }
 
   #applyChanges(present: readonly string[], changed: readonly (readonly [id: string, bytes: ValueBytes])[]): void {

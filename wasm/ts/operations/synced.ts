@@ -1,5 +1,6 @@
 /** Waiting until other replicas hold the same data. */
 import { checkOptions, checkSignal, invalidOptions } from '../check.js';
+import type { StoreHost } from '../engine/host.js';
 import type { Status } from '../gossipstore.js';
 
 export interface SyncedOptions {
@@ -16,26 +17,34 @@ export function checkSynced(options: SyncedOptions | undefined): SyncedOptions {
   return { peers, signal: checkSignal('synced', signal) };
 }
 
-interface StatusSource {
-  /** Reads the status as it is after all earlier calls. */
-  read(): Promise<Status>;
-  /** Calls `listener` when the status may have changed. */
-  subscribe(listener: () => void): () => void;
-}
+type StatusSource = Pick<StoreHost, 'call' | 'subscribe'>;
 
 /** Resolves when others hold the same data. Rejects if the store is closed or the signal aborts. */
-export async function untilSynced({ peers, signal }: SyncedOptions, source: StatusSource): Promise<void> {
+export async function untilSynced({ peers, signal }: SyncedOptions, host: StatusSource): Promise<void> {
+  signal?.throwIfAborted();
+  await untilStatus(host, (status) => signal?.throwIfAborted() ?? isSynced(status, peers), signal);
+}
+
+/**
+ * Returns the first status after all earlier calls that `accepts` accepts.
+ * @param signal its abortion makes `accepts` be called once more
+ */
+export async function untilStatus(
+  host: StatusSource,
+  accepts: (status: Status) => boolean,
+  signal: AbortSignal | undefined,
+): Promise<Status> {
   for (;;) {
-    signal?.throwIfAborted();
     // Subscribed before reading, so that no change is missed in between.
     let wake = () => {};
     const changed = new Promise<void>((resolve) => {
       wake = resolve;
     });
-    const unsubscribe = source.subscribe(wake);
+    const unsubscribe = host.subscribe(({ event }) => (event === 'status' || event === 'error') && wake());
     signal?.addEventListener('abort', wake);
     try {
-      if (isSynced(await source.read(), peers)) return;
+      const status = await host.call({ call: 'status' });
+      if (accepts(status)) return status;
       await changed;
     } finally {
       unsubscribe();

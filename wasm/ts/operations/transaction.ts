@@ -53,7 +53,6 @@ export class Transaction<V = unknown> {
   readonly #read: Read;
   readonly #writes = new Map<string, Write>();
   readonly #readSet = new Map<string, Context>();
-  #readCount = 0;
   #hasEnded = false;
 
   /** @internal */
@@ -101,13 +100,13 @@ export class Transaction<V = unknown> {
 
   /**
    * Ends the transaction. @internal
-   * @returns the writes and the reads to check, or `undefined` if neither is needed: a transaction
-   * without writes and with at most one read is always consistent
+   * @returns the writes and the reads to check, or `undefined` if there are none. Reads alone are
+   * checked too, because they may have shown a state that never becomes durable
    */
   end(shouldCommit: boolean): CommitRequest | undefined {
     this.#hasEnded = true;
     if (!shouldCommit) this.#writes.clear();
-    if (this.#writes.size === 0 && this.#readCount < 2) return undefined;
+    if (this.#writes.size === 0 && this.#readSet.size === 0) return undefined;
     const written = [...this.#writes.values()];
     const writes = {
       keys: [...this.#writes.keys()],
@@ -135,7 +134,6 @@ export class Transaction<V = unknown> {
 
   async #readSiblings(key: string): Promise<EncodedSiblings> {
     const siblings = await this.#read(key);
-    this.#readCount += 1;
     // Keep the context of the first read. If a second read returns another one, the key has changed
     // and the commit must fail.
     if (!this.#readSet.has(key)) this.#readSet.set(key, siblings.context);

@@ -5,6 +5,7 @@
 import { invalidOptions } from '../check.js';
 import type { Failure } from '../engine/host.js';
 import { importOnServer } from '../engine/server.js';
+import { isStore, prepareFolder, removeFolder } from './folder.js';
 
 /** A map from byte keys to byte records, in the order of the keys. */
 export interface RecordStore {
@@ -42,37 +43,44 @@ interface Level {
 /** Databases that are open or being closed. Each promise resolves when its database is closed. */
 const openDatabases = new Map<string, Promise<unknown>>();
 
-/** Opens the records of a store, or creates them. */
-export async function openDirectory(directory: string, store: string): Promise<RecordStore> {
+const LOCKED = 'another process has the store open; end that first';
+
+/** Opens the records of a store, or creates them. `path` is that of `folderOf`. */
+export async function openDirectory(path: string): Promise<RecordStore> {
+  // The same store may be closing in this process.
+  await openDatabases.get(path);
+  return toRecordStore(path, await openLevel(path));
+}
+
+async function openLevel(path: string): Promise<Level> {
   const imported = importOnServer<{ ClassicLevel: new (path: string, options: object) => Level }>('classic-level');
   const { ClassicLevel } = await imported.catch((cause) => {
     throw invalidOptions('open', '`storage: { directory }` needs a package: npm install classic-level', { cause });
   });
-  const path = pathOf(directory, store);
-  // The same store may be closing in this process.
-  await openDatabases.get(path);
+  await prepareFolder(path);
   const level = new ClassicLevel(path, { keyEncoding: 'view', valueEncoding: 'view' });
   try {
     await level.open();
   } catch (error) {
     const { cause = error } = error as { cause?: unknown };
     const { code, message } = cause as { code?: string; message: string };
-    const reason = code === 'LEVEL_LOCKED' ? 'another process has the store open; end that first' : message;
+    const reason = code === 'LEVEL_LOCKED' ? LOCKED : message;
     throw { code: 'StorageUnreadable', message: `${path} cannot be opened: ${reason}` } satisfies Failure;
   }
-  return toRecordStore(path, level);
+  return level;
 }
 
-/** Deletes the records of a closed store. */
-export async function removeDirectory(directory: string, store: string): Promise<void> {
-  const path = pathOf(directory, store);
+/** Deletes a store that this process has closed. Refuses one that another process has open. */
+export async function removeDirectory(path: string): Promise<void> {
   await openDatabases.get(path);
-  const { rm } = await importOnServer<{ rm(path: string, options: object): Promise<void> }>('node:fs/promises');
-  await rm(path, { recursive: true, force: true });
-}
-
-function pathOf(directory: string, store: string): string {
-  return `${directory}/${encodeURIComponent(store)}`;
+  if (!(await isStore(path))) return;
+  try {
+    await (await openLevel(path)).close();
+  } catch (error) {
+    // A damaged store may be deleted.
+    if ((error as Failure).message.endsWith(LOCKED)) throw error;
+  }
+  await removeFolder(path);
 }
 
 function toRecordStore(path: string, level: Level): RecordStore {

@@ -1,28 +1,79 @@
 /** Deletes a store from this device, and from no other. */
 
-import { unregister } from '../engine/open-stores.js';
+import { invalidOptions } from '../check.js';
+import { toError, toFailure } from '../engine/failure.js';
+import type { StoreHost } from '../engine/host.js';
+import { inspect, isOpen, unregister, whileDeleting } from '../engine/open-stores.js';
 import { deleteRecoveryInvitation } from '../engine/recovery-invitation.js';
 import { GossipStoreError } from '../errors.js';
+import type { Status } from '../gossipstore.js';
+import { untilStatus } from '../operations/synced.js';
 import type { StorageOption } from '../options.js';
 import type { Announcement } from '../tabs/messages.js';
 import { storeName } from '../tabs/names.js';
 import { removeDirectory } from './directory.js';
+import { exists } from './list.js';
+import { type Place, placeOf } from './place.js';
 
 /** How long to wait for other tabs to close the database, in milliseconds. */
 const BLOCKED_TIMEOUT_MS = 5_000;
 
+/** How long to wait for writes that are on their way to a member or a mailbox, in milliseconds. */
+const SAVING_TIMEOUT_MS = 5_000;
+
 /**
- * Deletes the store's database and its recovery invitation. Resolves when both are gone. If the
- * store is opened meanwhile, that waits for the deletion. A store in memory is closed, and one in
- * the database with the same name stays.
+ * Deletes a store, unless some of its writes exist only here. If the store is opened meanwhile,
+ * that waits for the deletion.
+ * @param storage the option, or the place of an open store
  */
-export async function forget(store: string, storage: StorageOption): Promise<void> {
-  if (storage !== 'indexeddb') {
-    await unregister(store, storage)?.call({ call: 'close' });
-    if (typeof storage === 'object') await removeDirectory(storage.directory, store);
-    return;
+export function forget(store: string, storage: StorageOption | Place, discard: unknown): Promise<void> {
+  if (discard !== undefined && typeof discard !== 'boolean') {
+    throw invalidOptions('forget', '`discard` must be true or false');
   }
-  unregister(store);
+  return whileDeleting(store, async () => {
+    try {
+      const place = await placeOf(store, storage);
+      if (!discard && (await exists(store, place))) await refuseUnsaved(store, place);
+      await (place === 'indexeddb' ? removeFromBrowser(store) : removeFromProcess(store, place));
+    } catch (error) {
+      throw toError(toFailure(error));
+    }
+  });
+}
+
+async function refuseUnsaved(store: string, place: Place): Promise<void> {
+  const remedy = 'or pass `{ discard: true }` to delete it nevertheless';
+  const wasOpen = isOpen(store, place);
+  const { sync } = await inspect(store, place, ({ host }) => settledStatus(host, wasOpen)).catch((error) => {
+    const { code, message } = toFailure(error);
+    throw { code, message: `the store was not deleted, because it may have unsaved writes: ${message}; ${remedy}` };
+  });
+  if (sync === 'saved') return;
+  const reason = 'no member or mailbox has confirmed all of its writes';
+  throw new GossipStoreError(
+    'UnsavedWrites',
+    `the store was not deleted, because ${reason}; await \`synced()\`, ${remedy}`,
+  );
+}
+
+/** Returns the status. If the store is in use and is saving, waits a little for the end of that. */
+async function settledStatus(host: StoreHost, wasOpen: boolean): Promise<Status> {
+  const signal = AbortSignal.timeout(SAVING_TIMEOUT_MS);
+  const isSettled = ({ sync, role }: Status) =>
+    signal.aborted || (sync !== 'saving' && sync !== 'checking') || (!wasOpen && role === 'leader');
+  return untilStatus(host, isSettled, signal);
+}
+
+/** A store in memory is closed, and one in the database with the same name stays. */
+async function removeFromProcess(store: string, place: Exclude<Place, 'indexeddb'>): Promise<void> {
+  const host = unregister(store, place);
+  if (host && !host.hasEnded) await host.call({ call: 'close' });
+  if (place !== 'memory') await removeDirectory(place.folder);
+}
+
+/** Deletes the store's database and its recovery invitation. Resolves when both are gone. */
+async function removeFromBrowser(store: string): Promise<void> {
+  unregister(store, 'indexeddb');
   const name = storeName(store);
   notifyTabs(name);
   const remove = () => {

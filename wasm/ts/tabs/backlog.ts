@@ -11,6 +11,7 @@ export class Backlog {
   readonly #siblings = new Map<string, readonly ValueBytes[]>();
   #size: number | undefined;
   #revision = 0;
+  #hasDeferred = false;
   #status: Status | undefined;
   #lastPresence: Pick<PresenceEvent, 'host' | 'present'> | undefined;
   readonly #presences = new PresenceTable();
@@ -24,12 +25,20 @@ export class Backlog {
     } else if (event.event === 'changed') {
       this.#size = event.size;
       this.#revision = event.revision;
+      this.#hasDeferred ||= event.hasDeferred;
       const isWanted = prefixMatcher(watched);
       this.#changes.push(event, isWanted);
       for (const key of event.conflicts) this.#conflicts.add(key);
       for (const key of event.keys) this.#siblings.delete(key);
       for (const [key, values] of event.siblings) if (isWanted(key)) this.#siblings.set(key, values);
     }
+  }
+
+  /** Removes and returns the last status, if there is one. */
+  takeStatus(): HostEvent | undefined {
+    const status = this.#status;
+    this.#status = undefined;
+    return status && { event: 'status', status };
   }
 
   /** Returns events that have the same effect as all that were pushed. */
@@ -47,6 +56,8 @@ export class Backlog {
         origins: changes.map(([, { origin }]) => origin),
         by: changes.map(([, { by }]) => by),
         at: changes.map(([, { at }]) => at),
+        versions: changes.map(([, { version }]) => version),
+        hasDeferred: this.#hasDeferred,
         conflicts: [...this.#conflicts],
         siblings: [...this.#siblings],
         size,

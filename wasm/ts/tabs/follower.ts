@@ -147,8 +147,7 @@ export class Follower {
         this.#leader = undefined;
         tab.outbox.requeue();
         tab.resumeFrom = message.resumeFrom;
-        // Fails if the lock cannot be taken, for example because another tab has the store by then.
-        tab.leadership.takeOverFrom(leader.id).catch(() => {});
+        tab.leadership.takeOverFrom(leader.id).catch(this.#reportLockError);
         break;
     }
   }
@@ -224,6 +223,13 @@ export class Follower {
     tabChannel.send(id, { type: 'ping', tab, term, visible: isVisible(), ...channel.ackState() });
   }
 
+  /** The tab goes on, and tries again when the leader still does not answer. */
+  readonly #reportLockError = (error: unknown): void => {
+    if (this.#hasEnded) return;
+    const message = `this tab could not take the store over (${error}); if calls keep waiting, reload the page`;
+    this.#tab.events.onEvent({ event: 'error', failure: { code: 'NotDurable', message } });
+  };
+
   #markLeaderSeen(): void {
     this.#lastSeenAt = performance.now();
     this.#missedPings = 0;
@@ -236,7 +242,9 @@ export class Follower {
   async #stealLock(leader: FollowedLeader | undefined): Promise<void> {
     const isCurrent = () => !this.#hasEnded && this.#leader === leader;
     this.#isStealing = true;
-    await this.#tab.leadership.stealLock(leader?.id, () => isCurrent() && this.#isUnresponsive()).catch(() => {});
+    await this.#tab.leadership
+      .stealLock(leader?.id, () => isCurrent() && this.#isUnresponsive())
+      .catch(this.#reportLockError);
     this.#isStealing = false;
     if (!isCurrent()) return;
     // Another tab was faster. Give it time to announce itself. Its announcement may have been lost,

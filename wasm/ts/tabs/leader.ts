@@ -110,8 +110,7 @@ export class Leader {
 
   publishPresence(): void {
     const { presence } = this.#tab;
-    // Fails only if the engine has stopped, which its `error` event reports.
-    if (presence) this.#host.call(presence).catch(() => {});
+    if (presence) void this.#host.call(presence);
   }
 
   /**
@@ -121,7 +120,11 @@ export class Leader {
   close(): Promise<string | undefined> {
     this.#tab.outbox.route(undefined);
     this.#server?.close();
-    return this.#host.call({ call: 'close' }).catch(() => undefined);
+    return this.#host.call({ call: 'close' }).catch((failure: Failure) => {
+      const hadEnded = failure.code === 'Closed' || failure.code === 'Superseded' || this.#hasEnded;
+      if (!hadEnded) this.#tab.events.onEvent({ event: 'error', failure });
+      return undefined;
+    });
   }
 
   /** Stops leading. If the store is still open, this tab writes nothing more. */

@@ -16,6 +16,7 @@ export function filterByPrefixes(event: ChangedEvent, prefixes: readonly string[
     origins: pick(event.origins),
     by: pick(event.by),
     at: pick(event.at),
+    versions: pick(event.versions),
     siblings: event.siblings.filter(([key]) => isWanted(key)),
   };
 }

@@ -10,7 +10,15 @@
  * tab.
  */
 
-import type { Calls, Failure, HostEvent, Reply, Request, StoreHost } from '../engine/host.js';
+import {
+  type Calls,
+  type Failure,
+  type HostEvent,
+  isNotice,
+  type Reply,
+  type Request,
+  type StoreHost,
+} from '../engine/host.js';
 import { offlineStatus } from '../engine/offline-status.js';
 import { deleteRecoveryInvitation } from '../engine/recovery-invitation.js';
 import { StoreState } from '../engine/store-state.js';
@@ -77,7 +85,7 @@ export class SharedHost implements StoreHost {
     if (request.call === 'close') return this.#close();
     const tab = this.#tab;
     const role = this.#role;
-    if (!tab || !role) return Promise.reject(this.#failure);
+    if (!tab || !role) return isNotice(request) ? Promise.resolve() : Promise.reject(this.#failure);
     switch (request.call) {
       case 'configure': {
         const before = tab.settings;

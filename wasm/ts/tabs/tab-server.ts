@@ -198,7 +198,11 @@ export class TabServer {
   #execute(tab: TabId, follower: JoinedTab, id: number, request: ForwardedRequest): void {
     if (this.#isClosing) return;
     const respond = (message: LeaderMessage) => {
-      if (this.#followers.get(tab) === follower) follower.channel.send(message);
+      if (this.#followers.get(tab) !== follower) return;
+      // After the reply to a write, the tab must not show an older status.
+      const status = follower.backlog?.takeStatus();
+      if (status) this.#sendEvent(follower, status);
+      follower.channel.send(message);
     };
     this.#host.call(request).then(
       (reply) => respond({ type: 'reply', id, reply }),
@@ -212,16 +216,14 @@ export class TabServer {
 
   #publishPresence(follower: JoinedTab, id: string, value: Uint8Array | undefined): void {
     follower.presenceId = value && id;
-    // Fails only if the engine has stopped. Its final event withdraws all presences.
-    this.#host.call({ call: 'present', id, value }).catch(() => {});
+    void this.#host.call({ call: 'present', id, value });
   }
 
   #syncWatched(): void {
     const all = new Set(this.#watched);
     for (const { watched } of this.#followers.values()) for (const prefix of watched) all.add(prefix);
     const prefixes = all.has('') ? [''] : [...all].sort();
-    // Fails only if the engine has stopped, which its `error` event reports.
-    this.#host.call({ call: 'watch', prefixes }).catch(() => {});
+    void this.#host.call({ call: 'watch', prefixes });
   }
 
   #broadcast(event: HostEvent): void {

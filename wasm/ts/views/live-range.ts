@@ -60,9 +60,10 @@ export class LiveRange<T> {
   /** The number of the last loading. An earlier one that is still running is given up. */
   #loadId = 0;
   #isLoaded = false;
-  /** Resolves when the entries are loaded for the first time. */
+  /** Resolves when the entries are loaded for the first time. Rejects if they cannot be. */
   readonly loaded: Promise<void>;
   #resolveLoaded = () => {};
+  #rejectLoaded = (_: unknown) => {};
   #snapshot: ReadonlyMap<string, T> = new Map();
   /** The keys whose values have changed since the snapshot. */
   readonly #stale = new Set<string>();
@@ -74,14 +75,22 @@ export class LiveRange<T> {
     this.prefix = prefix;
     this.#source = source;
     this.#onChange = onChange;
-    this.loaded = new Promise((resolve) => {
+    this.loaded = new Promise((resolve, reject) => {
       this.#resolveLoaded = resolve;
+      this.#rejectLoaded = reject;
     });
+    // Nobody has to wait for it. The store reports the error as well.
+    this.loaded.catch(() => {});
   }
 
   /** Whether the entries of this device were loaded once. */
   get isLoaded(): boolean {
     return this.#isLoaded;
+  }
+
+  /** Returns whether the entries are known to lack changes up to this revision. */
+  isBehind(revision: number): boolean {
+    return this.#isLoaded && (this.#bufferedEvents !== undefined || this.#revision < revision);
   }
 
   /** Returns the value of a key, or `undefined`. */
@@ -121,23 +130,29 @@ export class LiveRange<T> {
   }
 
   /**
-   * Loads all entries. Called again after the engine has changed its tab, because events may have
-   * been missed in between. The old entries stay visible until then.
+   * Handles a new leader, which counts revisions anew. The next loading includes all writes that
+   * were answered.
    */
-  async load(): Promise<void> {
+  resetRevisions(): void {
+    this.#revision = 0;
+    for (const optimistic of this.#optimistic.values()) optimistic.revision = 0;
+  }
+
+  /**
+   * Reads all entries, and returns a function that shows them. The old entries stay visible until
+   * then, and events wait.
+   */
+  async load(): Promise<() => void> {
     const loadId = ++this.#loadId;
     const buffered: ChangedEvent[] = [];
     this.#bufferedEvents = buffered;
-    // Revisions are counted for each opening. All answered writes are included in what is loaded.
-    this.#revision = 0;
-    for (const optimistic of this.#optimistic.values()) optimistic.revision = 0;
     const entries = new Map<string, Cell<T>>();
     const siblings = new Map<string, readonly T[]>();
     const pages: Page[] = [];
     let from: { readonly gt?: string } = {};
     for (;;) {
       const page = await this.#source.scan({ prefix: this.prefix, values: true, bulk: true, ...from });
-      if (loadId !== this.#loadId) return;
+      if (loadId !== this.#loadId) break;
       for (const [i, key] of page.keys.entries()) {
         entries.set(key, this.#toCell(page.values[i] as ValueBytes, this.#entries.get(key)));
       }
@@ -150,6 +165,24 @@ export class LiveRange<T> {
       if (page.next === undefined) break;
       from = { gt: page.next };
     }
+    return () => loadId === this.#loadId && this.#replace(entries, siblings, pages, buffered);
+  }
+
+  /** Handles the failure of a loading. Events are applied to the old entries from now on. */
+  onLoadFailed(error: unknown): void {
+    const buffered = this.#bufferedEvents ?? [];
+    this.#bufferedEvents = undefined;
+    this.#loadId += 1;
+    this.#rejectLoaded(error);
+    for (const event of buffered) this.onChanged(event);
+  }
+
+  #replace(
+    entries: Map<string, Cell<T>>,
+    siblings: Map<string, readonly T[]>,
+    pages: readonly Page[],
+    buffered: readonly ChangedEvent[],
+  ): void {
     this.#bufferedEvents = undefined;
     const changed = new Set(this.#entries.keys());
     for (const [key, cell] of entries) {
@@ -264,6 +297,8 @@ export class LiveRange<T> {
 
   /** Forgets the optimistic writes that the reported entries include. */
   #dropConfirmed(changed: Set<string>): void {
+    // The entries are about to be replaced, and may lack these writes.
+    if (this.#bufferedEvents) return;
     for (const key of this.#settledKeys) {
       const optimistic = this.#optimistic.get(key);
       if (optimistic && optimistic.revision > this.#revision) continue;

@@ -23,6 +23,7 @@ interface SharedRange {
 export class LiveRanges {
   readonly #source: RangeSource;
   readonly #watched: WatchedPrefixes;
+  readonly #reportError: (error: unknown) => void;
   readonly #ranges = new Map<string, SharedRange>();
   readonly #subscribed: SubscribedViews = new Set();
   readonly #finalizer = new FinalizationRegistry<readonly [prefix: string, shared: SharedRange]>(([prefix, shared]) => {
@@ -30,7 +31,17 @@ export class LiveRanges {
     if (this.#ranges.get(prefix) === shared) this.#ranges.delete(prefix);
   });
 
-  constructor(source: RangeSource, watched: WatchedPrefixes) {
+  /** The calls of readers that wait until all ranges are up to date. */
+  #deferredCalls: (() => void)[] | undefined;
+  /** Functions that are called after each change of the ranges, until they return `true`. */
+  readonly #waiters = new Set<() => boolean>();
+  /** How often another tab has become the leader. Revisions of different terms are unrelated. */
+  #term = 0;
+  #hasEnded = false;
+
+  /** @param reportError takes the errors of loading, and those of readers */
+  constructor(source: RangeSource, watched: WatchedPrefixes, reportError: (error: unknown) => void) {
+    this.#reportError = reportError;
     this.#source = source;
     this.#watched = watched;
   }
@@ -64,11 +75,38 @@ export class LiveRanges {
   }
 
   onHostEvent(event: HostEvent): void {
-    if (event.event !== 'changed' && event.event !== 'reopened') return;
-    for (const { range } of this.#ranges.values()) {
-      if (event.event === 'changed') range.deref()?.onChanged(event);
-      else void range.deref()?.load();
+    if (this.isEmpty) return;
+    if (event.event === 'reopened') {
+      // Events may have been missed.
+      this.#term += 1;
+      for (const range of this.#liveRanges()) range.resetRevisions();
+      void this.#load(this.#liveRanges());
+    } else if (event.event === 'changed' && event.hasDeferred) {
+      // The event lacks a part of its transactions. Reads wait for the missing values.
+      void this.#load(this.#liveRanges());
+    } else if (event.event === 'changed') {
+      this.#changeAll((range) => range.onChanged(event));
     }
+  }
+
+  /** Resolves when the views of these keys show a revision. */
+  whenShown(keys: readonly string[], revision: number): Promise<void> {
+    const term = this.#term;
+    const ranges = this.#liveRanges().filter(({ prefix }) => keys.some((key) => key.startsWith(prefix)));
+    return new Promise((resolve) => {
+      this.#waiters.add(() => {
+        const isShown = this.#hasEnded || !ranges.some((range) => range.isBehind(term === this.#term ? revision : 0));
+        if (isShown) resolve();
+        return isShown;
+      });
+      this.#checkWaiters();
+    });
+  }
+
+  /** Handles the end of the store: no more events will come. */
+  end(): void {
+    this.#hasEnded = true;
+    this.#checkWaiters();
   }
 
   /** Shows writes of this tab before they are sent to the engine, until `done` settles. */
@@ -76,7 +114,7 @@ export class LiveRanges {
     const revision = done.then(() => 0);
     // The caller handles the error.
     revision.catch(() => {});
-    for (const { range } of this.#ranges.values()) range.deref()?.write(writes, revision);
+    this.#changeAll((range) => range.write(writes, revision));
   }
 
   /**
@@ -89,12 +127,12 @@ export class LiveRanges {
     // Other siblings may remain after a deletion with a context. The engine reports which.
     const writes = keys.map((key, i) => [key, unpacked[i] ?? null] as const);
     const visible = writes.filter(([, value], i) => value !== null || contexts?.[i] === undefined);
-    for (const { range } of this.#ranges.values()) range.deref()?.write(visible, done);
+    this.#changeAll((range) => range.write(visible, done));
   }
 
   /** Shows that this tab has deleted every key. `done` as in `write`. */
   clear(done: Promise<number>): void {
-    for (const { range } of this.#ranges.values()) range.deref()?.clear(done);
+    this.#changeAll((range) => range.clear(done));
   }
 
   /**
@@ -119,15 +157,56 @@ export class LiveRanges {
     const range = new LiveRange<unknown>(prefix, this.#source, (keys, visible) => {
       for (const [name, reader] of readers) {
         const live = reader.deref();
-        if (live) live.onChange(keys, visible);
+        if (live) this.#callReader(() => live.onChange(keys, visible));
         else readers.delete(name);
       }
     });
     const shared: SharedRange = { range: new WeakRef(range), readers, unwatch: this.#watched.add(prefix) };
     this.#ranges.set(prefix, shared);
     this.#finalizer.register(range, [prefix, shared]);
-    // Fails only if the store is closed or the engine has stopped.
-    range.load().catch(() => {});
+    void this.#load([range]);
     return range;
+  }
+
+  #liveRanges(): LiveRange<unknown>[] {
+    return [...this.#ranges.values()].flatMap(({ range }) => range.deref() ?? []);
+  }
+
+  /** Loads ranges, and shows them at the same moment. */
+  async #load(ranges: readonly LiveRange<unknown>[]): Promise<void> {
+    const load = (range: LiveRange<unknown>) =>
+      range.load().catch((error) => () => {
+        range.onLoadFailed(error);
+        if (!this.#hasEnded) this.#reportError(error);
+      });
+    const shows = new Map(await Promise.all(ranges.map(async (range) => [range, await load(range)] as const)));
+    this.#changeAll((range) => shows.get(range)?.());
+  }
+
+  /** Changes all ranges before any reader is called, so that none sees part of a transaction. */
+  #changeAll(change: (range: LiveRange<unknown>) => void): void {
+    const calls: (() => void)[] = [];
+    const outer = this.#deferredCalls;
+    this.#deferredCalls = calls;
+    try {
+      for (const range of this.#liveRanges()) change(range);
+    } finally {
+      this.#deferredCalls = outer;
+    }
+    for (const call of calls) this.#callReader(call);
+    this.#checkWaiters();
+  }
+
+  #callReader(call: () => void): void {
+    try {
+      if (this.#deferredCalls) this.#deferredCalls.push(call);
+      else call();
+    } catch (error) {
+      this.#reportError(error);
+    }
+  }
+
+  #checkWaiters(): void {
+    for (const waiter of this.#waiters) if (waiter()) this.#waiters.delete(waiter);
   }
 }

@@ -13,9 +13,14 @@ import { Signal } from './signal.js';
 export interface View<T> {
   /** The current result. Empty until the entries of this device are loaded. */
   readonly current: T;
+  /** The empty result, always the same object: the snapshot for server rendering and hydration. */
+  readonly initial: T;
   /** Whether the entries of this device are loaded. */
   readonly loaded: boolean;
-  /** Resolves with the result when the entries of this device are loaded. */
+  /**
+   * Resolves with the result when the entries of this device are loaded. Rejects if the store is
+   * closed before, or its storage cannot be read.
+   */
   readonly ready: Promise<T>;
   /**
    * Calls `listener` with the current result at once and after each change, until the returned
@@ -37,6 +42,8 @@ export abstract class RangeView<T> implements View<T> {
     this.#range = range;
     this.#subscribed = subscribed;
   }
+
+  abstract readonly initial: T;
 
   abstract get current(): T;
 
@@ -71,6 +78,7 @@ export abstract class RangeView<T> implements View<T> {
 
 /** All entries of a range, as a map in key order. */
 export class EntriesView<V> extends RangeView<ReadonlyMap<string, V>> {
+  readonly initial: ReadonlyMap<string, V> = new Map();
   readonly #range: LiveRange<V>;
 
   constructor(range: LiveRange<V>, subscribed: SubscribedViews) {
@@ -89,6 +97,7 @@ export class EntriesView<V> extends RangeView<ReadonlyMap<string, V>> {
 
 /** The value of one key. */
 export class ValueView<V> extends RangeView<V | undefined> {
+  readonly initial = undefined;
   readonly #key: string;
   readonly #range: LiveRange<V>;
   #lastNotified: V | undefined;

@@ -1,0 +1,84 @@
+/** What a tab was shown outlasts the leader that has shown it. */
+import type { GossipStore } from '@gossipstore/core';
+import type { Page } from 'playwright-core';
+import { expect, it } from 'vitest';
+import { freeze, get, role, set, tab } from './tabs.js';
+
+declare global {
+  var heard: [key: string, value: number | undefined][];
+  var reacted: Promise<unknown>;
+}
+
+async function listen(page: Page): Promise<void> {
+  await page.evaluate(async () => {
+    globalThis.heard = [];
+    const changes = stores.list?.changes({ prefix: 'k' }) ?? [];
+    void (async () => {
+      for await (const { key, value } of changes) heard.push([key, value]);
+    })();
+    await stores.list?.get('k');
+  });
+}
+
+it('stores the cause of a write that a tab makes before its leader ends', async () => {
+  const [first, second] = [await tab(), await tab()];
+  await second.evaluate(async () => {
+    const store = stores.list as GossipStore<number>;
+    const question = store.view('question');
+    await question.ready;
+    question.subscribe((value) => {
+      if (value) globalThis.reacted ??= Promise.all([store.set('reply', 1), store.delete('spam')]);
+    });
+  });
+  const dialogOpened = first.waitForEvent('dialog');
+  await first.evaluate(async () => {
+    const store = stores.list as GossipStore<number | Uint8Array>;
+    const changes = store.changes({ prefix: 'question' });
+    void changes.next().then(() => alert('nothing runs until the tab is closed'));
+    setTimeout(async () => {
+      // The question has to wait for this transaction of IndexedDB.
+      void store.set('large', new Uint8Array(500_000));
+      await new Promise((resolve) => setTimeout(resolve));
+      void store.setMany(Object.entries({ question: 1, spam: 1 }));
+    }, 100);
+  });
+  await dialogOpened;
+  await second.waitForFunction(() => 'reacted' in globalThis);
+  await first.close();
+  await second.evaluate(() => reacted);
+  expect(await Promise.all(['question', 'reply', 'spam'].map((key) => get(second, key)))).toEqual([1, 1, undefined]);
+});
+
+it('reports the changes that a leader has missed while it hung', async () => {
+  const [first, second] = [await tab(), await tab()];
+  for (const key of ['k changed', 'k deleted', 'k same']) await set(first, key, 1);
+  await listen(first);
+  const resume = await freeze(first);
+  for (const key of ['k changed', 'k new', 'other']) await set(second, key, 2);
+  await second.evaluate(() => stores.list?.delete('k deleted'));
+  await resume();
+  await expect.poll(() => role(first)).toBe('follower');
+  await set(second, 'k later', 3);
+  const expected = [
+    ['k changed', 2],
+    ['k deleted', undefined],
+    ['k later', 3],
+    ['k new', 2],
+  ];
+  await expect.poll(() => first.evaluate(() => heard.toSorted())).toEqual(expected);
+});
+
+it('reports each change once to a follower that becomes the leader', async () => {
+  const [first, second] = [await tab(), await tab()];
+  await listen(second);
+  await first.evaluate(() => {
+    void (async () => {
+      for (let n = 0; ; n += 1) await stores.list?.set(`k${n}`, n);
+    })();
+  });
+  await second.waitForFunction(() => heard.length > 20);
+  await first.close();
+  await set(second, 'k last', 1);
+  const stored = (await second.evaluate(() => stores.list?.toArray())) ?? [];
+  await expect.poll(() => second.evaluate(() => heard.toSorted())).toEqual(stored.toSorted());
+});

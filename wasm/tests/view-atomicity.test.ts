@@ -1,0 +1,55 @@
+/** Views show only states that the store has had. */
+import { expect, it } from 'vitest';
+import { meet, member, temporaryFolder } from './store.js';
+
+it.each(['this', 'another'])(
+  'updates all views before it notifies one, for a transaction of %s member',
+  async (who) => {
+    const [ada, ben] = [await member<number>(), await member<number>()];
+    const writer = who === 'this' ? ben : ada;
+    const move = async (amount: number) => {
+      await writer.transaction((tx) => {
+        tx.set('from', 10 - amount);
+        tx.set('to', amount);
+      });
+      await meet(ada, ben);
+    };
+    await move(0);
+    const views = [ben.view('from'), ben.view('to')];
+    await Promise.all(views.map(({ ready }) => ready));
+    const sums = new Set<number>();
+    for (const view of views) view.subscribe(() => sums.add(Number(views[0]?.current) + Number(views[1]?.current)));
+    await move(3);
+    expect([views[1]?.current, ...sums]).toEqual([3, 10]);
+  },
+);
+
+it('shows a transaction as a whole in a first sync whose values arrive later', async () => {
+  const [ada, ben] = [await member(), await member({ storage: { directory: temporaryFolder() } })];
+  for (let n = 0; n < 66; n += 1) await ada.set(`big/${n}`, new Uint8Array(2 ** 20).fill(n));
+  await ada.transaction((tx) => {
+    tx.set('k/head', 1);
+    tx.set('k/body', 'x'.repeat(100));
+  });
+  const view = ben.view({ prefix: 'k/' });
+  await view.ready;
+  const sizes = new Set<number>();
+  view.subscribe(({ size }) => sizes.add(size));
+  await meet(ada, ben);
+  await expect.poll(() => view.current.size).toBe(2);
+  expect(sizes).not.toContain(1);
+});
+
+it('never shows the write of a transaction that is repeated without it', async () => {
+  const store = await member<number>();
+  await store.set('stock', 1);
+  const order = store.view('order');
+  await order.ready;
+  const shown = new Set<unknown>();
+  order.subscribe((value) => shown.add(value));
+  const ordered = store.transaction(async (tx) => {
+    if (await tx.get('stock')) tx.set('order', 1);
+  });
+  await Promise.all([ordered, store.set('stock', 0)]);
+  expect([await store.has('order'), shown.has(1)]).toEqual([false, false]);
+});

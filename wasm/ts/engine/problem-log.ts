@@ -1,0 +1,68 @@
+/** Warns in the console once about each problem of a store that lasts, with its remedy. */
+import type { Status } from '../gossipstore.js';
+import { setRealTimeout } from './background.js';
+
+/** How long a problem must last, in milliseconds. Most end with the next attempt. */
+const WARNING_DELAY_MS = 5_000;
+
+export class ProblemLog {
+  readonly #store: string;
+  readonly #expectsStorage: boolean;
+  /** The present problems by their places. One whose text changes is still the same problem. */
+  readonly #problems = new Map<string, { text: string }>();
+
+  /** @param expectsStorage whether it is a problem if the store is in memory only */
+  constructor(store: string, expectsStorage: boolean) {
+    this.#store = store;
+    this.#expectsStorage = expectsStorage;
+  }
+
+  /** Takes a new status. `undefined`: the store is closed. */
+  update(status: Status | undefined): void {
+    const present = new Map(status && problemsOf(status));
+    if (!this.#expectsStorage) present.delete('storage');
+    for (const place of this.#problems.keys()) if (!present.has(place)) this.#problems.delete(place);
+    for (const [place, text] of present) {
+      const known = this.#problems.get(place);
+      if (known) known.text = text;
+      else this.#add(place, { text });
+    }
+  }
+
+  #add(place: string, problem: { text: string }): void {
+    this.#problems.set(place, problem);
+    setRealTimeout(() => {
+      if (this.#problems.get(place) !== problem) return;
+      // As an argument, because the console interprets `%` in the first one.
+      console.warn('%s', `GossipStore ${JSON.stringify(this.#store)}: ${problem.text}`);
+    }, WARNING_DELAY_MS);
+  }
+}
+
+function* problemsOf({ storage, relays, mailboxes, refused }: Status): Generator<[place: string, text: string]> {
+  if (storage.problem) yield ['storage', `writes are not stored on this device: ${storage.problem}`];
+  if (storage.lost) yield ['lost', `the stored data was lost: ${storage.lost}`];
+  if (refused.referrals > 0) {
+    const remedy = 'If it belongs to your cluster, add the hosts of that to the option `referrals`.';
+    yield ['referrals', `a relay names another relay, which is not used. ${remedy}`];
+  }
+  // To be offline is no problem.
+  if (globalThis.navigator?.onLine === false) return;
+  for (const { address, error, clockAheadMs } of relays) {
+    const mailbox = mailboxes.find(({ relay }) => relay === address);
+    if (error) {
+      const remedy = 'Writes stay on this device meanwhile. Check the address, and that the relay runs.';
+      yield [`relay ${address}`, `the relay ${address} cannot be used: ${error}. ${remedy}`];
+    } else if (mailbox?.error) {
+      const remedy = 'Members who are online still get all writes. If this lasts, tell the operator of the relay.';
+      yield [`mailbox ${address}`, `the mailbox at ${address} is not up to date: ${mailbox.error}. ${remedy}`];
+    }
+    if (clockAheadMs) {
+      const minutes = Math.round(Math.abs(clockAheadMs) / 60_000);
+      yield [
+        `clock ${address}`,
+        `the clocks of this device and of ${address} differ by ${minutes} minutes. Correct the wrong one.`,
+      ];
+    }
+  }
+}

@@ -1,0 +1,64 @@
+/**
+ * The status as the application sees it. The engine's status may be older than this tab's last
+ * write, so it must not say "saved" while a write is on its way to the engine.
+ */
+import type { Status } from '../gossipstore.js';
+
+export class StatusTracker {
+  readonly #onChange: (status: Status) => void;
+  #reported: Status;
+  /** The number of writes that the engine has not answered. */
+  #writes = 0;
+  /** Writes of one turn share their promise. */
+  #lastWrite: Promise<unknown> | undefined;
+  #notified: Status;
+  current: Status;
+
+  constructor(status: Status, onChange: (status: Status) => void) {
+    this.#reported = status;
+    this.#notified = status;
+    this.current = status;
+    this.#onChange = onChange;
+  }
+
+  /** Takes a status of the engine. */
+  report(status: Status): void {
+    this.#reported = status;
+    this.#update();
+    this.#notify();
+  }
+
+  /** Counts a write until it settles. The engine reports a status that includes it before that. */
+  track(write: Promise<unknown>): void {
+    if (write === this.#lastWrite) return;
+    this.#lastWrite = write;
+    this.#count(1);
+    write.then(this.#onSettled, this.#onSettled);
+  }
+
+  readonly #onSettled = (): void => this.#count(-1);
+
+  #count(delta: 1 | -1): void {
+    this.#writes += delta;
+    const isFirstOrLast = this.#writes === (delta === 1 ? 1 : 0);
+    if (!isFirstOrLast) return;
+    this.#update();
+    // Not inside the call that writes.
+    if (this.current !== this.#notified) queueMicrotask(() => this.#notify());
+  }
+
+  #update(): void {
+    const status = this.#reported;
+    if (this.#writes === 0 || (status.sync !== 'saved' && status.pending > 0)) this.current = status;
+    else {
+      const sync = status.network === 'offline' ? 'offline' : 'saving';
+      this.current = { ...status, sync, pending: Math.max(status.pending, 1) };
+    }
+  }
+
+  #notify(): void {
+    if (this.current === this.#notified) return;
+    this.#notified = this.current;
+    this.#onChange(this.current);
+  }
+}

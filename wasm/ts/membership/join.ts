@@ -1,0 +1,83 @@
+/**
+ * Joins the store of an invitation. The invitation may be a stranger's, who can read everything in
+ * that store. So the store never gets a name under which the application would open its own.
+ */
+import { toError, toFailure } from '../engine/failure.js';
+import { inspect } from '../engine/open-stores.js';
+import { loadRecoveryInvitation } from '../engine/recovery-invitation.js';
+import { GossipStoreError } from '../errors.js';
+import { type CheckedOptions, checkOpen, type StorageOption } from '../options.js';
+import { exists } from '../storage/list.js';
+import { placeOf } from '../storage/place.js';
+import { checkInvitation, checkJoin, decode, type JoinOptions, nameSuffix } from './invitation.js';
+
+/** The highest number of relays of a store. */
+const RELAYS_MAX = 16;
+
+/** How many characters of an invitation's name are kept, so that the longer name fits another. */
+const NAME_CHARS_MAX = 60;
+
+/** The store that this device has under a name. */
+interface Resident {
+  /** Its id; `undefined` if it cannot be read. */
+  readonly store: string | undefined;
+  readonly relays: readonly string[];
+}
+
+/**
+ * Opens the store of an invitation.
+ * @param isNameExact whether the store must get the name of the options, if they have one
+ */
+export async function join<S>(
+  invitation: string,
+  options: JoinOptions | undefined,
+  isNameExact: boolean,
+  open: (options: CheckedOptions) => Promise<S>,
+): Promise<S> {
+  const { name: requested, ...rest } = checkJoin('join', options);
+  const text = checkInvitation('join', invitation);
+  const decoded = await decode(text, 0);
+  const checked = checkOpen(requested ?? decoded.name, { ...rest, secret: decoded.secret });
+  const base = requested ?? [...decoded.name].slice(0, NAME_CHARS_MAX).join('');
+  // The device that has made the store has it under the plain name. A stranger can choose a store
+  // with the same first digits as another one, but not with the same id.
+  const joinedNames = [base + nameSuffix(decoded.store), `${base} (${decoded.store})`];
+  const freeNames = isNameExact && requested !== undefined ? [requested] : joinedNames;
+  for (const name of new Set([checked.name, ...freeNames])) {
+    const resident = await residentOf(name, checked.storage);
+    const isMember = resident?.store === decoded.store;
+    // Opening a store that cannot be read reports why.
+    const isFree = freeNames.includes(name) && resident?.store === undefined;
+    if (!isMember && !isFree) continue;
+    // A member gets in also after the invitation has expired.
+    if (!isMember) await decode(text, Date.now());
+    // An old invitation must not replace relays that were chosen later.
+    const relays = [...new Set([...(resident?.relays ?? []), ...decoded.relays])].slice(0, RELAYS_MAX);
+    return open({ ...checked, name, relays: checked.relays ?? relays });
+  }
+  const reason = `this device has a store named \`${checked.name}\`, and it is not the store of the invitation`;
+  throw new GossipStoreError('NameTaken', `${reason}; give this one another name`);
+}
+
+/** Returns whether this device has a store, or can restore it from its recovery invitation. */
+export async function hasStore(name: string, storage: StorageOption): Promise<boolean> {
+  return recoveryOf(name, storage) !== undefined || exists(name, await placeOf(name, storage));
+}
+
+async function residentOf(name: string, storage: StorageOption): Promise<Resident | undefined> {
+  try {
+    const recovery = recoveryOf(name, storage);
+    if (recovery !== undefined) return await decode(recovery, 0);
+    const place = await placeOf(name, storage);
+    if (!(await exists(name, place))) return undefined;
+    return await inspect(name, place, async ({ opened }) => ({ store: opened.store, relays: [] }));
+  } catch (error) {
+    const failure = toFailure(error);
+    if (failure.code !== 'StorageUnreadable' && failure.code !== 'InvalidInvitation') throw toError(failure);
+    return { store: undefined, relays: [] };
+  }
+}
+
+function recoveryOf(name: string, storage: StorageOption): string | undefined {
+  return storage === 'indexeddb' ? loadRecoveryInvitation(name) : undefined;
+}

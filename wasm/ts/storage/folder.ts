@@ -1,0 +1,111 @@
+/**
+ * The folder of a store inside `directory`. The name of a store may come from a stranger's
+ * invitation, so no name may lead out of the directory, or to files that are no store.
+ */
+import { invalidOptions } from '../check.js';
+import { importOnServer } from '../engine/server.js';
+
+/** The parts of `node:fs/promises`, `node:path` and `node:crypto` that are used here. */
+interface NodeModules {
+  chmod(path: string, mode: number): Promise<void>;
+  mkdir(path: string, options: object): Promise<unknown>;
+  readdir(path: string): Promise<string[]>;
+  realpath(path: string): Promise<string>;
+  rm(path: string, options: object): Promise<void>;
+  writeFile(path: string, text: string, options: object): Promise<void>;
+  basename(path: string): string;
+  dirname(path: string): string;
+  join(...parts: string[]): string;
+  resolve(...parts: string[]): string;
+  createHash(algorithm: string): { update(text: string): { digest(encoding: 'hex'): string } };
+}
+
+/** The file that marks a folder as a store. */
+const MARKER = 'GOSSIPSTORE';
+
+/** Only the owner may enter the folder, because it contains the store secret. */
+const PRIVATE_MODE = 0o700;
+
+/** The longest name of a folder. Most file systems allow 255 bytes, and Windows limits the path. */
+const NAME_LENGTH_MAX = 120;
+const HASH_LENGTH = 32;
+
+/** Names of devices on Windows. */
+const RESERVED = /^(con|prn|aux|nul|com\d|lpt\d)$/;
+
+/** Returns the absolute path of a store's folder without symbolic links, whether it exists or not. */
+export async function folderOf(directory: string, store: string): Promise<string> {
+  const node = await importNode();
+  const real = (path: string): Promise<string> =>
+    node.realpath(path).catch(async (error) => {
+      if (!isMissing(error) || path === node.dirname(path)) throw error;
+      return node.join(await real(node.dirname(path)), node.basename(path));
+    });
+  return real(node.resolve(directory, folderName(store, node))).catch(unusable(directory));
+}
+
+/** Returns whether a folder holds a store. */
+export async function isStore(folder: string): Promise<boolean> {
+  return (await filesIn(folder)).includes(MARKER);
+}
+
+/** Makes a private folder for a store. Refuses one that has other content. */
+export async function prepareFolder(folder: string): Promise<void> {
+  const { chmod, join, mkdir, writeFile } = await importNode();
+  const files = await filesIn(folder);
+  if (files.length > 0 && !files.includes(MARKER)) {
+    throw invalidOptions('open', `${folder} contains files that are no store; choose another name or directory`);
+  }
+  await mkdir(folder, { recursive: true, mode: PRIVATE_MODE }).catch(unusable(folder));
+  await chmod(folder, PRIVATE_MODE).catch((error) => {
+    // The folder belongs to another user, who has chosen its mode.
+    if (error.code !== 'EPERM') unusable(folder)(error);
+  });
+  if (files.length === 0) await writeFile(join(folder, MARKER), '', { flush: true }).catch(unusable(folder));
+}
+
+/** Deletes the folder of a store. The marker goes last, so that an interrupted call can be repeated. */
+export async function removeFolder(folder: string): Promise<void> {
+  const { join, rm } = await importNode();
+  const remove = (path: string) => rm(path, { recursive: true, force: true }).catch(unusable(folder));
+  for (const file of await filesIn(folder)) if (file !== MARKER) await remove(join(folder, file));
+  await remove(folder);
+}
+
+/**
+ * Returns a name that no file system treats specially, and that differs for different stores even
+ * where case is ignored.
+ */
+function folderName(store: string, { createHash }: NodeModules): string {
+  const toEscape = (byte: number) => `%${byte.toString(16).toUpperCase().padStart(2, '0')}`;
+  const encode = (text: string) => Array.from(new TextEncoder().encode(text), toEscape).join('');
+  const name = store.replace(/[^a-z\d_-]+/g, encode).replace(RESERVED, encode);
+  if (name.length <= NAME_LENGTH_MAX) return name;
+  const hash = createHash('sha256').update(store).digest('hex').slice(0, HASH_LENGTH);
+  return `${name.slice(0, NAME_LENGTH_MAX - HASH_LENGTH - 1)}~${hash}`;
+}
+
+async function filesIn(folder: string): Promise<string[]> {
+  const { readdir } = await importNode();
+  return readdir(folder).catch((error) => (isMissing(error) ? [] : unusable(folder)(error)));
+}
+
+function isMissing({ code }: { code?: string }): boolean {
+  return code === 'ENOENT';
+}
+
+function unusable(path: string): (cause: Error) => never {
+  return (cause) => {
+    const remedy = 'choose a directory that this process may write to';
+    throw invalidOptions('open', `${path} cannot be used for a store (${cause.message}); ${remedy}`, { cause });
+  };
+}
+
+async function importNode(): Promise<NodeModules> {
+  const modules = await Promise.all(
+    ['crypto', 'path', 'fs/promises'].map((name) => importOnServer(`node:${name}`)),
+  ).catch((cause) => {
+    throw invalidOptions('open', '`storage: { directory }` needs Node; leave it out in a browser', { cause });
+  });
+  return Object.assign({}, ...modules);
+}
