@@ -1,53 +1,43 @@
-// A TCP forwarder between one person and the relay. A test can cut and restore it without affecting
-// the other people. It carries real bytes on real sockets.
-import { connect, createServer, type Server, type Socket } from 'node:net';
+// A TCP forwarder between one person and the relay. A test can make it fail without affecting the
+// other people. It carries real bytes on real sockets.
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import type { Dice } from '../scripts/random.mjs';
+
+/**
+ * - `cut`: closes all connections and refuses new ones.
+ * - `stall`: holds all bytes back, and delivers them later.
+ * - `blackHole`: the present connections are silent for ever, as after a router has forgotten them.
+ * - `halfClose`: closes one direction of the present connections.
+ * - `flipBits`: flips one bit in some of the chunks.
+ */
+export type LineFault = 'cut' | 'stall' | 'blackHole' | 'halfClose' | 'flipBits';
+
+const FLIP_PROBABILITY = 0.2;
+
+interface Connection {
+  readonly sockets: readonly [client: Socket, upstream: Socket];
+  isSilent: boolean;
+}
 
 export class Line {
-  readonly #sockets = new Set<Socket>();
-  #isCut = false;
+  readonly #server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => this.#accept(client));
+  readonly #connections = new Set<Connection>();
+  #fault: { readonly kind: LineFault; readonly dice?: Dice | undefined } | undefined;
   #opened = 0;
   #bytes = 0;
 
-  private constructor(
-    private readonly server: Server,
-    readonly port: number,
-  ) {}
+  private constructor(private readonly target: number) {}
 
   /** Forwards a port that the system chooses to `target` on this machine. */
-  static open(target: number): Promise<Line> {
-    return new Promise((resolve, reject) => {
-      const server = createServer((client) => {
-        if (line.#isCut) {
-          client.destroy();
-          return;
-        }
-        line.#opened += 1;
-        const upstream = connect(target, '127.0.0.1');
-        for (const [socket, other] of [
-          [client, upstream],
-          [upstream, client],
-        ] as const) {
-          line.#sockets.add(socket);
-          socket.setNoDelay(true);
-          // An error at one end closes the other end.
-          socket.on('error', () => other.destroy());
-          socket.on('close', () => {
-            line.#sockets.delete(socket);
-            other.destroy();
-          });
-          socket.on('data', (chunk) => {
-            line.#bytes += chunk.length;
-          });
-          socket.pipe(other);
-        }
-      });
-      let line: Line;
-      server.once('error', reject);
-      server.listen(0, '127.0.0.1', () => {
-        line = new Line(server, (server.address() as { port: number }).port);
-        resolve(line);
-      });
-    });
+  static async open(target: number): Promise<Line> {
+    const line = new Line(target);
+    await once(line.#server.listen(0, '127.0.0.1'), 'listening');
+    return line;
+  }
+
+  get port(): number {
+    return (this.#server.address() as AddressInfo).port;
   }
 
   /** How many connections were opened. */
@@ -60,18 +50,63 @@ export class Line {
     return this.#bytes;
   }
 
-  /** Closes all connections and refuses new ones, until `restore` is called. */
+  /** Makes the line fail until `restore` is called. `dice` chooses bits and directions. */
+  inject(kind: LineFault, dice?: Dice): void {
+    this.#fault = { kind, dice };
+    for (const connection of this.#connections) {
+      const { sockets } = connection;
+      if (kind === 'blackHole') connection.isSilent = true;
+      if (kind === 'halfClose') dice?.pick(sockets).end();
+      if (kind === 'stall') for (const socket of sockets) socket.pause();
+      if (kind === 'cut') for (const socket of sockets) socket.destroy();
+    }
+  }
+
   cut(): void {
-    this.#isCut = true;
-    for (const socket of this.#sockets) socket.destroy();
+    this.inject('cut');
   }
 
   restore(): void {
-    this.#isCut = false;
+    this.#fault = undefined;
+    for (const { sockets } of this.#connections) for (const socket of sockets) socket.resume();
   }
 
   close(): Promise<void> {
     this.cut();
-    return new Promise((resolve) => this.server.close(() => resolve()));
+    return new Promise((resolve) => this.#server.close(() => resolve()));
+  }
+
+  #accept(client: Socket): void {
+    if (this.#fault?.kind === 'cut') {
+      client.destroy();
+      return;
+    }
+    this.#opened += 1;
+    const upstream = connect({ port: this.target, host: '127.0.0.1', allowHalfOpen: true, noDelay: true });
+    const connection: Connection = { sockets: [client, upstream], isSilent: false };
+    this.#connections.add(connection);
+    this.#forward(connection, client, upstream);
+    this.#forward(connection, upstream, client);
+  }
+
+  #forward(connection: Connection, from: Socket, to: Socket): void {
+    from.on('data', (chunk: Buffer) => {
+      if (connection.isSilent || !to.writable) return;
+      const { kind, dice } = this.#fault ?? {};
+      if (kind === 'flipBits' && dice?.chance(FLIP_PROBABILITY)) {
+        const at = dice.below(chunk.length);
+        chunk.writeUInt8(chunk.readUInt8(at) ^ (1 << dice.below(8)), at);
+      }
+      this.#bytes += chunk.length;
+      to.write(chunk);
+    });
+    from.on('end', () => connection.isSilent || to.end());
+    // `close` follows, which closes the other end.
+    from.on('error', () => {});
+    from.on('close', () => {
+      if (!connection.isSilent) to.destroySoon();
+      if (to.destroyed) this.#connections.delete(connection);
+    });
+    if (this.#fault?.kind === 'stall') from.pause();
   }
 }

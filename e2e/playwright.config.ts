@@ -37,6 +37,7 @@ export default defineConfig<object, Settings>({
   projects: [
     { name: 'chromium', use: chromium, testIgnore: IN_NAMESPACES, grepInvert: [/@alone/, ...LONG] },
     { name: 'chromium-alone', use: chromium, testIgnore: IN_NAMESPACES, grep: /@alone/, grepInvert: LONG, workers: 1 },
+    { name: 'chaos', testDir: 'chaos', timeout: 300_000 },
     { name: 'netlab', use: chromium, testMatch: IN_NAMESPACES, workers: 1, ...smokeOnly },
     {
       name: 'firefox',

@@ -3,7 +3,7 @@
 // after it.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import type { GossipStore, Status } from '@gossipstore/core';
 import { type Browser, type BrowserContext, test as base, expect, type Locator, type Page } from '@playwright/test';
 import { DEMO_DIST, relayBinary } from '../scripts/paths.mjs';
@@ -58,6 +58,20 @@ export class Relay {
     if (this.#running === undefined) return;
     await this.#running.stop();
     this.#log += this.#running.log();
+  }
+
+  signal(name: NodeJS.Signals): void {
+    this.#running?.signal(name);
+  }
+
+  async kill(): Promise<void> {
+    this.signal('SIGKILL');
+    await this.#running?.exited;
+  }
+
+  /** The folder with its identity and its mailboxes. */
+  get folder(): string {
+    return dirname(this.identity);
   }
 
   /** The multiaddress that the relay printed, optionally with another port. */

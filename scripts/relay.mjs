@@ -54,7 +54,7 @@ export async function freePort() {
  * @param {string[]} [options.options] further arguments for the command
  * @param {Record<string, string>} [options.env]
  * @returns {Promise<{ address: string, exited: Promise<number | null>, stop(): Promise<void>,
- * log(): string }>} `log`: returns the end of its output
+ * signal(name: NodeJS.Signals): void, log(): string }>} `log`: returns the end of its output
  */
 export function startRelay({ binary, port, identity, options = [], env }) {
   const child = start(binary, ['--listen-ws', `127.0.0.1:${port}`, '--identity', identity, ...options], { env });
@@ -91,7 +91,7 @@ export function startRelay({ binary, port, identity, options = [], env }) {
       if (address === undefined) return;
       hasAddress = true;
       clearTimeout(timer);
-      resolve({ address, exited, stop, log: () => output });
+      resolve({ address, exited, stop, signal: (name) => child.kill(name), log: () => output });
     };
     child.stdout.setEncoding('utf8').on('data', onOutput);
     child.stderr.setEncoding('utf8').on('data', onOutput);

@@ -40,6 +40,13 @@ export const KINDS = {
     parts: DEMO_AND_RELAY,
     ...playwright('e2e', ['--project=chromium'], ['--project=chromium-alone']),
   },
+  chaos: {
+    title: 'under crashes and bad lines',
+    tools: ['chromium'],
+    parts: ['package', 'testPrograms'],
+    // Members in Node mostly wait, so three runs fit beside each other.
+    ...playwright('e2e', ['--project=chaos', '--workers=3']),
+  },
   firefox: {
     title: 'e2e in Firefox',
     tools: ['chromium', 'firefox'],

@@ -173,8 +173,8 @@ test('people with different relays of a cluster meet', async ({ network, visit }
     env,
   );
   await expect.poll(() => network.server.log).toContain('joined the cluster');
-  await visit({ relays: [`ws://${DOMAIN}:9091`] });
-  const ben = await visit({ relays: [`ws://${DOMAIN}:8091`] });
+  await visit({ relays: [`ws://${DOMAIN}:9091`], referrals: [DOMAIN] });
+  const ben = await visit({ relays: [`ws://${DOMAIN}:8091`], referrals: [DOMAIN] });
   await expect
     .poll(() => status(ben))
     .toMatchObject({ peers: [{ inSync: true }], mailboxes: [{ state: 'saved' }, { state: 'saved' }] });

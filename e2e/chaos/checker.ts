@@ -1,0 +1,111 @@
+// Compares the final states with what the logged operations should have produced. An operation that
+// has failed or has no end may or may not have taken effect.
+import { isDeepStrictEqual } from 'node:util';
+import type { Contents, Entry, Invocation, OperationKind, State, Violation } from './history.ts';
+
+type Operation = Invocation & { isAcknowledged: boolean };
+
+/** The only errors that faults may cause: a leader that was replaced, and a broken connection. */
+const EXPECTED_REJECTION = 'Superseded';
+const EXPECTED_ERROR = 'SessionFailed';
+
+export function check(history: readonly Entry[], states: readonly State[]): Violation[] {
+  const [first] = states as [State];
+  const acknowledged = new Set(history.flatMap((entry) => (entry.type === 'ok' ? [entry.id] : [])));
+  const operations = history.flatMap((entry) =>
+    entry.type === 'invoke' ? [{ ...entry, isAcknowledged: acknowledged.has(entry.id) }] : [],
+  );
+  return [
+    ...checkLog(history),
+    ...states.flatMap((state) => [...checkAgreement(state, first)]),
+    ...checkEffects(operations, first),
+    ...checkOrigins(operations, first),
+  ];
+}
+
+/** Returns the violations that one state shows in itself or beside another. */
+export function* checkAgreement(state: State, other: State): Generator<Violation> {
+  const { actor, stored, size, views, mirror, tokens } = state;
+  const compare = (kind: string, contents: Contents, prefix = '') => {
+    const keys = Object.keys({ ...stored, ...contents }).filter((key) => key.startsWith(prefix));
+    const differing = keys.filter((key) => !isDeepStrictEqual(stored[key], contents[key]));
+    return differing.slice(0, 3).map((key) => ({ kind, about: `${actor}: ${key}, one of ${differing.length}` }));
+  };
+  yield* compare('members-differ', other.stored);
+  yield* compare('change-missed', mirror);
+  for (const [prefix, view] of Object.entries(views)) yield* compare('view-differs', view, prefix);
+  if (size !== Object.keys(stored).length) yield { kind: 'size-differs', about: actor };
+  if (!isDeepStrictEqual(tokens, other.tokens)) yield { kind: 'documents-differ', about: actor };
+}
+
+function* checkLog(history: readonly Entry[]): Generator<Violation> {
+  const actorsWithFailure = new Set(history.filter(({ type }) => type === 'failed').map(({ actor }) => actor));
+  for (const entry of history) {
+    const { type, actor } = entry;
+    // A view rightly takes back a write of its own tab that has failed.
+    if (type === 'anomaly' && !(entry.kind === 'view-goes-back' && actorsWithFailure.has(actor))) {
+      yield { kind: entry.kind, about: `${actor}: ${entry.about}` };
+    }
+    if (
+      (type === 'failed' && entry.code !== EXPECTED_REJECTION) ||
+      (type === 'error' && entry.code !== EXPECTED_ERROR)
+    ) {
+      yield { kind: 'unexpected-error', about: `${actor}: ${entry.code}: ${entry.message}` };
+    }
+  }
+}
+
+/** Each operation has its effect at most once, and exactly once if it was acknowledged. */
+function* checkEffects(operations: readonly Operation[], { stored, tokens }: State): Generator<Violation> {
+  const removed = new Set(operations.filter(({ kind }) => kind === 'remove').map(({ key }) => key));
+  const occurrences = (list: unknown, id: string) => ((list ?? []) as string[]).filter((it) => it === id).length;
+  const countEffects: Record<Exclude<OperationKind, 'remove'>, (operation: Operation) => number> = {
+    append: ({ id }) => Number(`append/${id}` in stored || removed.has(`append/${id}`)),
+    add: (operation) => digitOf(operation, stored),
+    transact: ({ id }) => [0, 1, 2].filter((part) => `part/${id}/${part}` in stored).length / 3,
+    reply: ({ id }) => Number(`thread/${id}` in stored),
+    push: ({ id, key = '' }) => occurrences(stored[key], id),
+    overwrite: ({ id }) => Number(stored[`order/${id}`] === 'second'),
+    type: ({ id }) => occurrences(tokens, id),
+  };
+  for (const operation of operations) {
+    const { kind, id, key = '', isAcknowledged } = operation;
+    const about = `${kind} ${id}`;
+    if (kind === 'remove') {
+      if (isAcknowledged && key in stored) yield { kind: 'delete-undone', about: `${about} of ${key}` };
+      continue;
+    }
+    const effects = countEffects[kind](operation);
+    if (effects > 1) yield { kind: 'applied-twice', about };
+    else if (!Number.isInteger(effects)) yield { kind: 'transaction-in-part', about };
+    else if (effects === 0 && isAcknowledged) yield { kind: 'write-lost', about };
+  }
+  if (stored['left/'] !== stored['right/']) yield { kind: 'transaction-in-part', about: 'left and right' };
+}
+
+/** Everything in the store comes from an operation, is intact, and has its cause. */
+function* checkOrigins(operations: readonly Operation[], { stored, tokens }: State): Generator<Violation> {
+  const ids = new Set(operations.map(({ id }) => id));
+  const sums = new Map<string, number>();
+  for (const operation of operations.filter(({ kind }) => kind === 'add')) {
+    const { key = '', digit = 0 } = operation;
+    sums.set(key, (sums.get(key) ?? 0) + digitOf(operation, stored) * 4 ** digit);
+  }
+  for (const [key, value] of Object.entries(stored)) {
+    const [prefix = '', id = ''] = key.split('/');
+    const isInvented =
+      (['append', 'part', 'thread', 'order'].includes(prefix) && !ids.has(id)) ||
+      (prefix === 'counter' && value !== sums.get(key)) ||
+      (prefix === 'list' && !(value as string[]).every((id) => ids.has(id)));
+    if (isInvented) yield { kind: 'invented', about: key };
+    if (prefix === 'append' && !isDeepStrictEqual(value, { id, isIntact: true })) yield { kind: 'damaged', about: key };
+    const { to } = value as { to?: string };
+    if (to && !(to in stored)) yield { kind: 'effect-without-cause', about: key };
+  }
+  for (const token of tokens) if (!ids.has(token)) yield { kind: 'invented', about: token };
+}
+
+/** Returns how often an addition counts. */
+function digitOf({ key = '', digit = 0 }: Invocation, stored: Contents): number {
+  return Math.floor(Number(stored[key] ?? 0) / 4 ** digit) % 4;
+}

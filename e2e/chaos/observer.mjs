@@ -1,0 +1,93 @@
+// Checks what views and `changes()` show while the operations run: states that never existed, and
+// effects without their cause.
+
+/** Limits the log of a run that goes wrong. */
+const ANOMALIES_MAX = 200;
+
+const PREFIXES = ['append/', 'counter/', 'left/', 'right/', 'part/', 'thread/'];
+
+export class Observer {
+  /** The views by their prefixes. */
+  views;
+  /** The store as `changes()` has described it. */
+  mirror = new Map();
+  ready;
+  #store;
+  #actor;
+  #log;
+  #anomalies = new Set();
+  #deleted = new Set();
+
+  constructor(store, actor, log) {
+    this.#store = store;
+    this.#actor = actor;
+    this.#log = log;
+    this.views = Object.fromEntries(PREFIXES.map((prefix) => [prefix, store.view({ prefix })]));
+    store.addEventListener('error', ({ error }) => this.#logError(error));
+    this.ready = this.#start();
+  }
+
+  async #start() {
+    const changes = this.#store.changes();
+    this.mirror = new Map(await this.#store.toArray());
+    await Promise.all(Object.values(this.views).map(({ ready }) => ready));
+    this.#followChanges(changes).catch((error) => this.#logError(error));
+    this.#follow('append/', (now, before) => {
+      for (const key of before.keys()) if (!now.has(key)) this.#deleted.add(key);
+      for (const key of this.#deleted) if (now.has(key)) this.#report('view-goes-back', `${key} returns`);
+    });
+    this.#follow('thread/', (now, before) => {
+      for (const key of before.keys()) if (!now.has(key)) this.#report('view-goes-back', `${key} vanishes`);
+      for (const [key, { to }] of now) if (to && !now.has(to)) this.#report('effect-without-cause', key);
+    });
+    this.#follow('part/', (now) => {
+      for (const key of now.keys())
+        if (!partsOf(key).every((it) => now.has(it))) this.#report('transaction-in-part', key);
+    });
+    for (const prefix of ['left/', 'right/']) {
+      this.#follow(prefix, () => {
+        const [left, right] = ['left/', 'right/'].map((key) => this.views[key].current.get(key));
+        if (left !== right) this.#report('transaction-in-part', `two views show ${left} and ${right}`);
+      });
+    }
+    this.#follow('counter/', (now, before) => {
+      for (const [key, sum] of before) if (!(now.get(key) >= sum)) this.#report('view-goes-back', `${key} decreases`);
+    });
+  }
+
+  #follow(prefix, check) {
+    let before = this.views[prefix].current;
+    this.views[prefix].subscribe((now) => {
+      check(now, before);
+      before = now;
+    });
+  }
+
+  async #followChanges(changes) {
+    for await (const { key, value } of changes) {
+      if (value === undefined) this.mirror.delete(key);
+      else this.mirror.set(key, value);
+      const causes = value?.to ? [value.to] : key.startsWith('part/') ? partsOf(key) : [];
+      if (causes.length === 0) continue;
+      this.#store.getMany([key, ...causes]).then(
+        (values) => values.includes(undefined) && this.#report('effect-without-cause', `a read after ${key}`),
+        (error) => this.#logError(error),
+      );
+    }
+  }
+
+  #report(kind, about) {
+    if (this.#anomalies.has(kind + about) || this.#anomalies.size > ANOMALIES_MAX) return;
+    this.#anomalies.add(kind + about);
+    this.#log([{ type: 'anomaly', actor: this.#actor, kind, about }]);
+  }
+
+  #logError({ code, message }) {
+    if (code !== 'Closed') this.#log([{ type: 'error', actor: this.#actor, code, message }]);
+  }
+}
+
+/** Returns all keys of the transaction that has written this one. */
+function partsOf(key) {
+  return [0, 1, 2].map((part) => key.slice(0, -1) + part);
+}

@@ -1,0 +1,178 @@
+// The random operations of one member or tab, in Node and in a page. Each is logged before it starts
+// and again when it has ended. `history.ts` describes the log and the keys.
+import { GossipProvider } from '@gossipstore/core/yjs';
+import { Doc } from 'yjs';
+import { Dice } from '../../scripts/random.mjs';
+import { Observer } from './observer.mjs';
+
+/** The mean pause between two bursts of a loop. */
+const PAUSE_MS = 250;
+const LOOPS = 2;
+const BURST_OPERATIONS_MAX = 4;
+
+/** Frequent kinds are listed twice. */
+const KINDS = ['append', 'append', 'remove', 'add', 'add', 'transact', 'reply', 'push', 'overwrite', 'type', 'type'];
+
+const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+
+export class Workload {
+  #store;
+  #log;
+  #settings;
+  #dice;
+  #observer;
+  #provider;
+  #operations = 0;
+  #additions;
+  #isRunning = false;
+  #loops = [];
+
+  /**
+   * @param {import('@gossipstore/core').GossipStore} store
+   * @param {import('./history.ts').WorkloadSettings} settings
+   * @param {(entries: import('./history.ts').Entry[]) => unknown} log
+   */
+  static async start(store, settings, log) {
+    const workload = new Workload(store, settings, log);
+    await Promise.all([workload.#observer.ready, workload.#provider.whenSynced]);
+    return workload;
+  }
+
+  constructor(store, settings, log) {
+    this.#store = store;
+    this.#log = log;
+    this.#settings = settings;
+    this.#dice = new Dice(settings.seed);
+    this.#additions = settings.firstAddition;
+    this.#observer = new Observer(store, settings.actor, log);
+    this.#provider = new GossipProvider(store, 'doc', new Doc());
+  }
+
+  run() {
+    if (this.#isRunning) return;
+    this.#isRunning = true;
+    this.#loops = Array.from({ length: LOOPS }, async () => {
+      while (this.#isRunning) {
+        await this.#burst();
+        await sleep(this.#dice.below(2 * PAUSE_MS));
+      }
+    });
+  }
+
+  /** Resolves when all operations have ended. */
+  async pause() {
+    this.#isRunning = false;
+    await Promise.all(this.#loops);
+  }
+
+  /** Resolves when the store says that this device holds no write alone. */
+  async untilSafe(signal) {
+    if (signal === 'synced') return this.#store.synced();
+    const isSafe = ({ pending, sync }) => (signal === 'pending' ? pending === 0 : sync === 'saved');
+    while (!isSafe(this.#store.status)) {
+      await new Promise((resolve) => this.#store.addEventListener('status', resolve, { once: true }));
+    }
+  }
+
+  status() {
+    return this.#store.status;
+  }
+
+  /** @returns {Promise<import('./history.ts').State>} */
+  async state() {
+    const summarize = (entries) => Object.fromEntries([...entries].map(([key, value]) => [key, summary(value)]));
+    const stored = summarize(await this.#store.toArray());
+    const { views, mirror } = this.#observer;
+    return {
+      actor: this.#settings.actor,
+      stored,
+      size: this.#store.size,
+      views: Object.fromEntries(Object.entries(views).map(([prefix, view]) => [prefix, summarize(view.current)])),
+      mirror: summarize(mirror),
+      tokens: this.#provider.doc.getArray('tokens').toArray(),
+    };
+  }
+
+  /** Starts some operations in one turn. */
+  async #burst() {
+    const { actor } = this.#settings;
+    const operations = [];
+    for (let left = 1 + this.#dice.below(BURST_OPERATIONS_MAX); left > 0; left -= 1) {
+      const kind = this.#dice.pick(KINDS);
+      const id = `${actor}.${this.#operations++}`;
+      const { run, ...details } = this.#prepare(kind, id) ?? {};
+      if (run) operations.push({ run, entry: { type: 'invoke', actor, kind, id, ...details } });
+    }
+    await this.#log(operations.map(({ entry }) => entry));
+    const ends = operations.map(({ run, entry: { id } }) =>
+      run().then(
+        () => ({ type: 'ok', actor, id }),
+        ({ code, message }) => ({ type: 'failed', actor, id, code, message }),
+      ),
+    );
+    await this.#log(await Promise.all(ends));
+  }
+
+  #prepare(kind, id) {
+    const store = this.#store;
+    const dice = this.#dice;
+    const { actor, slot, list } = this.#settings;
+    const { views } = this.#observer;
+    switch (kind) {
+      case 'append': {
+        // Long values travel apart from their events.
+        const length = dice.chance(0.03) ? 35_000 + dice.below(40_000) : dice.below(200);
+        return { run: () => store.set(`append/${id}`, { id, padding: padding(id, length) }) };
+      }
+      case 'remove': {
+        const key = dice.pick([...views['append/'].current.keys()]);
+        return key && { key, run: () => store.delete(key) };
+      }
+      case 'add': {
+        // Each addition has a digit of its own in base 4, which shows how often it counts.
+        const n = this.#additions++;
+        const key = `counter/${Math.floor(n / 4)}`;
+        const digit = slot * 4 + (n % 4);
+        return { key, digit, run: () => store.counter(key).increment(4 ** digit) };
+      }
+      case 'transact': {
+        const keys = [`part/${id}/0`, `part/${id}/1`, `part/${id}/2`, 'left/', 'right/'];
+        return { run: () => store.transaction((tx) => keys.map((key) => tx.set(key, id))).then(() => {}) };
+      }
+      case 'reply': {
+        const others = [...views['thread/'].current].filter(([key]) => !key.startsWith(`thread/${actor}.`));
+        const [to = '', { depth } = { depth: 0 }] =
+          dice.pick(others.sort(([, a], [, b]) => b.depth - a.depth).slice(0, 3)) ?? [];
+        return { run: () => store.set(`thread/${id}`, { to, depth: depth + 1 }) };
+      }
+      case 'push':
+        return { key: `list/${list}`, run: () => store.update(`list/${list}`, (ids = []) => [...ids, id]) };
+      case 'overwrite': {
+        const key = `order/${id}`;
+        return { run: () => Promise.all([store.update(key, () => 'first'), store.set(key, 'second')]) };
+      }
+      case 'type':
+        return { run: () => this.#type(id) };
+    }
+  }
+
+  /** An edit has no promise of its own. Calls take effect in order, so a later write stands in. */
+  async #type(id) {
+    const tokens = this.#provider.doc.getArray('tokens');
+    tokens.insert(this.#dice.below(tokens.length + 1), [id]);
+    await undefined;
+    await this.#store.set(`typed/${this.#settings.slot}`, id);
+  }
+}
+
+function padding(id, length) {
+  return id.repeat(Math.ceil(length / id.length)).slice(0, length);
+}
+
+/** Returns a short form of a value, for the checker. */
+function summary(value) {
+  if (value instanceof Uint8Array) return value.length;
+  if (value?.error) return `unreadable: ${value.error.code}`;
+  if (value?.padding === undefined) return value;
+  return { id: value.id, isIntact: value.padding === padding(value.id, value.padding.length) };
+}
