@@ -107,7 +107,7 @@ export const test = base.extend<{ run: Run }>({
   },
 });
 
-/** Declares a test once, or `longRuns` times in the long form. Each has a new seed. */
-export function runs(title: string, longRuns: number, body: Parameters<typeof test>[2]): void {
-  for (let n = 1; n <= (isLong() ? longRuns : 1); n += 1) test(`${title}, run ${n}`, body);
+/** Returns the titles of a test: one, or `longRuns` in the long form. Each run has a new seed. */
+export function titles(title: string, longRuns: number): string[] {
+  return Array.from({ length: isLong() ? longRuns : 1 }, (_, n) => `${title}, run ${n + 1}`);
 }

@@ -123,7 +123,7 @@ test('data, typed text and state survive the replacement of any module', async (
   await expect(notes.last()).toHaveValue('typed later');
 
   expect(await page.evaluate(() => performance.timeOrigin)).toBe(loadedAt);
-  await expect.poll(async () => (await status(page)).pending).toBe(0);
+  await expect.poll(async () => (await status(page)).storage.unsaved ?? 0).toBe(0);
   await page.reload();
   await expect(notes).toHaveCount(3);
   await expect(notes.last()).toHaveValue('typed later');

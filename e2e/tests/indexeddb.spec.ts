@@ -92,7 +92,7 @@ function failFirstOpens(): void {
 test('retries until IndexedDB can be opened, instead of showing an empty list', async ({ join }) => {
   const ada = await join('Ada', { ...ALONE, initScript: failFirstOpens });
   await ada.add('milk');
-  await expect.poll(async () => (await ada.status).pending).toBe(0);
+  await expect.poll(async () => (await ada.status).storage.unsaved ?? 0).toBe(0);
   await reload(ada);
   await expect(ada.row('milk')).toBeVisible();
   const storage = await storageOf(ada);

@@ -119,7 +119,7 @@ test('a write that does not fit on the disk fails as a whole, and is retried whe
   await resetQuota();
   await expect.poll(async () => (await storageOf(ada)).problem, { timeout: RECOVERY_MS }).toBeUndefined();
   expect(await set(page, 'later', 'changed')).toMatchObject({ code: 'stored' });
-  await expect.poll(async () => (await ada.status).pending).toBe(0);
+  await expect.poll(async () => (await ada.status).storage.unsaved ?? 0).toBe(0);
   await reload(ada);
   expect(await keys(page, 'large/')).toHaveLength(19);
   expect(await get(page, 'later')).toBe('changed');

@@ -4,11 +4,8 @@ import { fileURLToPath } from 'node:url';
 import type * as Core from '@gossipstore/core';
 import { type Browser, chromium } from 'playwright-core';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-// @ts-expect-error a plain script, without types
 import { CHROMIUM_FLAGS } from '../../scripts/chromium.mjs';
-// @ts-expect-error a plain script, without types
 import { findChromium } from '../../scripts/paths.mjs';
-// @ts-expect-error a plain script, without types
 import { serve } from '../../scripts/serve.mjs';
 
 declare const GossipStore: typeof Core.GossipStore;

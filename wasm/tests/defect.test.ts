@@ -20,6 +20,7 @@ const CONNECTED: Status = {
   relays: [{ address: ADDRESS, state: 'connected' }],
   mailboxes: [],
   pending: 1,
+  sync: 'saving',
   refused: NOTHING_REFUSED,
 };
 

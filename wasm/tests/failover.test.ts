@@ -82,3 +82,21 @@ it('reports each change once to a follower that becomes the leader', async () =>
   const stored = (await second.evaluate(() => stores.list?.toArray())) ?? [];
   await expect.poll(() => second.evaluate(() => heard.toSorted())).toEqual(stored.toSorted());
 });
+
+it('does not go back to the state of a replaced leader that runs again', async () => {
+  const [first, ...others] = [await tab(), await tab(), await tab()] as [Page, Page, Page];
+  const resume = await freeze(first);
+  for (const page of others) await set(page, 'k', 1);
+  for (const page of others) {
+    await page.evaluate(() => {
+      globalThis.heard = [];
+      // A leader that runs again answers the messages that have waited for it.
+      const read = async () => heard.push(['k', await stores.list?.get('k')]);
+      for (let n = 0; n < 4; n += 1) setInterval(read);
+    });
+  }
+  await resume();
+  await expect.poll(() => role(first)).toBe('follower');
+  await set(first, 'other', 1);
+  for (const page of others) expect(await page.evaluate(() => heard.filter(([, value]) => value !== 1))).toEqual([]);
+});

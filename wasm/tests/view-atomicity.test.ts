@@ -53,3 +53,18 @@ it('never shows the write of a transaction that is repeated without it', async (
   await Promise.all([ordered, store.set('stock', 0)]);
   expect([await store.has('order'), shown.has(1)]).toEqual([false, false]);
 });
+
+it('withdraws a transaction that has failed from all views at once', async () => {
+  const store = await member<number>();
+  const views = [store.view('a'), store.view('b')];
+  await Promise.all(views.map(({ ready }) => ready));
+  const shown = new Set<string>();
+  for (const view of views) view.subscribe(() => shown.add(views.map(({ current }) => current).join()));
+  const failed = store.transaction((tx) => {
+    tx.set('a', 1);
+    tx.set('b', 1, { context: Uint8Array.of(255) });
+  });
+  await expect(failed).rejects.toMatchObject({ code: 'InvalidContext' });
+  await expect.poll(() => views[1]?.current).toBeUndefined();
+  expect(shown).toEqual(new Set([',', '1,1']));
+});

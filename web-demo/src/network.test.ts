@@ -23,6 +23,7 @@ const status = (facts: Partial<Status>): Status => ({
   relays: [],
   mailboxes: [],
   pending: 0,
+  sync: 'saved',
   refused: {
     connections: 0,
     unauthenticated: 0,
@@ -34,6 +35,7 @@ const status = (facts: Partial<Status>): Status => ({
     presences: 0,
     transactions: 0,
     members: 0,
+    referrals: 0,
   },
   ...facts,
 });

@@ -18,9 +18,9 @@ use hyper::{Method, Request, Response, StatusCode, body::Incoming};
 
 pub(crate) use self::response::{Body, invalid_websocket};
 use crate::{
+    limits::Limits,
     mailboxes::{Mailboxes, Refusal, Reply},
     metrics::Metrics,
-    options::Options,
     site_buckets::SiteBuckets,
     source::Source,
     tasks::{Permit, SlotPool},
@@ -71,15 +71,20 @@ pub(crate) struct Client<'a> {
 }
 
 impl Http {
-    pub(crate) fn new(mailboxes: Option<Mailboxes>, metrics: Arc<Metrics>, options: &Options) -> Self {
+    pub(crate) fn new(
+        mailboxes: Option<Mailboxes>,
+        metrics: Arc<Metrics>,
+        has_public_metrics: bool,
+        limits: &Limits,
+    ) -> Self {
         Self {
             mailboxes,
             metrics,
-            has_public_metrics: options.public_metrics,
+            has_public_metrics,
             is_stopping: AtomicBool::new(false),
             large_bodies: SlotPool::new(LARGE_BODIES_MAX, LARGE_BODIES_PER_ADDRESS),
             requests: SiteBuckets::new(REQUEST_RATE),
-            downloads: Arc::new(SiteBuckets::new(options.limits.address_rate())),
+            downloads: Arc::new(SiteBuckets::new(limits.address_rate())),
         }
     }
 
@@ -178,8 +183,7 @@ mod tests {
 
     #[test]
     fn a_stopping_relay_is_not_ready() {
-        let options = Options::new(([127, 0, 0, 1], 0).into(), crate::Identity::fresh());
-        let http = Http::new(None, Arc::default(), &options);
+        let http = Http::new(None, Arc::default(), false, &Limits::default());
         assert_eq!(http.readiness().status(), StatusCode::OK);
         http.stop();
         assert_eq!(http.readiness().status(), StatusCode::SERVICE_UNAVAILABLE);

@@ -54,7 +54,12 @@ impl Relay {
             has_mailboxes: mailboxes.is_some(),
             is_in_cluster: options.cluster.is_some(),
         };
-        let http = Arc::new(Http::new(mailboxes, Arc::clone(&metrics), &options));
+        let http = Arc::new(Http::new(
+            mailboxes,
+            Arc::clone(&metrics),
+            options.public_metrics,
+            &options.limits,
+        ));
         let mut relay = Self {
             swarm: build(&options, tls, services, Arc::clone(&http))
                 .map_err(|error| StartError::Transport { error })?,

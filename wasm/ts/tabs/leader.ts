@@ -95,8 +95,9 @@ export class Leader {
     }
     // While the store is being opened, an announcement shows the followers that this leader is
     // running.
-    if (this.#server) this.#server.receive(message);
-    else this.#announce();
+    if (!this.#server) this.#announce();
+    else if (message.type === 'join') void this.#admit(this.#server, message);
+    else this.#server.receive(message);
   }
 
   /** Reopens the store if the tab has newer options than those with which it is open. */
@@ -143,6 +144,16 @@ export class Leader {
     const { id: leader, tabChannel, settings } = this.#tab;
     const ready = this.#server !== undefined;
     tabChannel.announce({ type: 'leading', version: TABS_VERSION, leader, term: this.#term, ready, settings });
+  }
+
+  /**
+   * Lets a follower join if this tab still leads. One that has hung may not know yet that it was
+   * replaced, and would show the follower an older state than its successor has.
+   */
+  async #admit(server: TabServer, join: ToLeader): Promise<void> {
+    // If the browser cannot tell, the fence still keeps a replaced leader from writing.
+    const isReplaced = await this.#tab.leadership.isStolen().catch(() => false);
+    if (!isReplaced) server.receive(join);
   }
 
   /** Executes a call of this tab. */

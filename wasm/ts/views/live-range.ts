@@ -213,10 +213,10 @@ export class LiveRange<T> {
   }
 
   /**
-   * Shows writes of this tab.
-   * @param done resolves with a revision that includes the writes, or rejects if they have failed
+   * Shows writes of this tab. If some are in this range, returns a function to call with a revision
+   * that includes them, or with 0 if they have failed.
    */
-  write(writes: Iterable<OptimisticWrite>, done: Promise<number>): void {
+  write(writes: Iterable<OptimisticWrite>): ((revision: number) => void) | undefined {
     const written = new Set<string>();
     for (const [key, value] of writes) {
       if (!key.startsWith(this.prefix)) continue;
@@ -227,9 +227,9 @@ export class LiveRange<T> {
       this.#settledKeys.delete(key);
       written.add(key);
     }
-    if (written.size === 0) return;
+    if (written.size === 0) return undefined;
     this.#notify(written);
-    const onSettled = (revision: number) => {
+    return (revision) => {
       const changed = new Set<string>();
       for (const key of written) {
         const optimistic = this.#optimistic.get(key);
@@ -241,15 +241,6 @@ export class LiveRange<T> {
       this.#dropConfirmed(changed);
       if (changed.size > 0) this.#notify(changed);
     };
-    done.then(onSettled, () => onSettled(0));
-  }
-
-  /** Shows that this tab has deleted every key. `done` as in `write`. */
-  clear(done: Promise<number>): void {
-    this.write(
-      Array.from(this.snapshot.keys(), (key) => [key, null]),
-      done,
-    );
   }
 
   #visibleCell(key: string): Cell<T> | undefined {

@@ -111,10 +111,10 @@ export class LiveRanges {
 
   /** Shows writes of this tab before they are sent to the engine, until `done` settles. */
   writeOptimistically(writes: readonly OptimisticWrite[], done: Promise<unknown>): void {
-    const revision = done.then(() => 0);
-    // The caller handles the error.
-    revision.catch(() => {});
-    this.#changeAll((range) => range.write(writes, revision));
+    this.#showUntil(
+      done.then(() => 0),
+      () => writes,
+    );
   }
 
   /**
@@ -127,12 +127,12 @@ export class LiveRanges {
     // Other siblings may remain after a deletion with a context. The engine reports which.
     const writes = keys.map((key, i) => [key, unpacked[i] ?? null] as const);
     const visible = writes.filter(([, value], i) => value !== null || contexts?.[i] === undefined);
-    this.#changeAll((range) => range.write(visible, done));
+    this.#showUntil(done, () => visible);
   }
 
   /** Shows that this tab has deleted every key. `done` as in `write`. */
   clear(done: Promise<number>): void {
-    this.#changeAll((range) => range.clear(done));
+    this.#showUntil(done, ({ snapshot }) => Array.from(snapshot.keys(), (key) => [key, null]));
   }
 
   /**
@@ -150,6 +150,19 @@ export class LiveRanges {
     const reader = create(shared?.range.deref() ?? this.#open(prefix), this.#subscribed);
     this.#ranges.get(prefix)?.readers.set(name, new WeakRef(reader));
     return reader;
+  }
+
+  /** Shows writes, and withdraws them from all ranges at the same moment. */
+  #showUntil(done: Promise<number>, writesOf: (range: LiveRange<unknown>) => Iterable<OptimisticWrite>): void {
+    const settlers = new Map<LiveRange<unknown>, (revision: number) => void>();
+    this.#changeAll((range) => {
+      const settle = range.write(writesOf(range));
+      if (settle) settlers.set(range, settle);
+    });
+    const settleAll = (revision: number) =>
+      settlers.size > 0 && this.#changeAll((range) => settlers.get(range)?.(revision));
+    // The caller handles the error.
+    done.then(settleAll, () => settleAll(0));
   }
 
   #open(prefix: string): LiveRange<unknown> {

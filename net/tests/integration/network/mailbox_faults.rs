@@ -95,7 +95,8 @@ async fn fill(relay: &RunningRelay) -> Vec<u8> {
 
 #[tokio::test]
 async fn only_an_intact_upload_that_the_relay_has_answered_counts() {
-    let faults: [fn(&mut Vec<u8>) -> Option<Answer>; 3] = [
+    type Fault = fn(&mut Vec<u8>) -> Option<Answer>;
+    let faults: [Fault; 3] = [
         |request| is_upload(request).then(|| Ok("<h1>Sign in</h1>".into())),
         |request| is_upload(request).then(|| Ok(Vec::new())),
         |request| request.get_mut(3_000).map(|byte| *byte ^= 1).and(None),
