@@ -4,7 +4,7 @@
 /** Limits the log of a run that goes wrong. */
 const ANOMALIES_MAX = 200;
 
-const PREFIXES = ['append/', 'counter/', 'left/', 'right/', 'part/', 'thread/'];
+const PREFIXES = ['append/', 'counter/', 'left/', 'right/', 'list/', 'order/', 'part/', 'thread/'];
 
 export class Observer {
   /** The views by their prefixes. */

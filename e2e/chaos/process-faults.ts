@@ -1,5 +1,5 @@
 // The faults that strike members in Node, their lines and their relays. Each ends before it resolves.
-import { cpSync, existsSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { LineFault } from '../line.ts';
 import type { Relay } from '../world.ts';
@@ -25,7 +25,9 @@ export const LINE_FAULTS = {
 export const RELAY_DISK_FAULTS = {
   relayBackup: restartRelay(({ folder }) => copy(folder, backupOf(folder))),
   relayRestore: restartRelay(({ folder }) => copy(backupOf(folder), folder)),
-  relayWipe: restartRelay(({ folder }, run) => remove(run.dice.chance(0.5) ? folder : join(folder, 'mailboxes'))),
+  relayWipe: restartRelay(({ folder }, run) => {
+    for (const name of run.dice.chance(0.5) ? readdirSync(folder) : ['mailboxes']) remove(join(folder, name));
+  }),
 };
 
 export const relayKill = restartRelay(() => {});

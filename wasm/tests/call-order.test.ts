@@ -1,5 +1,5 @@
 /** Calls that are not awaited take effect as if each had been awaited. */
-import type { GossipStore } from '@gossipstore/core';
+import { GossipStore } from '@gossipstore/core';
 import { describe, expect, it } from 'vitest';
 import { seededRandom, seeds } from './random.js';
 import { member, temporaryFolder } from './store.js';
@@ -57,4 +57,21 @@ it('stores a value as it was at the call, also behind an update', async () => {
   list.push(2);
   await Promise.all(calls);
   expect(await store.getMany(['b', 'c'])).toEqual([[1], [1]]);
+});
+
+it('exports the store as it was at the call', async () => {
+  const store = await member();
+  await store.set('k', 'old');
+  const [file] = await Promise.all([store.export(), store.clear(), store.close()]);
+  await using copy = await GossipStore.import('copy', file, { storage: 'memory', relays: [] });
+  expect(await copy.toArray()).toEqual([['k', 'old']]);
+});
+
+it('returns a whole array although a later call deletes its keys', async () => {
+  const store = await member();
+  await store.setMany(Array.from({ length: 600 }, (_, n) => [`k${n}`, n]));
+  const entries = store.toArray();
+  await store.has('k1');
+  await store.clear();
+  expect(await entries).toHaveLength(600);
 });

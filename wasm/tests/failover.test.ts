@@ -2,7 +2,7 @@
 import type { GossipStore } from '@gossipstore/core';
 import type { Page } from 'playwright-core';
 import { expect, it } from 'vitest';
-import { freeze, get, role, set, tab } from './tabs.js';
+import { emptyTab, freeze, get, open, role, set, tab } from './tabs.js';
 
 declare global {
   var heard: [key: string, value: number | undefined][];
@@ -84,8 +84,17 @@ it('reports each change once to a follower that becomes the leader', async () =>
 });
 
 it('does not go back to the state of a replaced leader that runs again', async () => {
-  const [first, ...others] = [await tab(), await tab(), await tab()] as [Page, Page, Page];
+  const first = await emptyTab();
+  // A busy tab hears late that it has lost its lock.
+  await first.evaluate(() => {
+    const request = navigator.locks.request.bind(navigator.locks) as (...args: unknown[]) => Promise<unknown>;
+    const delay = (error: unknown) => new Promise((_, reject) => setTimeout(reject, 500, error));
+    navigator.locks.request = ((...args: unknown[]) => request(...args).catch(delay)) as never;
+  });
+  await open(first, 'list');
   const resume = await freeze(first);
+  // Each of them asks all tabs who leads.
+  const others = [await tab(), await tab()];
   for (const page of others) await set(page, 'k', 1);
   for (const page of others) {
     await page.evaluate(() => {
@@ -99,4 +108,46 @@ it('does not go back to the state of a replaced leader that runs again', async (
   await expect.poll(() => role(first)).toBe('follower');
   await set(first, 'other', 1);
   for (const page of others) expect(await page.evaluate(() => heard.filter(([, value]) => value !== 1))).toEqual([]);
+});
+
+it('keeps showing the writes that a leader answers while it closes', async () => {
+  const [first, second] = [await tab(), await tab()];
+  await second.evaluate(async () => {
+    const store = stores.list as GossipStore<number>;
+    const view = store.view({ prefix: 'k' });
+    await view.ready;
+    let highest = 0;
+    view.subscribe(({ size }) => {
+      if (size < highest) errors.push(`${size} keys after ${highest}`);
+      highest = size;
+    });
+    let n = 0;
+    setInterval(() => store.set(`k${n++}`, 1));
+  });
+  // Other options make the leader close the store and open it again.
+  for (let maxItems = 10; maxItems < 15; maxItems += 1) {
+    await open(first, 'list', { cache: { maxItems } });
+    await set(second, 'other', maxItems);
+  }
+  expect(await second.evaluate(() => errors)).toEqual([]);
+});
+
+it('goes on with updates that views show, when the leader ends', async () => {
+  const pages = [await tab(), await tab(), await tab(), await tab(), await tab()];
+  const last = pages.pop() as Page;
+  const counted = last.evaluate(async () => {
+    const store = stores.list as GossipStore<number>;
+    const view = store.view({ prefix: '' });
+    let updates = 0;
+    await view.ready;
+    for (; !view.current.has('stop'); updates += 1) await store.update('n', (n = 0) => n + 1);
+    return updates;
+  });
+  for (const page of pages) {
+    const before = (await get(page, 'n')) ?? 0;
+    await expect.poll(() => get(page, 'n'), { interval: 5 }).toBeGreaterThan(before);
+    await page.close();
+  }
+  await set(last, 'stop', 1);
+  expect(await counted).toBe(await get(last, 'n'));
 });

@@ -25,3 +25,9 @@ it('does not have a key that has expired', async () => {
   using _ = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 7_200_000);
   expect([await cache.has('token'), await cache.hasMany(['token'])]).toEqual([false, [false]]);
 });
+
+it('reports a store that cannot be opened only to its callers', async () => {
+  const storage = new KeyvGossip(Promise.reject(new Error('no store')));
+  await new Promise((resolve) => setTimeout(resolve));
+  await expect(storage.get('token')).rejects.toThrow('no store');
+});

@@ -96,6 +96,23 @@ describe('`forget`', () => {
     expect((await member({ storage }, 's')).size).toBe(0);
   });
 
+  it('refuses while imported data exists only here', async () => {
+    const source = await member();
+    await source.set('k', 1);
+    await using store = await GossipStore.import('imported', await source.export(), { storage: 'memory', relays: [] });
+    await failure('UnsavedWrites', () => store.forget());
+  });
+
+  it('never deletes a write that it lets succeed', async () => {
+    for (let turns = 0; turns < 40; turns += 1) {
+      const store = await member();
+      const forgotten = store.forget();
+      for (let turn = 0; turn < turns; turn += 1) await undefined;
+      const results = await Promise.allSettled([forgotten, store.set('k', 1)]);
+      expect(results.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected']);
+    }
+  });
+
   it('waits for a write that is on its way', async () => {
     const [ada, ben] = await connectedPair();
     void ada.set('k', 1);

@@ -47,11 +47,15 @@ describe('a link', () => {
     expect((await open({ storage, relays: [] }, 'diary')).id).not.toBe(stranger.id);
   });
 
-  it.each(['#/board', '#/board?tab=2', '#tab=2', '?join=team'])('keeps the route %s of the page', async (route) => {
-    const { id, link } = await linkOf(`https://example.org/${route}`);
-    expect(link).toContain(route);
-    expect(await idAt(link)).toBe(id);
-  });
+  it.each(['#/board', '#/board?tab=2', '#tab=2', '?join=team', '#/shop?store=berlin'])(
+    'keeps the route %s of the page',
+    async (route) => {
+      const { id, link } = await linkOf(`https://example.org/${route}`);
+      expect(link).toContain(route);
+      expect(await idAt(link)).toBe(id);
+      expect(await idAt(`https://example.org/${route}`)).not.toBe(id);
+    },
+  );
 
   it.each(['%23join=', '%23join%3D', '#/board?join=', '#/?a=1&join=', '#!/b?join=', '?join='])(
     'joins as %s',

@@ -5,7 +5,7 @@ import { GossipProvider } from '@gossipstore/core/yjs';
 import { expect, it, vi } from 'vitest';
 import { applyUpdate, Doc, encodeStateAsUpdate, type Text } from 'yjs';
 import { seededRandom, seeds } from './random.js';
-import { errorsOf, meet, member, open } from './store.js';
+import { errorsOf, meet, member, open, temporaryFolder } from './store.js';
 
 async function editor(store: GossipStore, name = 'notes', doc = new Doc()) {
   const provider = new GossipProvider(store, name, doc);
@@ -98,6 +98,16 @@ it.each([
   await provider.destroy();
   await meet(ada, ben);
   expect(await storedText(ben)).toBe('milk and bread');
+});
+
+it.each([5, 2 ** 20])('counts an edit of %i letters at once, and stores it before the store closes', async (length) => {
+  const options = { storage: { directory: temporaryFolder() } };
+  const store = await member(options, 's');
+  const { text } = await editor(store);
+  text.insert(0, 'x'.repeat(length));
+  expect(store.status.pending).toBe(1);
+  await store.close();
+  expect(await storedText(await member(options, 's'))).toHaveLength(length);
 });
 
 it('stores an edit that is longer than a value, and those after it', async () => {

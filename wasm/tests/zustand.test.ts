@@ -63,3 +63,11 @@ it('reports a value that cannot be stored', async () => {
   setState({ theme: Symbol('dark') });
   await expect.poll(() => errors).toHaveLength(1);
 });
+
+it('gives all members the initial value of a field that one has removed', async () => {
+  const store = await member();
+  const apps = [app(store), app(store)];
+  await Promise.all(apps.map(({ ready }) => ready));
+  for (const theme of ['dark', undefined]) apps[0]?.setState({ theme });
+  await expect.poll(() => apps.map(({ getState }) => getState().theme)).toEqual(['light', 'light']);
+});

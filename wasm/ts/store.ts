@@ -64,6 +64,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   readonly #pending = new PendingOperations();
   /** The application's transactions. Their callbacks may take for ever, so `close` does not wait. */
   readonly #running = new PendingOperations();
+  readonly #deferredWrites: (() => void)[] = [];
   readonly #ranges = new RangeReader((request) => this.#client.call(request));
   readonly #streams: ChangeStreams;
   readonly #liveRanges: LiveRanges;
@@ -126,7 +127,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
       isShared ? (request) => client.call({ call: 'catchUp', ...request }) : undefined,
     );
     this.#liveRanges = new LiveRanges(
-      { scan: (request) => client.call({ call: 'scan', ...request }) },
+      { scan: (request, isReload) => (isReload ? direct : client).call({ call: 'scan', ...request }) },
       watched,
       (error) => this.reportError(error),
     );
@@ -472,8 +473,10 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * or a copy for another device.
    */
   async export(): Promise<Blob> {
-    await this.#pending.settled();
-    return new Blob([await this.#client.call({ call: 'export' })], { type: 'application/octet-stream' });
+    const pending = this.#pending.settled();
+    if (pending) await pending;
+    const file = await this.#queue.exclusive(() => new Client(this.#host).call({ call: 'export' }));
+    return new Blob([file], { type: 'application/octet-stream' });
   }
 
   /**
@@ -556,7 +559,8 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     const { discard } = checkOptions('forget', options, ['discard']);
     const pending = !discard && this.#settled(undefined);
     if (pending) await pending;
-    await forget(this.name, this.#place, discard);
+    // A write between the check and the deletion would be lost.
+    await this.#queue.exclusive(() => forget(this.name, this.#place, discard));
   }
 
   /**
@@ -565,6 +569,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * harmless.
    */
   close(): Promise<void> {
+    this.#runDeferredWrites();
     this.#isClosed = true;
     this.#closing ??= this.#close();
     return this.#closing;
@@ -575,8 +580,21 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     this.dispatchEvent(new StoreErrorEvent(toError(toFailure(error))));
   }
 
+  /**
+   * @internal Calls `write` at the end of this turn, or before `close`. The status,
+   * `synced` and `forget` count it from now on. It must not reject.
+   */
+  deferWrite(write: () => Promise<unknown> | undefined): void {
+    void this.#addPendingWrite(new Promise((resolve) => this.#deferredWrites.push(() => resolve(write()))));
+    queueMicrotask(() => this.#runDeferredWrites());
+  }
+
   [asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  #runDeferredWrites(): void {
+    for (const write of this.#deferredWrites.splice(0)) write();
   }
 
   #write(method: string, key: string, value: Uint8Array | null, options: WriteOptions | undefined): Promise<void> {

@@ -64,6 +64,7 @@ impl Replica {
             }
             Command::TransactIf { expected, writes } => (expected, CommandKind::Transact(validate_all(writes)?)),
             Command::Clear => (Vec::new(), CommandKind::Clear),
+            Command::Join => (Vec::new(), CommandKind::Join),
         };
         let is_merging = self.merge.is_some();
         let puts = match &kind {
@@ -175,7 +176,7 @@ impl Command {
             Self::Transact(writes) | Self::TransactIf { writes, .. } => {
                 writes.iter().all(|write| matches!(write, Write::Delete { .. }))
             }
-            Self::Clear => true,
+            Self::Clear | Self::Join => true,
         }
     }
 }

@@ -82,6 +82,9 @@ pub enum Command {
     /// Deletes every key, in as few transactions as their maximum size allows: one for up to 65,536
     /// keys.
     Clear,
+    /// Makes an event that changes no key and depends on all others. It stays unconfirmed until a
+    /// member or a mailbox has stored everything that is here.
+    Join,
 }
 
 /// An input for [`super::Replica::handle`].

@@ -7,7 +7,7 @@ use gossipstore_core::{
     cache::Limits,
     disk::{DiskError, DiskReader, Import, Sizes, SnapshotError},
     id::{Peer, StoreId},
-    replica::{Config, Input, Opener, Output, Replica, Scan},
+    replica::{Command, Config, Input, Opener, Output, Replica, Scan},
     time::Timestamp,
 };
 
@@ -78,11 +78,16 @@ pub(crate) async fn read(file: Vec<u8>, store: StoreId) -> Result<Replica, Impor
 
 /// Merges another replica into the store's replica. Resolves when the result is durable.
 pub(crate) async fn merge(store: &SharedReplica, replica: Replica) -> Result<(), StoreError> {
+    let has_new_events = !store.read(|own| own.vector().dominates(replica.vector()));
     let peer = store.begin_import()?;
     let frames = VecDeque::new();
     let merged = ImportPeer { replica, peer, frames }.merge_into(store).await;
     store.end_import(peer);
     merged?;
+    if has_new_events {
+        // Only own events count as pending, and nobody else may have those of the file.
+        store.command(Command::Join, None).await?;
+    }
     let mut timer = Timer::default();
     while !store.read(Replica::is_durable) {
         store.check_storage()?;

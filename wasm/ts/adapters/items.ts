@@ -35,6 +35,8 @@ export function itemStorage(
   store: GossipStore | Promise<GossipStore>,
   { prefix = 'item/' }: ItemStorageOptions = {},
 ): ItemStorage {
+  // If the store cannot be opened, each call rejects with the reason.
+  const opened = Promise.resolve(store).catch(() => undefined);
   const getItem = async (key: string) => (await (await store).get(prefix + key)) ?? null;
   const setItem = async (key: string, value: unknown) => (await store).set(prefix + key, value);
   const keys = async (base = '') => keysIn(await store, { prefix: prefix + base });
@@ -59,8 +61,7 @@ export function itemStorage(
           if (!watching.signal.aborted) open.reportError(error);
         }
       };
-      // If the store cannot be opened, every other call rejects with the reason.
-      Promise.resolve(store).then(forwardChanges, () => {});
+      void opened.then((open) => open && forwardChanges(open));
       return () => watching.abort();
     },
   };

@@ -23,6 +23,8 @@ export class KeyvGossip {
 
   constructor(store: GossipStore | Promise<GossipStore>) {
     this.#store = store;
+    // If the store cannot be opened, each call rejects with the reason.
+    Promise.resolve(store).catch(() => {});
   }
 
   async get<T>(key: string): Promise<T | undefined> {

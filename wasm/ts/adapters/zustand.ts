@@ -29,8 +29,9 @@ export interface SharedState {
 
 /**
  * Keeps a Zustand store and the keys under `name/` equal. Concurrent changes of different fields
- * both stay. Those of one field are a conflict of its key, so keep lists in a collection. A write
- * that fails causes an `error` event of the store.
+ * both stay. Those of one field are a conflict of its key, so keep lists in a collection. A field
+ * that is set to `undefined` returns to its initial value everywhere, so use `null` for "none". A
+ * write that fails causes an `error` event of the store.
  */
 export function shareState<S extends object>(
   // biome-ignore lint/suspicious/noExplicitAny: the types of the application's other data do not matter.
@@ -72,6 +73,10 @@ export function shareState<S extends object>(
       // Not by `set`, so that `store.undo()` leaves the state alone.
       const written = value === undefined ? store.deleteMany([key]) : store.setMany([[key, value]]);
       written.catch((error) => store.reportError(error));
+      if (value === undefined && initial.get(field) !== undefined) {
+        exchanged.set(field, initial.get(field));
+        api.setState({ [field]: initial.get(field) } as Partial<S>);
+      }
     }
     stored = view.current;
   };

@@ -381,7 +381,8 @@ export class LocalHost implements StoreHost {
     if (this.#store && (status?.sync === 'saved' || status?.pending === 0)) {
       this.#emit({ event: 'status', status: this.#readStatus(this.#store) });
     }
-    return this.#store?.revision ?? 0;
+    // A store that is closing may not report the change. Views keep the write until they reload.
+    return this.#store?.revision ?? Number.MAX_SAFE_INTEGER;
   }
 
   async #close(store: WasmStore): Promise<string | undefined> {

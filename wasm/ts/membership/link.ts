@@ -64,7 +64,7 @@ export async function openLink<S extends { readonly name: string }>(
 
 /** Returns the store that an address without an invitation names, or else the visitor's own. */
 async function nameToOpen(address: string, own: CheckedOptions): Promise<string> {
-  const name = readField(address, NAME_FIELD) ?? own.name;
+  const name = readName(address) ?? own.name;
   if (name === own.name) return name;
   if (!isServer() && name.startsWith(`${own.name} (`) && (await hasStore(name, own.storage))) return name;
   const reason = 'this address names a store of another device, and has no invitation';
@@ -76,13 +76,20 @@ function reloadOnNewLink(): void {
   if (isFollowingAddress) return;
   isFollowingAddress = true;
   globalThis.addEventListener?.('hashchange', ({ oldURL, newURL }) => {
-    const isNew = (field: string) => ![undefined, readField(oldURL, field)].includes(readField(newURL, field));
-    if (isNew(INVITATION_FIELD) || isNew(NAME_FIELD)) location.reload();
+    const isNew = (read: (url: string) => string | undefined) => ![undefined, read(oldURL)].includes(read(newURL));
+    if (isNew((url) => readField(url, INVITATION_FIELD)) || isNew(readName)) location.reload();
   });
 }
 
+/** Behind a route, the application may have a field `store` of its own, which has no id in it. */
+function readName(url: string): string | undefined {
+  const name = readField(url, NAME_FIELD, (value) => / \([\da-f]+\)$/.test(value));
+  return name ?? (url.includes(`#${NAME_FIELD}=`) ? readField(url, NAME_FIELD) : undefined);
+}
+
 function withoutStore(url: string): string {
-  return withoutField(withoutField(url, INVITATION_FIELD), NAME_FIELD);
+  const name = readName(url);
+  return withoutField(withoutField(url, INVITATION_FIELD), NAME_FIELD, (value) => value === name);
 }
 
 function toUrl(method: string, address: string | URL | undefined): URL {

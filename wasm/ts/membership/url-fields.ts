@@ -13,20 +13,22 @@ interface Match {
   readonly value: string;
 }
 
+/** Selects among several fields of one name. */
+type Filter = (value: string) => boolean;
+
 /** Returns the value of a field. It is also found where a messenger has percent-encoded the `#`. */
-export function readField(url: string, name: string): string | undefined {
-  const match = find(url, name);
-  return match && (new URLSearchParams(`value=${match.value}`).get('value') ?? '');
+export function readField(url: string, name: string, filter?: Filter): string | undefined {
+  return find(url, name, filter)?.value;
 }
 
 /** Returns the URL without a field. */
-export function withoutField(url: string, name: string): string {
-  const match = find(url, name);
+export function withoutField(url: string, name: string, filter?: Filter): string {
+  const match = find(url, name, filter);
   if (!match) return url;
   const rest = url.slice(match.end);
   // The next field takes the place of this one.
   const next = rest.startsWith('&') ? match.separator + rest.slice(1) : rest;
-  return withoutField(url.slice(0, match.start) + next, name);
+  return withoutField(url.slice(0, match.start) + next, name, filter);
 }
 
 /** Returns the URL with one more field. Its route stays. */
@@ -38,12 +40,13 @@ export function withField(url: string, name: string, value: string): string {
   return link.href;
 }
 
-function find(url: string, name: string): Match | undefined {
+function find(url: string, name: string, filter: Filter = () => true): Match | undefined {
   const pattern = new RegExp(`([#?&]|%23|%3F|%26)${name}(?:=|%3D)([^&#]*)`, 'gi');
   const fragmentStart = url.search(/#|%23/);
-  for (const { index: start, 0: whole, 1: separator = '', 2: value = '' } of url.matchAll(pattern)) {
+  for (const { index: start, 0: whole, 1: separator = '', 2: encoded = '' } of url.matchAll(pattern)) {
+    const value = new URLSearchParams(`value=${encoded}`).get('value') ?? '';
     const isInFragment = fragmentStart >= 0 && start >= fragmentStart;
-    if (isInFragment || value.length >= INVITATION_LENGTH_MIN)
+    if ((isInFragment || value.length >= INVITATION_LENGTH_MIN) && filter(value))
       return { start, end: start + whole.length, separator, value };
   }
   return undefined;

@@ -1,6 +1,6 @@
 /**
- * Keeps the calls of a store in order around `update`. An update reads before it writes and may be
- * repeated, so later calls wait until it is committed.
+ * Keeps the calls of a store in order around those that take several steps. An update reads before
+ * it writes and may be repeated, so later calls wait until it is committed.
  */
 import type { Reply, Request, StoreHost } from '../engine/host.js';
 import type { Transaction, Transactions } from './transaction.js';
@@ -18,11 +18,14 @@ interface Update {
   readonly reject: (error: unknown) => void;
 }
 
+/** A call, or a group of updates. If a call returns a promise, the later ones wait for it. */
+type Step = (() => Promise<unknown> | void) | Update[];
+
 export class CallQueue {
   readonly #host: StoreHost;
   readonly #transactions: Transactions<unknown>;
-  /** The waiting calls and groups of updates. `undefined` while no update is in progress. */
-  #queue: ((() => void) | Update[])[] | undefined;
+  /** The steps that wait. `undefined` while none is in progress. */
+  #queue: Step[] | undefined;
 
   /** @param transactions calls the host directly, past this queue */
   constructor(host: StoreHost, transactions: Transactions<unknown>) {
@@ -43,18 +46,27 @@ export class CallQueue {
       const update = { key, change, resolve, reject };
       const last = this.#queue?.at(-1);
       if (Array.isArray(last) && last.length < UPDATES_MAX) last.push(update);
-      else if (this.#queue) this.#queue.push([update]);
-      else void this.#drain([update]);
+      else this.#add([update]);
     });
   }
 
-  async #drain(first: Update[]): Promise<void> {
-    const queue: ((() => void) | Update[])[] = [first];
+  /** Runs an operation after all earlier calls and before all later ones. It calls the host itself. */
+  exclusive<T>(operation: () => Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => this.#add(() => (async () => operation())().then(resolve, reject)));
+  }
+
+  #add(step: Step): void {
+    if (this.#queue) this.#queue.push(step);
+    else void this.#drain(step);
+  }
+
+  async #drain(first: Step): Promise<void> {
+    const queue: Step[] = [first];
     this.#queue = queue;
     while (queue.length > 0) {
       for (const next of queue.splice(0)) {
-        if (Array.isArray(next)) await this.#commit(next);
-        else next();
+        const running = Array.isArray(next) ? this.#commit(next) : next();
+        if (running) await running;
       }
     }
     this.#queue = undefined;

@@ -81,7 +81,8 @@ export class RangeReader {
       signal?.throwIfAborted();
       const page = await this.#fetchPage({ call: 'scan', ...rest, ...options });
       const remaining = new Set(page.keys);
-      this.#prefetched.add(remaining);
+      // An array is read at once, so later deletions must not cut it short.
+      if (!options.bulk) this.#prefetched.add(remaining);
       try {
         for (const [i, key] of page.keys.entries()) {
           signal?.throwIfAborted();

@@ -39,7 +39,8 @@ export type RangeListener = (keys: ReadonlySet<string>, visible: ReadonlySet<str
 
 /** The engine, as a live range uses it. */
 export interface RangeSource {
-  scan(request: ScanRequest): Promise<Page>;
+  /** @param isReload whether it may overtake calls that wait, because those may wait for it */
+  scan(request: ScanRequest, isReload: boolean): Promise<Page>;
 }
 
 export class LiveRange<T> {
@@ -151,7 +152,7 @@ export class LiveRange<T> {
     const pages: Page[] = [];
     let from: { readonly gt?: string } = {};
     for (;;) {
-      const page = await this.#source.scan({ prefix: this.prefix, values: true, bulk: true, ...from });
+      const page = await this.#source.scan({ prefix: this.prefix, values: true, bulk: true, ...from }, this.#isLoaded);
       if (loadId !== this.#loadId) break;
       for (const [i, key] of page.keys.entries()) {
         entries.set(key, this.#toCell(page.values[i] as ValueBytes, this.#entries.get(key)));

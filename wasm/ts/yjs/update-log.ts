@@ -22,7 +22,7 @@ const RETRY_DELAY_MS = 2_000;
 /** The length of an update without content. */
 const EMPTY_UPDATE_BYTES = 2;
 
-export type LogStore = Pick<GossipStore, 'view' | 'setMany' | 'deleteMany' | 'reportError'>;
+export type LogStore = Pick<GossipStore, 'view' | 'setMany' | 'deleteMany' | 'deferWrite' | 'reportError'>;
 
 export class UpdateLog {
   /** Resolves when the stored updates are in the document. */
@@ -93,7 +93,7 @@ export class UpdateLog {
     this.#unsaved.push(update);
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;
-    queueMicrotask(() => this.#flush());
+    this.#store.deferWrite(() => this.#flush());
   }
 
   /** Applies the new updates of the store, and stores again those that have left it. */
@@ -139,20 +139,22 @@ export class UpdateLog {
     }
   }
 
-  #flush(): void {
+  /** Stores the unsaved updates. The result never rejects. */
+  #flush(): Promise<unknown> | undefined {
     this.#isFlushDue = false;
     clearTimeout(this.#retryTimer);
     this.#retryTimer = undefined;
     // Edits build on the unchecked content, so it cannot wait for the end of loading then.
     const updates = [...this.#unchecked.splice(0), ...this.#unsaved.splice(0)];
-    if (updates.length === 0) return;
+    if (updates.length === 0) return undefined;
     const update = mergeUpdates(updates);
-    void this.#write(update, () => this.#retry(update));
+    const written = this.#write(update, () => this.#retry(update));
     if (this.#applied.size + this.#writes.size > this.#updatesMax && !this.#isClosed) {
       this.#compaction ??= this.#compact()
         .catch((error) => this.#store.reportError(error))
         .finally(() => (this.#compaction = undefined));
     }
+    return written;
   }
 
   /**
