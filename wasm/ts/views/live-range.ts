@@ -27,6 +27,8 @@ interface OptimisticCell<T> {
   revision: number;
 }
 
+type PageEnd = Pick<Page, 'next' | 'revision'>;
+
 /** A write of this tab: `null` is a deletion, a number an addition to a counter. */
 export type OptimisticWrite = readonly [key: string, value: Uint8Array | number | null];
 
@@ -56,6 +58,8 @@ export class LiveRange<T> {
   readonly #settledKeys = new Set<string>();
   /** The revision of the last event. */
   #revision = 0;
+  /** The pages of the last loading, until events are newer than all. A read may overtake events. */
+  #pages: readonly PageEnd[] = [];
   /** The events that arrive while entries are loaded. */
   #bufferedEvents: ChangedEvent[] | undefined;
   /** The number of the last loading. An earlier one that is still running is given up. */
@@ -136,6 +140,7 @@ export class LiveRange<T> {
    */
   resetRevisions(): void {
     this.#revision = 0;
+    this.#pages = [];
     for (const optimistic of this.#optimistic.values()) optimistic.revision = 0;
   }
 
@@ -149,7 +154,7 @@ export class LiveRange<T> {
     this.#bufferedEvents = buffered;
     const entries = new Map<string, Cell<T>>();
     const siblings = new Map<string, readonly T[]>();
-    const pages: Page[] = [];
+    const pages: PageEnd[] = [];
     let from: { readonly gt?: string } = {};
     for (;;) {
       const page = await this.#source.scan({ prefix: this.prefix, values: true, bulk: true, ...from }, this.#isLoaded);
@@ -162,7 +167,7 @@ export class LiveRange<T> {
           key,
           values.map((bytes) => fromBytes<T>(bytes)),
         );
-      pages.push(page);
+      pages.push({ next: page.next, revision: page.revision } as PageEnd);
       if (page.next === undefined) break;
       from = { gt: page.next };
     }
@@ -181,7 +186,7 @@ export class LiveRange<T> {
   #replace(
     entries: Map<string, Cell<T>>,
     siblings: Map<string, readonly T[]>,
-    pages: readonly Page[],
+    pages: readonly PageEnd[],
     buffered: readonly ChangedEvent[],
   ): void {
     this.#bufferedEvents = undefined;
@@ -194,7 +199,8 @@ export class LiveRange<T> {
     this.#entries = entries;
     this.#siblings = siblings;
     this.#revision = pages[0]?.revision ?? 0;
-    for (const event of buffered) this.#apply(event, changed, (key) => revisionOf(pages, key) < event.revision);
+    this.#pages = pages;
+    for (const event of buffered) this.#apply(event, changed);
     this.#isLoaded = true;
     this.#dropConfirmed(changed);
     this.#notify(changed);
@@ -208,7 +214,7 @@ export class LiveRange<T> {
       return;
     }
     const changed = new Set<string>();
-    this.#apply(event, changed, () => true);
+    this.#apply(event, changed);
     this.#dropConfirmed(changed);
     if (changed.size > 0) this.#notify(changed);
   }
@@ -264,11 +270,9 @@ export class LiveRange<T> {
     return same ?? { bytes, value: fromBytes<T>(bytes) };
   }
 
-  #apply(
-    { keys, values, siblings, revision }: ChangedEvent,
-    changed: Set<string>,
-    isNewer: (key: string) => boolean,
-  ): void {
+  #apply({ keys, values, siblings, revision }: ChangedEvent, changed: Set<string>): void {
+    if (this.#pages.every((page) => page.revision < revision)) this.#pages = [];
+    const isNewer = (key: string) => revisionOf(this.#pages, key) < revision;
     this.#revision = Math.max(this.#revision, revision);
     for (const [i, key] of keys.entries()) {
       if (!key.startsWith(this.prefix) || !isNewer(key)) continue;
@@ -323,8 +327,8 @@ export class LiveRange<T> {
   }
 }
 
-/** Returns the revision of the page that covers a key. */
-function revisionOf(pages: readonly Page[], key: string): number {
+/** Returns the revision of the page that covers a key, or -1. */
+function revisionOf(pages: readonly PageEnd[], key: string): number {
   const page = pages.find(({ next }) => next === undefined || compareKeys(key, next) <= 0);
-  return page?.revision ?? 0;
+  return page?.revision ?? -1;
 }
