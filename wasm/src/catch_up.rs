@@ -8,9 +8,8 @@
 //! ```
 
 use gossipstore_core::{
-    id::Dot,
     ordered::OrderedMap,
-    replica::{Change, Item, Key, Origin, Replica, Scan, StoredValue, Winner},
+    replica::{Change, Item, Key, Origin, Replica, Scan, Winner},
     wire::bytes::{DecodeError, Reader, Writer as _},
 };
 use gossipstore_net::Handle;
@@ -19,14 +18,11 @@ use tsify::Tsify;
 
 use crate::{
     convert::Bytes,
-    event::{self, Changes},
+    event::{self, Changes, version},
 };
 
 /// The version of a key without a value.
 const ABSENT: u64 = 0;
-
-/// The longest encoding of a counter's sum.
-const SUM_BYTES_MAX: usize = 9;
 
 /// The keys that a tab knows, each with its version.
 pub(crate) type Known = OrderedMap<Key, u64>;
@@ -36,20 +32,6 @@ pub(crate) type Known = OrderedMap<Key, u64>;
 pub(crate) struct CatchUp {
     changes: Changes,
     snapshot: Bytes,
-}
-
-/// Returns a hash of a key's winner that fits a JavaScript number and is never [`ABSENT`].
-pub(crate) fn version(dot: Dot, value: &StoredValue) -> u64 {
-    // The sum of a counter may change while its winner stays.
-    let sum = value.loaded().filter(|value| value.len() <= SUM_BYTES_MAX);
-    let bytes = dot.author.0.into_iter().chain(dot.n.to_le_bytes());
-    // FNV-1a. Author ids are random, and a collision only hides one missed change.
-    let hash = bytes
-        .chain(sum.into_iter().flat_map(|sum| sum.iter().copied()))
-        .fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
-            (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)
-        });
-    (hash ^ hash >> 32) & ((1 << 53) - 1) | 1
 }
 
 /// Reads a snapshot, and applies the versions that events have reported since.

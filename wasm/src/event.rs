@@ -13,10 +13,12 @@ use tsify::Tsify;
 use wasm_bindgen::prelude::*;
 
 use crate::{
-    catch_up::version,
     convert::{self, OtherSiblings, ValueBytes},
     error::{Failure, storage_code},
 };
+
+/// The longest encoding of a counter's sum.
+const SUM_BYTES_MAX: usize = 9;
 
 #[wasm_bindgen]
 extern "C" {
@@ -219,4 +221,18 @@ fn deferred(changes: &[&Change], replica: &Replica) -> OrderedSet<Dot> {
     }
     let winner = changes.iter().filter_map(|change| Some(change.current.as_ref()?.dot));
     winner.filter(|dot| replica.store().is_deferred(dot)).collect()
+}
+
+/// Returns a hash of a key's winner that fits a JavaScript number and is never 0.
+pub(crate) fn version(dot: Dot, value: &StoredValue) -> u64 {
+    // The sum of a counter may change while its winner stays.
+    let sum = value.loaded().filter(|value| value.len() <= SUM_BYTES_MAX);
+    let bytes = dot.author.0.into_iter().chain(dot.n.to_le_bytes());
+    // FNV-1a. Author ids are random, and a collision only hides one missed change.
+    let hash = bytes
+        .chain(sum.into_iter().flat_map(|sum| sum.iter().copied()))
+        .fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
+            (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)
+        });
+    (hash ^ hash >> 32) & ((1 << 53) - 1) | 1
 }

@@ -19,7 +19,7 @@ interface Update {
 }
 
 /** A call, or a group of updates. If a call returns a promise, the later ones wait for it. */
-type Step = (() => Promise<unknown> | void) | Update[];
+type Step = (() => unknown) | Update[];
 
 export class CallQueue {
   readonly #host: StoreHost;
@@ -66,7 +66,7 @@ export class CallQueue {
     while (queue.length > 0) {
       for (const next of queue.splice(0)) {
         const running = Array.isArray(next) ? this.#commit(next) : next();
-        if (running) await running;
+        if (running instanceof Promise) await running;
       }
     }
     this.#queue = undefined;
