@@ -1,5 +1,5 @@
-// One member as a process, with its store in a folder. `member.ts` calls it by messages. An uncaught
-// error ends it, as it would end an application.
+// One member as a process, with its store in a folder. `member.ts` calls it by messages. An
+// uncaught error ends it, as it would end an application.
 import { appendFileSync } from 'node:fs';
 import { GossipStore } from '@gossipstore/core';
 import { Workload } from './workload.mjs';

@@ -1,4 +1,5 @@
-// The faults that strike members in Node, their lines and their relays. Each ends before it resolves.
+// The faults that strike members in Node, their lines and their relays. Each ends before it
+// resolves.
 import { cpSync, existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { LineFault } from '../line.ts';

@@ -1,5 +1,5 @@
-// The random operations of one member or tab, in Node and in a page. Each is logged before it starts
-// and again when it has ended. `history.ts` describes the log and the keys.
+// The random operations of one member or tab, in Node and in a page. Each is logged before it
+// starts and again when it has ended. `history.ts` describes the log and the keys.
 import { GossipProvider } from '@gossipstore/core/yjs';
 import { Doc } from 'yjs';
 import { Dice } from '../../scripts/random.mjs';

@@ -62,7 +62,9 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   readonly #transactions: Transactions<V>;
   readonly #undo: UndoRecorder;
   readonly #pending = new PendingOperations();
-  /** The application's transactions. Their callbacks may take for ever, so `close` does not wait. */
+  /**
+   * The application's transactions. Their callbacks may take for ever, so `close` does not wait.
+   */
   readonly #running = new PendingOperations();
   readonly #deferredWrites: (() => void)[] = [];
   readonly #ranges = new RangeReader((request) => this.#client.call(request));

@@ -85,8 +85,9 @@ impl Opener {
 
     /// Returns a reader for single keys, to answer reads while the rest is being loaded, and the
     /// totals of the store. Call it when [`Self::is_past_commits`] becomes `true`, before the next
-    /// record is taken. `None` before that, if an older version wrote the disk without totals, or if
-    /// the disk has no pages: the entries of the journal are loaded then, and nothing is left to read.
+    /// record is taken. `None` before that, if an older version wrote the disk without totals, or
+    /// if the disk has no pages: the entries of the journal are loaded then, and nothing is left to
+    /// read.
     pub fn point_reader(&self) -> Option<(PointReader, Totals)> {
         let is_between = self.is_past_commits() && !self.is_complete();
         let totals = self.reader.totals().filter(|_| is_between)?;

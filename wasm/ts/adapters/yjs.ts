@@ -13,8 +13,9 @@ import { UpdateLog } from '../yjs/update-log.js';
  * others are merged by Yjs.
  *
  * Everything in the document gets stored: also content from before this call, and content whose
- * entries somebody deletes. So destroy all providers of a document before you delete it. Writes that
- * fail are repeated. They, and entries that Yjs cannot read, cause an `error` event of the store.
+ * entries somebody deletes. So destroy all providers of a document before you delete it. Writes
+ * that fail are repeated. They, and entries that Yjs cannot read, cause an `error` event of the
+ * store.
  */
 export class GossipProvider {
   readonly doc: Doc;

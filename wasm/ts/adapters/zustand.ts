@@ -104,7 +104,9 @@ export function shareState<S extends object>(
   };
 }
 
-/** Recognises an `UnreadableValue` without importing the store's code. No stored value has errors. */
+/**
+ * Recognises an `UnreadableValue` without importing the store's code. No stored value has errors.
+ */
 function isUnreadable(value: unknown): boolean {
   return (value as { error?: unknown } | null | undefined)?.error instanceof Error;
 }

@@ -142,7 +142,8 @@ export class LocalHost implements StoreHost {
         return this.#awaitWrite(store.clear(request.requestId?.caller, request.requestId?.n));
       case 'status': {
         const status = this.#readStatus(store);
-        // After `await synced()`, an event that is still throttled must not leave "saving" standing.
+        // After `await synced()`, an event that is still throttled must not leave "saving"
+        // standing.
         if (status.sync !== this.#state?.status.sync) this.#emit({ event: 'status', status });
         return status;
       }

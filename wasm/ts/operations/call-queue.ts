@@ -50,7 +50,9 @@ export class CallQueue {
     });
   }
 
-  /** Runs an operation after all earlier calls and before all later ones. It calls the host itself. */
+  /**
+   * Runs an operation after all earlier calls and before all later ones. It calls the host itself.
+   */
   exclusive<T>(operation: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => this.#add(() => (async () => operation())().then(resolve, reject)));
   }

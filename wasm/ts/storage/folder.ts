@@ -33,7 +33,9 @@ const HASH_LENGTH = 32;
 /** Names of devices on Windows. */
 const RESERVED = /^(con|prn|aux|nul|com\d|lpt\d)$/;
 
-/** Returns the absolute path of a store's folder without symbolic links, whether it exists or not. */
+/**
+ * Returns the absolute path of a store's folder without symbolic links, whether it exists or not.
+ */
 export async function folderOf(directory: string, store: string): Promise<string> {
   const node = await importNode();
   const real = (path: string): Promise<string> =>
@@ -64,7 +66,9 @@ export async function prepareFolder(folder: string): Promise<void> {
   if (files.length === 0) await writeFile(join(folder, MARKER), '', { flush: true }).catch(unusable(folder));
 }
 
-/** Deletes the folder of a store. The marker goes last, so that an interrupted call can be repeated. */
+/**
+ * Deletes the folder of a store. The marker goes last, so that an interrupted call can be repeated.
+ */
 export async function removeFolder(folder: string): Promise<void> {
   const { join, rm } = await importNode();
   const remove = (path: string) => rm(path, { recursive: true, force: true }).catch(unusable(folder));

@@ -234,8 +234,9 @@ impl TurnCache {
         Ok(replica)
     }
 
-    /// Feeds a step and continues while the replica has work left. Each batch is reported as durable
-    /// at once. A crash may lose it nevertheless, like a disk that is restored from a backup.
+    /// Feeds a step and continues while the replica has work left. Each batch is reported as
+    /// durable at once. A crash may lose it nevertheless, like a disk that is restored from a
+    /// backup.
     fn drive(&self, replica: &mut Replica, step: Step, pauses: u8, mut on_output: impl FnMut(Output)) {
         let mut input = if step == Step::Evict {
             let dot = replica.live_dots().next();
