@@ -57,8 +57,12 @@ async fn a_member_that_answers_at_the_url_of_a_relay_stays_a_member() {
     };
     let (from_ann, mut to_ann) = circuit.await.unwrap().split();
     let (from_ben, mut to_ben) = upgrade.await.unwrap().split();
-    select(copy(from_ann, &mut to_ben), copy(from_ben, &mut to_ann)).await;
-    drop((to_ann, to_ben, listener));
+    let mut from_ben = from_ben.take(u64::MAX);
+    select(copy(from_ann, &mut to_ben), copy(&mut from_ben, &mut to_ann)).await;
+    // Ben ends the handshake before its last message, which alone is longer.
+    let sent = u64::MAX - from_ben.limit();
+    assert!(sent < 150, "Ben takes Ann for a relay, and sends {sent} bytes");
+    drop((from_ben, to_ann, to_ben, listener));
 
     ben.until_status("the failure", |status| status.relays[1].error.is_some())
         .await;
