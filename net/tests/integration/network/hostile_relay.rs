@@ -1,6 +1,6 @@
 //! A hostile relay in the list does not keep members apart at an honest one.
 
-use futures::{AsyncReadExt as _, StreamExt as _, future::select, io::copy};
+use futures::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, StreamExt as _, future::select};
 use libp2p::{
     Multiaddr, Swarm, Transport as _,
     core::{
@@ -15,6 +15,16 @@ use libp2p::{
 };
 
 use super::support::{Member, RunningRelay, TIMEOUT};
+
+/// Copies until the end or an error. `futures::io::copy` would flush only at the end.
+async fn forward(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin) -> std::io::Result<()> {
+    let mut buffer = [0; 4_096];
+    while let length @ 1.. = from.read(&mut buffer).await? {
+        to.write_all(&buffer[..length]).await?;
+        to.flush().await?;
+    }
+    Ok(())
+}
 
 #[tokio::test]
 async fn a_member_that_answers_at_the_url_of_a_relay_stays_a_member() {
@@ -58,7 +68,8 @@ async fn a_member_that_answers_at_the_url_of_a_relay_stays_a_member() {
     let (from_ann, mut to_ann) = circuit.await.unwrap().split();
     let (from_ben, mut to_ben) = upgrade.await.unwrap().split();
     let mut from_ben = from_ben.take(u64::MAX);
-    select(copy(from_ann, &mut to_ben), copy(&mut from_ben, &mut to_ann)).await;
+    let (down, up) = (forward(from_ann, &mut to_ben), forward(&mut from_ben, &mut to_ann));
+    let _ = tokio::time::timeout(TIMEOUT, select(Box::pin(down), Box::pin(up))).await;
     // Ben ends the handshake before its last message, which alone is longer.
     let sent = u64::MAX - from_ben.limit();
     assert!(sent < 150, "Ben takes Ann for a relay, and sends {sent} bytes");
