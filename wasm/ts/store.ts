@@ -56,6 +56,8 @@ import type { View } from './views/view.js';
 export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   readonly #host: StoreHost;
   readonly #client: Client;
+  /** Calls the host past the queue. */
+  readonly #direct: Client;
   readonly #queue: CallQueue;
   readonly #place: Place;
   readonly #limits: Limits;
@@ -113,6 +115,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
         },
       );
     const direct = new Client(host);
+    this.#direct = direct;
     this.#queue = new CallQueue(
       host,
       toTransactions(direct, (request) => this.#commit(direct, request)),
@@ -477,7 +480,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   async export(): Promise<Blob> {
     const pending = this.#pending.settled();
     if (pending) await pending;
-    const file = await this.#queue.exclusive(() => new Client(this.#host).call({ call: 'export' }));
+    const file = await this.#queue.exclusive(() => this.#direct.call({ call: 'export' }));
     return new Blob([file], { type: 'application/octet-stream' });
   }
 
@@ -562,7 +565,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     const pending = !discard && this.#settled(undefined);
     if (pending) await pending;
     // A write between the check and the deletion would be lost.
-    await this.#queue.exclusive(() => forget(this.name, this.#place, discard));
+    await this.#queue.exclusive(async () => forget(this.name, this.#place, discard));
   }
 
   /**

@@ -51,10 +51,11 @@ export class CallQueue {
   }
 
   /**
-   * Runs an operation after all earlier calls and before all later ones. It calls the host itself.
+   * Runs an operation after all earlier calls and before all later ones. It calls the host itself,
+   * and reports errors by rejecting.
    */
   exclusive<T>(operation: () => Promise<T>): Promise<T> {
-    return new Promise((resolve, reject) => this.#add(() => (async () => operation())().then(resolve, reject)));
+    return new Promise((resolve, reject) => this.#add(() => operation().then(resolve, reject)));
   }
 
   #add(step: Step): void {
