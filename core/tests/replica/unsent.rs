@@ -8,13 +8,13 @@ use std::{sync::Arc, time::Duration};
 use gossipstore_core::{
     causality::{Dots, Event as TxnEvent, Op, Tip, Tips, Txn},
     id::{AuthorId, Dot, Peer, TxnHash},
-    replica::{Input, StorageFailure, Write},
+    replica::{Config, Event, Input, StorageFailure, Write},
     time::{Hlc, Timestamp},
     wire::{End, Frame, Gossip, Tag},
 };
 
 use crate::support::{
-    Driver, PEER, config, connect, disconnect, gossip,
+    Driver, PEER, config, connect, deliver, disconnect, gossip,
     hostile::{answer_falsely, answer_with},
     put, settle, slicing,
 };
@@ -139,6 +139,37 @@ fn a_hello_does_not_name_the_author_of_offline_writes() {
     ann.feed(Input::PeerUp { peer: Peer(99) });
     let names_author = |(_, frame): &(Peer, Vec<u8>)| frame.windows(8).any(|bytes| *bytes == author.0[..8]);
     assert!(!ann.sent.is_empty() && !ann.sent.iter().any(names_author));
+}
+
+/// The original goes on writing under an id that the copy hides until it has answered a HELLO.
+#[test]
+fn a_copy_of_a_disk_requests_no_deferred_value_of_a_hidden_author() {
+    let mut ann = Driver::new(1);
+    ann.set("before", "1");
+    let deferring = Config {
+        value_bytes_max: 0,
+        ..config(2)
+    };
+    let mut copy = Driver::open(deferring, ann.now, ann.batches.clone()).expect("a valid disk");
+    ann.set("after", &"long".repeat(50));
+    ann.set("last", "1");
+    connect(&mut ann, &mut copy);
+    for _ in 0..10 {
+        let is_hello = |frame: &[u8]| matches!(Frame::parse(frame), Ok(Frame::Hello(_)));
+        ann.sent.retain(|(_, frame)| !is_hello(frame));
+        deliver(&mut ann, &mut copy);
+        deliver(&mut copy, &mut ann);
+    }
+    assert_eq!(copy.replica.len(), 3);
+    assert!(
+        !copy
+            .events
+            .iter()
+            .any(|event| matches!(event, Event::SessionFailed { .. }))
+    );
+    disconnect(&mut ann, &mut copy);
+    sync(&mut ann, &mut copy);
+    assert_eq!(copy.get("after"), ann.get("after"));
 }
 
 /// The end of a link may wait behind an answer that the replica still prepares for that link.

@@ -159,3 +159,28 @@ impl Cluster {
         response.await.ok()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::net::IpAddr;
+
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn one_address_cannot_take_the_lookups_of_all() {
+        // Nobody answers the commands, so every lookup that has started stays in progress.
+        let (cluster, commands) = Cluster::new(PeerId::random());
+        let locate = |host: u8| {
+            let source = Source::from(IpAddr::from([203, 0, 113, host]));
+            let mut lookup = Box::pin(cluster.locate(Locator([host; 32]), false, source));
+            assert!(lookup.as_mut().now_or_never().is_none());
+            lookup
+        };
+        let _flood = [1; 2 * LOOKUPS_MAX].map(locate);
+        assert_eq!(commands.len(), LOOKUPS_PER_ADDRESS);
+        let _other = locate(2);
+        assert_eq!(commands.len(), LOOKUPS_PER_ADDRESS + 1);
+    }
+}

@@ -273,12 +273,27 @@ fn has_room(folder: &Path, new: u64) -> io::Result<bool> {
 /// Returns whether enough inodes stay free. Tiny mailboxes use them up before the bytes.
 #[cfg(unix)]
 fn has_inodes(folder: &Path) -> io::Result<bool> {
-    // File systems without a fixed number of inodes report 0 for both.
     let disk = rustix::fs::statvfs(folder)?;
-    Ok(disk.f_favail >= (disk.f_files / FREE_SPACE_DIVISOR).min(FREE_INODES_MAX))
+    Ok(disk.f_favail >= reserved_inodes(disk.f_files))
+}
+
+/// Returns how many inodes stay free. File systems without a fixed number of them report 0.
+#[cfg(unix)]
+fn reserved_inodes(total: u64) -> u64 {
+    (total / FREE_SPACE_DIVISOR).min(FREE_INODES_MAX)
 }
 
 #[cfg(not(unix))]
 fn has_inodes(_: &Path) -> io::Result<bool> {
     Ok(true)
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_tenth_of_the_inodes_stays_free_up_to_a_limit() {
+        assert_eq!([0, 65_536, 1 << 30].map(reserved_inodes), [0, 6_553, 100_000]);
+    }
 }

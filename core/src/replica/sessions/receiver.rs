@@ -21,13 +21,13 @@ impl Replica {
         let vector = self.announced_vector();
         let is_whole = Arc::ptr_eq(&vector, &self.snapshot());
         let digest = self.digest_of(&vector);
+        let mut missing = self.next_deferred_values(now);
+        let requested = missing.len();
+        missing.extend(self.lost_values());
         // A request for the value of a hidden event would name its author. And the answer would
         // pass for the value only, so END would remove the event as one that was not described.
-        let lost = self.lost_values().into_iter();
-        let mut missing: OrderedSet<_> = lost.filter(|dot| vector.covers(dot)).collect();
-        let deferred = self.next_deferred_values(now);
-        let requested = deferred.len();
-        missing.extend(deferred);
+        // Such a value can be deferred, too: a copy of a disk hides the authors of its original.
+        missing.retain(|dot| vector.covers(dot));
         let content_digest = self.content_digest();
         let announced_digest = self.announced_content_digest() | if is_whole { 0 } else { INCOMPLETE };
         let sample_rate = self.sample_rate();
