@@ -108,6 +108,7 @@ impl Replica {
                         Some(is_last) if job.txn.is_some() => job.phase = Phase::Compare { is_last },
                         // There was nothing to write.
                         Some(_) => {
+                            self.log_request_without_effect(&mut job);
                             self.reply_when_durable(job.id, job.batch);
                             return true;
                         }
@@ -242,6 +243,18 @@ impl Replica {
         let dot = txn.next;
         txn.next.n += 1;
         (dot, txn.hlc)
+    }
+
+    /// Records a request whose last transaction is empty. A retry comes after later requests, and
+    /// could have an effect then: a delete that found no key would remove the put that followed it.
+    fn log_request_without_effect(&mut self, job: &mut WriteJob) {
+        let Some(request) = job.request.filter(|_| self.storage_failure.is_none()) else {
+            return;
+        };
+        self.store.idempotency_log.insert(request);
+        let (mut batch, _) = self.store.edit().finish(Origin::Local);
+        batch.request = Some(request);
+        job.batch = Some(self.persist(batch));
     }
 
     /// Makes the transaction visible, and gossips it.

@@ -73,6 +73,7 @@ impl Batch {
             && self.forks.is_empty()
             && self.removed.is_empty()
             && self.own_authors.is_empty()
+            && self.request.is_none()
     }
 }
 

@@ -115,6 +115,19 @@ fn a_repeated_request_is_answered_but_not_executed_again() {
 }
 
 #[test]
+fn a_repeated_request_that_had_no_effect_has_none_after_later_requests() {
+    let requests = || {
+        let (key, context) = (Key::from("k"), None);
+        [request(1, Write::Delete { key, context }), request(2, put("k", "1"))]
+    };
+    let mut one = Driver::new(1);
+    requests().into_iter().for_each(|request| one.feed(request));
+    let mut next = Driver::open(config(2), one.now, one.batches).expect("an undamaged disk");
+    requests().into_iter().for_each(|request| next.feed(request));
+    assert_eq!((next.get("k"), next.replies), (Some("1".into()), vec![Ok(()); 2]));
+}
+
+#[test]
 fn a_request_repeated_before_it_is_durable_waits_for_the_disk() {
     let mut one = Driver::new(1);
     one.auto_persist = false;
