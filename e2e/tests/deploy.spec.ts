@@ -166,10 +166,10 @@ test('the relay works without any option, and a store can decline STUN and the m
 
 test('people with different relays of a cluster meet', async ({ network, visit }) => {
   const env = { GOSSIPSTORE_RELAY_CLUSTER_SECRET: randomBytes(32).toString('hex') };
-  network.server.start('gossipstore-relay --data one', env);
+  network.server.start(`gossipstore-relay --data one --external ws://${DOMAIN}:9091`, env);
   await expect.poll(() => network.server.isListening(9092)).toBe(true);
   network.server.start(
-    `gossipstore-relay --data two --listen-ws 0.0.0.0:8091 --listen-cluster 0.0.0.0:8092 --peer ${DOMAIN}:9092`,
+    `gossipstore-relay --data two --external ws://${DOMAIN}:8091 --listen-ws 0.0.0.0:8091 --listen-cluster 0.0.0.0:8092 --peer ${DOMAIN}:9092`,
     env,
   );
   await expect.poll(() => network.server.log).toContain('joined the cluster');
