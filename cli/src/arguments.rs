@@ -7,7 +7,7 @@ use clap::{Parser, Subcommand};
 /// A member of a GossipStore without a browser. Values are read and written as JSON.
 ///
 /// Each command first syncs with a mailbox or another member, and again after it has written. Exit
-/// codes: 0 success, 1 the key has no value, 2 failure.
+/// codes: 0 success, 1 there is no such key or row, 2 failure.
 #[derive(Parser)]
 #[command(name = "gossipstore", version)]
 pub(crate) struct Arguments {
@@ -82,10 +82,33 @@ pub(crate) enum Command {
         #[arg(default_value = "")]
         prefix: String,
     },
+    /// Reads and writes the rows of a collection.
+    #[command(subcommand)]
+    Rows(RowsCommand),
     /// Writes a backup, in the format of the package's export().
     Export { backup: PathBuf },
     /// Merges a backup into the store.
     Import { backup: PathBuf },
     /// Prints members, relays, mailboxes and storage as JSON.
     Status,
+}
+
+#[derive(Subcommand)]
+pub(crate) enum RowsCommand {
+    /// Prints all rows in the order of their ids, each as a line of JSON.
+    List { collection: String },
+    /// Prints a row: its fields, "id", "updatedAt", "updatedBy" and "conflicts".
+    Get { collection: String, id: String },
+    /// Sets the fields of a JSON object, such as '{"done":true}', and leaves the others. Reads
+    /// standard input for -.
+    Update {
+        collection: String,
+        id: String,
+        json: String,
+        /// Creates the row if it does not exist.
+        #[arg(long)]
+        upsert: bool,
+    },
+    /// Deletes a row.
+    Delete { collection: String, id: String },
 }

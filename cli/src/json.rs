@@ -7,11 +7,11 @@ use serde_json::{Value as Json, json};
 
 const SAFE_INTEGER_MAX: f64 = 9_007_199_254_740_991.0;
 
-/// Returns the bytes that the package stores for `JSON.parse(text)`.
-pub(crate) fn encode(text: &str) -> Result<Vec<u8>, serde_json::Error> {
+/// Returns the bytes that the package stores for a value.
+pub(crate) fn encode(value: Json) -> Vec<u8> {
     let mut bytes = Vec::new();
-    ciborium::into_writer(&to_cbor(serde_json::from_str(text)?), &mut bytes).expect("a vector accepts all bytes");
-    Ok(bytes)
+    ciborium::into_writer(&to_cbor(value), &mut bytes).expect("a vector accepts all bytes");
+    bytes
 }
 
 /// Returns a value as JSON. Types that JSON lacks become `{"$tag":…,"value":…}` with their CBOR

@@ -3,6 +3,7 @@
 mod arguments;
 mod json;
 mod member;
+mod rows;
 
 use std::{
     error::Error,
@@ -14,12 +15,12 @@ use std::{
 
 use clap::Parser as _;
 use futures::StreamExt as _;
-use gossipstore_core::replica::{Key, Scan, Write};
-use gossipstore_net::{Handle, NodeEvent};
+use gossipstore_core::replica::{Key, Operation, Scan, Write};
+use gossipstore_net::{Handle, NodeEvent, is_watched};
 use tempfile::NamedTempFile;
 
 use crate::{
-    arguments::{Arguments, Command},
+    arguments::{Arguments, Command, RowsCommand},
     member::{Member, summary},
 };
 
@@ -51,7 +52,9 @@ async fn run(mut arguments: Arguments) -> Result<ExitCode> {
             arguments.invitation = link.take().or(arguments.invitation);
             arguments.file.get_or_insert("gossipstore.redb".into());
         }
-        Command::Set { json, .. } if json == "-" => *json = io::read_to_string(io::stdin())?,
+        Command::Set { json, .. } | Command::Rows(RowsCommand::Update { json, .. }) if json == "-" => {
+            *json = io::read_to_string(io::stdin())?
+        }
         _ => {}
     }
     let member = Member::open(&arguments).await?;
@@ -77,28 +80,25 @@ async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
             writeln!(io::stdout(), "{}", json::decode(&value))?;
         }
         Command::Set { key, json } => {
-            let value = json::encode(&json)
+            let value = serde_json::from_str(&json)
                 .map_err(|error| format!("the value is not JSON ({error}); write a text as '\"milk\"'"))?;
-            write(
-                member,
-                Write::Put {
-                    key: key.as_str().into(),
-                    value: value.into(),
-                    context: None,
-                },
-            )
-            .await?;
+            let put = Write::Put {
+                key: key.into(),
+                value: json::encode(value).into(),
+                context: None,
+            };
+            member.sync_before_write().await?;
+            member.write(Operation::Key(put)).await?;
         }
         Command::Delete { key } => {
-            write(
-                member,
-                Write::Delete {
-                    key: key.as_str().into(),
-                    context: None,
-                },
-            )
-            .await?
+            let delete = Write::Delete {
+                key: key.into(),
+                context: None,
+            };
+            member.sync_before_write().await?;
+            member.write(Operation::Key(delete)).await?;
         }
+        Command::Rows(command) => return rows::execute(command, member).await,
         Command::List { prefix } => {
             member.sync().await?;
             print_entries(store, keys_under(store, &prefix)).await?;
@@ -129,26 +129,13 @@ async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-async fn write(member: &Member, write: Write) -> Result<()> {
-    // A write replaces only the values that this replica has seen.
-    member
-        .sync()
-        .await
-        .map_err(|error| format!("nothing was written; {error}"))?;
-    member.store.transact(vec![write]).await?;
-    Ok(member
-        .sync()
-        .await
-        .map_err(|error| format!("the write may not have reached others; {error}"))?)
-}
-
 async fn watch(store: &Handle, prefix: &str) -> Result<()> {
     let mut events = store.events();
     print_entries(store, keys_under(store, prefix)).await?;
     while let Some(event) = events.next().await {
         if let NodeEvent::Changed { changes, .. } = event {
             let keys = changes.into_iter().map(|change| change.key);
-            print_entries(store, keys.filter(|key| key.starts_with(prefix)).collect()).await?;
+            print_entries(store, keys.filter(|key| is_watched(&[prefix.into()], key)).collect()).await?;
         }
     }
     Ok(())
@@ -180,11 +167,15 @@ async fn report_status(store: &Handle) {
     loop {
         let line = summary(&store.status());
         if line != last {
-            eprintln!("{} keys; {line}", store.read(|replica| replica.len()));
+            eprintln!("{} keys; {line}", store.read(|replica| replica.store().len()));
             last = line;
         }
-        if events.next().await.is_none() {
-            return;
+        match events.next().await {
+            Some(NodeEvent::SiblingsDropped { key, values }) => {
+                eprintln!("{key:?} had too many concurrent values; the oldest {values} were dropped");
+            }
+            Some(_) => {}
+            None => return,
         }
     }
 }

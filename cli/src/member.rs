@@ -8,6 +8,7 @@ use std::{
 };
 
 use futures::StreamExt as _;
+use gossipstore_core::replica::{Operation, WriteBatch};
 use gossipstore_net::{
     Handle, Invitation, MailboxState, OpenError, Options, Status,
     mailbox::{Mailboxes, NativeHttpClient, Referrals},
@@ -78,6 +79,23 @@ impl Member {
             mailboxes,
             timeout,
         })
+    }
+
+    /// Syncs, because a write replaces only the values that this replica has seen.
+    pub(crate) async fn sync_before_write(&self) -> Result<()> {
+        Ok(self
+            .sync()
+            .await
+            .map_err(|error| format!("nothing was written; {error}"))?)
+    }
+
+    /// Writes, and waits until others have the write.
+    pub(crate) async fn write(&self, operation: Operation) -> Result<()> {
+        self.store.write(WriteBatch::atomic([operation])).await?;
+        Ok(self
+            .sync()
+            .await
+            .map_err(|error| format!("the write may not have reached others; {error}"))?)
     }
 
     /// Returns whether this replica knows of no write at all.

@@ -76,6 +76,36 @@ async fn commands_share_data_through_the_mailbox() {
 }
 
 #[tokio::test]
+async fn rows_merge_field_by_field() {
+    let shell = Shell::new().await;
+    assert!(
+        shell
+            .run(r#"rows update cards r {"a":1}"#, 1)
+            .await
+            .contains("--upsert")
+    );
+    shell
+        .run(r#"rows update cards r {"a":1,"b":1} --upsert --file one"#, 0)
+        .await;
+    shell
+        .run(
+            r#"rows update cards r {"a":2} --file one --no-wait --no-mailbox --relay ws://127.0.0.1:1"#,
+            0,
+        )
+        .await;
+    shell.run(r#"rows update cards r {"b":2}"#, 0).await;
+    let row = shell.run("rows get cards r --file one", 0).await;
+    assert!(
+        row.starts_with(r#"{"a":2,"b":2,"conflicts":{},"id":"r","updatedAt":"#),
+        "{row}"
+    );
+    assert_eq!(shell.run("rows list cards --file one", 0).await, row);
+    assert_eq!(shell.run("list", 0).await, "");
+    shell.run("rows delete cards r --file one", 0).await;
+    assert_eq!(shell.run("rows get cards r", 1).await, "");
+}
+
+#[tokio::test]
 async fn a_backup_fills_another_store() {
     let [from, to] = [Shell::new().await, Shell::new().await];
     from.run("set a 1", 0).await;
@@ -134,6 +164,8 @@ async fn failures_name_the_reason() {
         ("set a 1 --relay ws://127.0.0.1:1 --timeout 1", "nothing was written"),
         ("get a --invitation AAAA", "invitation"),
         ("export backup", "no backup was written"),
+        ("rows update cards r 5", "no JSON object"),
+        (r#"rows update cards r {"id":1}"#, "leave it out"),
         ("import missing", "cannot read missing"),
     ] {
         let output = shell.run(line, 2).await;

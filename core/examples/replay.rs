@@ -99,8 +99,8 @@ fn number(text: &str) -> Result<u64, String> {
 }
 
 fn mutation_by_name(name: &str) -> Result<Mutation, String> {
-    let found = Mutation::ALL
+    let found = Mutation::OF_REPLICATION
         .into_iter()
         .find(|mutation| format!("{mutation:?}").eq_ignore_ascii_case(name));
-    found.ok_or_else(|| format!("unknown mutation {name}; use one of {:?}", Mutation::ALL))
+    found.ok_or_else(|| format!("unknown mutation {name}; use one of {:?}", Mutation::OF_REPLICATION))
 }

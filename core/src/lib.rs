@@ -12,6 +12,7 @@
 //! * [`causality`]: which event supersedes which.
 //! * [`cache`]: a bounded map that is independent of all other modules.
 //! * [`store`]: the live entries.
+//! * [`rows`]: ranges of entries that read as records, and indexes over them.
 //! * [`wire`]: the encoding of every byte that peers exchange.
 //! * [`sync`]: one session between two peers.
 //! * [`presence`]: what open tabs publish about themselves. It is never stored.
@@ -43,6 +44,7 @@ pub mod mutation;
 pub mod ordered;
 pub mod presence;
 pub mod replica;
+pub mod rows;
 #[cfg(feature = "sim")]
 pub mod sim;
 pub mod store;

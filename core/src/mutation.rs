@@ -45,11 +45,43 @@ pub enum Mutation {
     AuthorsUnlimited,
     /// A session may make the frontier longer than a replica accepts when it is opened.
     TipsUnlimited,
+    /// An update of a field replaces values that its caller was not shown.
+    UnshownReplaced,
+    /// Merge events drop the heads of a row like other siblings.
+    HeadsDropped,
+    /// Of concurrent inserts of a row, only the winner is read.
+    OnlyWinningHead,
+    /// A deleted row is shown if an update was concurrent with the delete.
+    RowWithoutHead,
+    /// Deleting a row removes only its heads.
+    DeleteLeavesFields,
+    /// An insert writes a head although the row exists.
+    InsertOverRow,
+    /// Removing a field leaves no marker, so its initial value shows again.
+    NoFieldMarker,
+    /// Removing an item leaves no marker.
+    NoItemMarker,
+    /// Removing an item leaves a marker only if the winner above has the item.
+    MarkerByWinnerOnly,
+    /// A removal wins over a concurrent value.
+    RemovalWins,
+    /// Setting a field leaves its items.
+    AssignmentKeepsItems,
+    /// Setting a field removes its subtotals.
+    AssignmentRemovesSubtotals,
+    /// The copies of a subtotal are added up.
+    SubtotalCopiesAdded,
+    /// An undo removes entries of other replicas that have the same value.
+    UndoRemovesOthers,
+    /// A change with a value that can be evicted does not move its row in an index.
+    EvictedRowKeepsPosition,
+    /// An index ignores the defaults of its columns.
+    DefaultsNotIndexed,
 }
 
 impl Mutation {
-    /// All deliberate bugs.
-    pub const ALL: [Self; 18] = [
+    /// The deliberate bugs of replication.
+    pub const OF_REPLICATION: [Self; 18] = [
         Self::ContextAtHello,
         Self::VisibleBeforeEnd,
         Self::VectorOverGaps,
@@ -68,6 +100,26 @@ impl Mutation {
         Self::HiddenSuperseded,
         Self::AuthorsUnlimited,
         Self::TipsUnlimited,
+    ];
+
+    /// The deliberate bugs of rows, undo and indexes.
+    pub const OF_ROWS: [Self; 16] = [
+        Self::UnshownReplaced,
+        Self::HeadsDropped,
+        Self::OnlyWinningHead,
+        Self::RowWithoutHead,
+        Self::DeleteLeavesFields,
+        Self::InsertOverRow,
+        Self::NoFieldMarker,
+        Self::NoItemMarker,
+        Self::MarkerByWinnerOnly,
+        Self::RemovalWins,
+        Self::AssignmentKeepsItems,
+        Self::AssignmentRemovesSubtotals,
+        Self::SubtotalCopiesAdded,
+        Self::UndoRemovesOthers,
+        Self::EvictedRowKeepsPosition,
+        Self::DefaultsNotIndexed,
     ];
 }
 

@@ -17,6 +17,7 @@ use gossipstore_core::{
 use gossipstore_fuzz::{
     checks::{delete, key, put},
     membership::with_checksum,
+    rows,
     session::step,
     tape::write_bytes,
 };
@@ -31,6 +32,7 @@ fn main() {
     batches(&mut seeds);
     caches(&mut seeds);
     memberships(&mut seeds);
+    rows(&mut seeds);
     for ((target, name), bytes) in seeds {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(target);
         fs::create_dir_all(&folder).expect("the corpus is writable");
@@ -260,6 +262,43 @@ fn batches(seeds: &mut Seeds) {
         let damage = [4, 1, 1, kind, 0, 3, 5, 0, 0, 0, 0, 0, 0, 0, 1, 0, 1, 0, b'k'];
         let script = [&USUAL[..], &history, &damage].concat();
         seeds.insert(("batch", format!("damage-{kind}")), script);
+    }
+}
+
+/// For each place: a row, two concurrent entries there, and each kind of write with its undo.
+fn rows(seeds: &mut Seeds) {
+    let set: &[u8] = &[0xd9, 1, 2, 0x82, 1, 0x61, b'x'];
+    let object: &[u8] = &[0xa1, 0x61, b'x', 0xc2, 0x41, 1];
+    let with_bytes = |start: &[u8], parts: &[&[u8]]| {
+        let mut step = start.to_vec();
+        parts.iter().for_each(|part| write_bytes(part, &mut step));
+        step
+    };
+    let undo = with_bytes(&[rows::step::UNDO, 0], &[&[]]);
+    let values: [(&[u8], &[u8]); 9] = [
+        (b"", object),
+        (b"", &[0xf7]),
+        (b"", set),
+        (b"", &[0xc1, 0xf9, 0x3e, 0]),
+        (b"", &[5]),
+        (b"x", &[0x61, b'y']),
+        (b"x", &[0xf7]),
+        (b"01", &[0xf5]),
+        (b"x", &[0x82, 1, 2]),
+    ];
+    for (place, (name, value)) in (0..).zip(values) {
+        let initial = [object, set, &[1]][usize::from(place + 1) % 3];
+        let mut script = with_bytes(&[rows::step::INSERT, 0], &[&[&[0xa1, 0x61, b'f'], initial].concat()]);
+        for author in [1, 2] {
+            script.extend(with_bytes(&[rows::step::FORGE, 0, place], &[name, value]));
+            script.push(author);
+        }
+        for (kind, argument) in [(0, initial), (2, object), (3, &set[3..]), (4, &set[3..]), (5, &[1; 7])] {
+            script.extend(with_bytes(&[rows::step::CHANGE, 0, 0, kind], &[argument, &[], &[]]));
+            script.extend(&undo);
+        }
+        script.extend([rows::step::DELETE, 0].iter().chain(&undo));
+        seeds.insert(("rows", format!("place-{place}")), script);
     }
 }
 

@@ -5,8 +5,9 @@
 //! * [`batch`] plays them as a disk that has lost or altered data.
 //! * [`cache`] plays them as calls of the LRU cache.
 //! * [`membership`] decodes them as an invitation.
+//! * [`rows`] plays them as forged entries and writes of rows.
 //!
-//! `session`, `batch` and `cache` read their input as a script from a [`tape`]. Reading a tape
+//! All but `frame` and `membership` read their input as a script from a [`tape`]. Reading a tape
 //! never fails, so any bytes are a valid script. [`checks`] examines a
 //! replica after it.
 //!
@@ -20,6 +21,7 @@ pub mod cache;
 pub mod checks;
 pub mod frame;
 pub mod membership;
+pub mod rows;
 pub mod session;
 pub mod tape;
 
@@ -27,10 +29,11 @@ pub mod tape;
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All targets.
-pub const TARGETS: [Target; 5] = [
+pub const TARGETS: [Target; 6] = [
     ("batch", batch::run),
     ("cache", cache::run),
     ("frame", frame::run),
     ("membership", membership::run),
+    ("rows", rows::run),
     ("session", session::run),
 ];

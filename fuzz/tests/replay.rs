@@ -49,6 +49,11 @@ fn passes_all_stored_inputs_of_membership() {
 }
 
 #[test]
+fn passes_all_stored_inputs_of_rows() {
+    replay("rows");
+}
+
+#[test]
 fn passes_all_stored_inputs_of_session() {
     replay("session");
 }

@@ -8,7 +8,8 @@ use gossipstore_core::{
     id::{Dot, PresenceHost, PresenceId, ReplicaId, StoreId},
     membership::{Invitation, InvitationError},
     presence::PresenceDiff,
-    replica::{Command, Input, Key, Replica, RequestId, Value, ValueRef, Write},
+    replica::{Command, Input, Key, Outcome, Replica, RequestId, Value, ValueRef, Write, WriteBatch},
+    rows::{Page, Query},
     wire::PRESENCE_BYTES_MAX,
 };
 
@@ -16,7 +17,7 @@ use crate::{
     error::{ImportError, StoreError},
     mailbox::{HttpClient, Mailboxes, Referrals},
     replica::{
-        SharedReplica,
+        Executed, SharedReplica,
         events::{Events, NodeEvent, WatchedPrefixes},
         import,
         local_peers::LocalConnection,
@@ -100,6 +101,82 @@ impl Handle {
     /// is durable, not at once as with [`Handle::command`].
     pub fn call(&self, call: RequestId, command: Command) -> impl Future<Output = Result<(), StoreError>> + 'static {
         self.replica.command(command, Some(call))
+    }
+
+    /// Writes rows and keys as one transaction, after reading the values that it needs from the
+    /// storage. Resolves when the transaction is durable.
+    ///
+    /// # Errors
+    /// Fails if the storage cannot be read, or like [`Handle::transact`].
+    pub async fn write(&self, mut batch: WriteBatch) -> Result<Outcome, StoreError> {
+        if let Some(values) = self.load_for(&batch) {
+            batch.values.extend(values.await?);
+        }
+        let (executed, durable) = self.submit(batch, None);
+        durable.await?;
+        Ok(executed.await.map(|executed| executed.outcome).unwrap_or_default())
+    }
+
+    /// The first step of [`Handle::write`]: reads [`WriteBatch::values`]. `None` if the batch needs
+    /// no value from the storage.
+    pub fn load_for(
+        &self,
+        batch: &WriteBatch,
+    ) -> Option<impl Future<Output = Result<Vec<(Dot, Value)>, StorageError>> + use<>> {
+        let evicted = self.read(|replica| batch.evicted_values(replica.store()));
+        (!evicted.is_empty()).then(|| self.load(evicted))
+    }
+
+    /// The second step of [`Handle::write`]; with a request id, as in [`Handle::call`]. The first
+    /// future resolves when the batch is visible: with `None` if it has failed, or if its request
+    /// was executed before. The second resolves when it is durable.
+    pub fn submit(
+        &self,
+        batch: WriteBatch,
+        request: Option<RequestId>,
+    ) -> (
+        impl Future<Output = Option<Executed>> + use<>,
+        impl Future<Output = Result<(), StoreError>> + use<>,
+    ) {
+        self.replica.write(batch, request)
+    }
+
+    /// Returns a future that resolves when all commands are executed, so that a read sees them.
+    /// `None` if they are. Long commands, and those that arrive during a long merge, take turns.
+    pub fn executed(&self) -> Option<impl Future<Output = ()> + use<>> {
+        self.replica.executed()
+    }
+
+    /// Returns the first page of a query of rows, and the [revision](Handle::revision) that it
+    /// shows. An index is built in slices, between which other tasks run.
+    pub fn query(&self, query: Query) -> Read<(Page, u64)> {
+        let (handle, query) = (self.clone(), Arc::new(query));
+        let step = move || {
+            let (query, now) = (Arc::clone(&query), handle.replica.now());
+            handle.read_values(move |replica, values| {
+                let page = replica.query(&query, &mut |evicted| values.load(evicted), now);
+                page.map(|page| (page, values.revision()))
+            })
+        };
+        match step() {
+            Read::Now(Some(page)) => Read::Now(page),
+            mut read => Read::Later(Box::pin(async move {
+                let mut yield_now = YieldNow::default();
+                loop {
+                    if let Some(page) = read.resolve().await? {
+                        return Ok(page);
+                    }
+                    yield_now.wait().await;
+                    read = step();
+                }
+            })),
+        }
+    }
+
+    /// Stores bytes that the next opening can read while it loads, if the data is the same then:
+    /// see [`PartialStore::preview`](crate::PartialStore::preview). They replace earlier ones.
+    pub fn save_preview(&self, bytes: &[u8]) {
+        self.replica.save_preview(bytes);
     }
 
     /// Exports the whole store as a file for [`Handle::import`]. The file is a snapshot of the

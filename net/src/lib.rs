@@ -65,7 +65,8 @@ pub use node::Node;
 pub use open::{Opening, open, open_stored};
 pub use options::{IceServer, Options};
 pub use replica::{
-    events::{Events, NodeEvent, WatchedPrefixes},
+    Executed,
+    events::{Events, NodeEvent, WatchedPrefixes, is_watched},
     local_peers::LocalConnection,
 };
 pub use rescue::rescue;

@@ -1,7 +1,7 @@
 //! Opening a store: validate the options, load the replica and start the node.
 
 use gossipstore_core::{
-    disk::{DiskReader, Sizes, StoragePlanner},
+    disk::{DiskReader, PreviewStamp, Sizes, StoragePlanner},
     id::{Dot, StoreId},
     replica::{Opened, Opener as Records, Replica},
 };
@@ -121,6 +121,7 @@ impl Opening {
             replica: self.validated.replica,
             point_reader,
             totals,
+            stamp: PreviewStamp::new(self.loading.opening().vector(), totals),
             unconfirmed: self.loading.opening().unconfirmed(),
             reader: self.writer.storage().reader(),
             kind: self.kind,

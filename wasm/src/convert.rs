@@ -5,12 +5,12 @@
 //! stop all stores of the tab.
 
 use gossipstore_core::{
-    causality::{Context, Key},
+    causality::{Context, Key, is_reserved},
     limits::KEY_BYTES_MAX,
     replica::{CommandError, Expected, Value, Write},
 };
 use js_sys::{Array, Uint8Array};
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use tsify::Tsify;
 use wasm_bindgen::{JsCast, JsValue};
 
@@ -21,6 +21,7 @@ use crate::error::Failure;
 pub(crate) fn parse_key(key: &str) -> Result<Key, Failure> {
     match key.len() {
         0 => Err(CommandError::KeyEmpty.into()),
+        _ if is_reserved(key) => Err(CommandError::KeyReserved.into()),
         bytes if bytes > KEY_BYTES_MAX => Err(CommandError::KeyTooLong { bytes }.into()),
         _ => Ok(key.into()),
     }
@@ -141,7 +142,7 @@ pub(crate) fn expected(columns: &Array) -> Result<Vec<Expected>, Failure> {
 }
 
 /// Converts a number that JavaScript represents exactly.
-fn integer(number: f64) -> Result<i64, Failure> {
+pub(crate) fn integer(number: f64) -> Result<i64, Failure> {
     const SAFE_INTEGER_MAX: f64 = 9_007_199_254_740_991.0;
     if number.fract() == 0.0 && number.abs() <= SAFE_INTEGER_MAX {
         Ok(number as i64)
@@ -182,6 +183,19 @@ impl Serialize for Bytes {
     }
 }
 
+/// Bytes that are copied from the page's memory.
+#[derive(Debug, Tsify)]
+#[tsify(type = "Uint8Array")]
+pub(crate) struct InputBytes(pub(crate) Value);
+
+impl<'de> Deserialize<'de> for InputBytes {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let bytes = bytes(serde_wasm_bindgen::preserve::deserialize(deserializer)?);
+        let bytes = bytes.ok_or_else(|| de::Error::custom("a value is not a Uint8Array"))?;
+        Ok(Self(bytes.into()))
+    }
+}
+
 /// The bytes of a value. `null`: neither this device's storage nor any connected member has them.
 #[derive(Debug, Tsify)]
 #[tsify(type = "Uint8Array | null")]
@@ -196,8 +210,3 @@ impl Serialize for ValueBytes {
         }
     }
 }
-
-/// A key in conflict, and the values of its siblings beside the winner.
-#[derive(Debug, Serialize, Tsify)]
-#[tsify(type = "readonly [key: string, values: readonly ValueBytes[]]")]
-pub(crate) struct OtherSiblings(pub(crate) Key, pub(crate) Vec<ValueBytes>);

@@ -57,7 +57,12 @@ impl From<CommandError> for Failure {
         let code = match &error {
             CommandError::KeyEmpty => "KeyEmpty",
             CommandError::KeyTooLong { .. } => "KeyTooLong",
-            CommandError::ValueTooLarge { .. } => "ValueTooLarge",
+            CommandError::KeyReserved | CommandError::InvalidName => "InvalidKey",
+            CommandError::ValueTooLarge { .. } | CommandError::RowTooLarge { .. } => "ValueTooLarge",
+            CommandError::Malformed => "ValueCorrupt",
+            CommandError::NoSuchRow { .. } => "NoSuchRow",
+            CommandError::WrongType { .. } => "InvalidRow",
+            CommandError::UndoValueLost => "ValueLost",
             CommandError::TransactionTooLarge { .. } => "TransactionTooLarge",
             CommandError::TooManyAuthors => "TooManyAuthors",
             CommandError::NotACounter { .. } => "NotACounter",

@@ -2,19 +2,22 @@
 //! apart.
 
 use gossipstore_core::{
+    causality::is_reserved,
     id::Dot,
     ordered::{OrderedMap, OrderedSet},
-    replica::{Change, Key, Origin, Replica, Sibling, StoredValue, Value, ValueRef, Winner},
+    replica::{Change, Key, Origin, Replica, StoredValue, Value, ValueRef, Winner},
+    rows::RowKey,
 };
-use gossipstore_net::{Handle, NodeEvent};
+use gossipstore_net::{Events, Handle, NodeEvent, WatchedPrefixes, is_watched};
 use js_sys::Function;
 use serde::Serialize;
 use tsify::Tsify;
 use wasm_bindgen::prelude::*;
 
 use crate::{
-    convert::{self, OtherSiblings, ValueBytes},
+    convert::{self, ValueBytes},
     error::{Failure, storage_code},
+    row_changes::{self, RowChanges},
 };
 
 /// The longest encoding of a counter's sum.
@@ -67,8 +70,6 @@ pub(crate) struct Changes {
     keys: Vec<Key>,
     values: Vec<Option<ValueBytes>>,
     previous: Vec<Option<ValueBytes>>,
-    /// Of watched keys in conflict, the siblings beside the winner.
-    siblings: Vec<OtherSiblings>,
     #[tsify(type = "('local' | 'remote')[]")]
     origins: Vec<&'static str>,
     /// The writer of each value; `undefined` for deletions.
@@ -82,6 +83,8 @@ pub(crate) struct Changes {
     /// All changed keys that have concurrent values, watched or not.
     #[tsify(type = "string[]")]
     conflicts: Vec<Key>,
+    /// The changed rows of watched collections.
+    collections: Vec<RowChanges>,
     /// The number of keys after the change.
     size: usize,
 }
@@ -97,14 +100,37 @@ impl Changes {
     }
 }
 
-/// Converts an event. `watched` are the prefixes under which changes carry values.
-pub(crate) async fn from_node(event: NodeEvent, watched: &[String], handle: &Handle) -> EngineEvent {
+/// Converts an event, perhaps together with later changes of `events`. `watched` are the prefixes
+/// under which changes carry values.
+pub(crate) async fn from_node(
+    event: NodeEvent,
+    events: &Events,
+    watched: &WatchedPrefixes,
+    handle: &Handle,
+) -> EngineEvent {
     let failure = |code, message| EngineEvent::Error {
         failure: Failure { code, message },
     };
     match event {
         NodeEvent::Changed { revision, changes } => {
-            EngineEvent::Changed(Box::new(to_columns(revision, &changes, watched, handle).await))
+            let mut changed = (revision, changes);
+            let collections = row_changes::read(&mut changed, events, watched, handle).await;
+            // If the facade begins to watch a prefix later, it reads the changed values itself.
+            let columns = to_columns(changed.0, &changed.1, &watched.get(), handle).await;
+            EngineEvent::Changed(Box::new(Changes { collections, ..columns }))
+        }
+        NodeEvent::SiblingsDropped { key, values } => {
+            let place = RowKey::of(&key).map_or_else(
+                || format!("the key \"{key}\""),
+                |row| {
+                    let field = row.field_of(&key).unwrap_or_default();
+                    format!("the field \"{field}\" of the row {} in {}", row.id(), row.collection())
+                },
+            );
+            let message = format!(
+                "{place} had too many concurrent values, and the oldest {values} were dropped; resolve conflicts sooner, or let each member write a place of its own"
+            );
+            failure("SiblingsDropped", message)
         }
         NodeEvent::StatusChanged => EngineEvent::StatusChanged,
         NodeEvent::PresenceChanged => EngineEvent::PresenceChanged,
@@ -139,22 +165,19 @@ pub(crate) async fn from_node(event: NodeEvent, watched: &[String], handle: &Han
 /// sync may change 100,000 keys that nobody is watching. The change of a deferred value is reported
 /// when the value has arrived.
 pub(crate) async fn to_columns(revision: u64, changes: &[Change], watched: &[String], handle: &Handle) -> Changes {
-    let is_watched = |change: &&Change| watched.iter().any(|prefix| change.key.starts_with(prefix.as_str()));
-    let reported: Vec<&Change> = changes.iter().filter(is_watched).collect();
-    let others = handle.read(|replica| others(&reported, replica));
-    let loaded = load(&reported, &others, handle).await;
+    let plain = changes.iter().filter(|change| !is_reserved(&change.key));
+    let reported: Vec<&Change> = plain
+        .clone()
+        .filter(|change| is_watched(watched, &change.key))
+        .collect();
+    let loaded = load(&reported, handle).await;
     let (deferred, size) = handle.read(|replica| (deferred(&reported, replica), replica.len()));
 
     let bytes_of = |dot: &Dot, value: &StoredValue| ValueBytes(value.loaded().or_else(|| loaded.get(dot)).cloned());
     let winner_bytes = |winner: &Winner| bytes_of(&winner.dot, &winner.value);
-    let siblings = others.into_iter().map(|(key, others)| {
-        let values = others.iter().map(|other| bytes_of(&other.dot, &other.value));
-        OtherSiblings(key, values.collect())
-    });
-    let conflicts = changes.iter().filter(|change| change.siblings > 1);
+    let conflicts = plain.filter(|change| change.siblings > 1);
     let mut columns = Changes {
         revision: revision as f64,
-        siblings: siblings.collect(),
         conflicts: conflicts.map(|change| change.key.clone()).collect(),
         size,
         has_deferred: !deferred.is_empty(),
@@ -187,27 +210,13 @@ pub(crate) async fn to_columns(revision: u64, changes: &[Change], watched: &[Str
     columns
 }
 
-/// Returns the siblings beside the winner of each key that has any.
-fn others(changes: &[&Change], replica: &Replica) -> Vec<(Key, Vec<Sibling>)> {
-    let conflicted = changes.iter().filter(|change| change.siblings > 1);
-    let read = conflicted.map(|change| {
-        let siblings = replica.siblings(&change.key).values;
-        (change.key.clone(), siblings.into_iter().skip(1).collect())
-    });
-    read.collect()
-}
-
-/// Loads the evicted values of changes and siblings, as far as that is possible.
-async fn load(changes: &[&Change], others: &[(Key, Vec<Sibling>)], handle: &Handle) -> OrderedMap<Dot, Value> {
-    let winner = changes.iter().flat_map(|change| {
+/// Loads the evicted values of changes, as far as that is possible.
+async fn load(changes: &[&Change], handle: &Handle) -> OrderedMap<Dot, Value> {
+    let refs = changes.iter().flat_map(|change| {
         let winner = [&change.current, &change.previous].into_iter().flatten();
         winner.filter_map(|winner| ValueRef::of(winner.dot, &change.key, &winner.value))
     });
-    let others = others.iter().flat_map(|(key, others)| {
-        let value_ref = |other: &Sibling| ValueRef::of(other.dot, key, &other.value);
-        others.iter().filter_map(value_ref)
-    });
-    let refs: Vec<ValueRef> = winner.chain(others).collect();
+    let refs: Vec<ValueRef> = refs.collect();
     if refs.is_empty() {
         return OrderedMap::new();
     }

@@ -37,10 +37,13 @@ mod options;
 mod page;
 mod panic;
 mod promise;
+mod query;
 #[cfg(target_arch = "wasm32")]
 pub mod record_store;
 #[cfg(target_arch = "wasm32")]
 pub mod rescue;
+mod row_changes;
 pub mod wasm_store;
+mod write_request;
 
 pub use panic::on_panic;

@@ -12,7 +12,7 @@ use gossipstore_net::Values;
 use serde::{Deserialize, Serialize};
 use tsify::Tsify;
 
-use crate::convert::{OtherSiblings, ValueBytes};
+use crate::convert::ValueBytes;
 
 /// The highest number of keys in a page. Passing a key to JavaScript takes about half a
 /// microsecond, so a page takes about 0.1 ms: short compared to a frame of the screen, long
@@ -60,8 +60,6 @@ pub(crate) struct Page {
     keys: Vec<Key>,
     /// The values of these keys. Empty if they were not asked for.
     values: Vec<ValueBytes>,
-    /// Of keys in conflict, the siblings beside the winner. Only in `bulk` pages.
-    siblings: Vec<OtherSiblings>,
     /// The key after which the next page begins; `undefined` on the last page.
     #[tsify(optional, type = "string")]
     next: Option<Key>,
@@ -74,7 +72,8 @@ pub(crate) struct Page {
 
 impl ScanRequest {
     /// Returns the first page of the range.
-    pub(crate) fn page(&self, replica: &Replica, values: &mut Values, revision: f64) -> Page {
+    pub(crate) fn page(&self, replica: &Replica, values: &mut Values) -> Page {
+        let revision = values.revision() as f64;
         let scan = Scan {
             prefix: self.prefix.as_deref().unwrap_or_default(),
             gte: self.gte.as_deref(),
@@ -98,19 +97,11 @@ impl ScanRequest {
         let start_moment = start_moment.or_else(|| next.is_some().then(|| replica.moment()));
         let next = next.map(Key::from);
         let read = items.iter().filter(|_| limits.values);
-        let conflicted = items.iter().filter(|item| self.bulk && item.siblings > 1);
-        let siblings = conflicted.map(|item| {
-            let others = replica.siblings(item.key).values.into_iter().skip(1);
-            let others = others.map(|other| ValueBytes(values.get(other.dot, item.key, &other.value)));
-            OtherSiblings(item.key.clone(), others.collect())
-        });
-        let siblings = siblings.collect();
         Page {
             keys: items.iter().map(|item| item.key.clone()).collect(),
             values: read
                 .map(|item| ValueBytes(values.get(item.dot, item.key, item.value)))
                 .collect(),
-            siblings,
             next,
             start_moment: start_moment.map(|moment| format_moment(moment, host)),
             revision,

@@ -15,6 +15,15 @@ use crate::{
 /// less. Longer keys are reference-counted.
 pub type Key = EcoString;
 
+/// The first key that is not [reserved](is_reserved).
+pub const FIRST_PLAIN_KEY: &str = "\x01";
+
+/// Returns whether a key begins with U+0000. Such keys hold [rows](crate::rows). Plain reads do not
+/// show them, and plain writes cannot change them.
+pub fn is_reserved(key: &str) -> bool {
+    key.starts_with('\0')
+}
+
 /// The bytes of a value, shared between the index, the outputs and readers.
 pub type Value = Arc<[u8]>;
 
@@ -41,7 +50,7 @@ pub enum Op {
         kind: Kind,
     },
     /// Adds nothing. The event takes a dot that is never live, which makes a missed delete
-    /// detectable. The key that it deletes follows from the dots that it removes.
+    /// detectable. The keys that it deletes follow from the dots that it removes.
     Delete,
 }
 
@@ -66,7 +75,7 @@ pub struct Txn {
     /// The author's frontier at the time of writing. A replica applies the transaction only after
     /// everything in the past of these tips.
     pub deps: Tips,
-    /// The events: at least one, and at most one put per key.
+    /// The events: at least one. Only an undo makes several puts of one key.
     pub events: Vec<Event>,
 }
 

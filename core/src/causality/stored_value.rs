@@ -109,7 +109,8 @@ pub fn distinct<'a>(values: impl Iterator<Item = &'a StoredValue> + Clone) -> Ve
     }
 }
 
-fn first_occurrences<T: Ord>(values: &[T]) -> Vec<usize> {
+/// Returns the index of the first occurrence of each distinct item, in ascending order.
+pub(crate) fn first_occurrences<T: Ord>(values: &[T]) -> Vec<usize> {
     let mut indexes: Vec<usize> = (0..values.len()).collect();
     // The first of several equal values stays first.
     ordered::sort_by(&mut indexes, |one, other| {

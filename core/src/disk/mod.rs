@@ -8,6 +8,7 @@
 //! key                    record
 //! 0                      state       store id, version vector, frontier, where the journal begins
 //! 0, 0                   membership  the store secret, the replica id, and the relays
+//! 0, 1                   preview     results of reads, for the next opening to show at once
 //! 1, number (8 bytes)    commit      one or more batches, or a part of a long one
 //! 2, number (8 bytes)    ring        records of removals: what recently dead events had removed
 //! 3, text                page        the live entries of the keys from this text to the next page
@@ -56,6 +57,7 @@ mod pages;
 mod pending_batches;
 mod planner;
 mod point_reader;
+mod preview;
 mod reader;
 mod record;
 mod ring;
@@ -67,6 +69,7 @@ pub use error::DiskError;
 pub use membership::{Membership, StoredMembership};
 pub use planner::{Maintenance, StoragePlanner};
 pub use point_reader::{PointRead, PointReader};
+pub use preview::{Preview, PreviewStamp};
 pub use reader::{DiskContents, DiskEntry, DiskReader};
 pub use record::{Outcome, Transaction};
 pub use snapshot::{Export, Import, Record, SnapshotError};
@@ -135,7 +138,7 @@ impl Default for Sizes {
 
 /// The version of the format. Any other one is rejected with its number, before anything else is
 /// read.
-pub const FORMAT: u8 = 7;
+pub const FORMAT: u8 = 8;
 
 /// The longest value in bytes that is stored in a commit or page. A longer one gets a record of its
 /// own. It is then written once, and not again with every change of its page.

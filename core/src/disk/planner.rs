@@ -5,7 +5,7 @@ use alloc::{collections::VecDeque, vec::Vec};
 use core::mem;
 
 use super::{
-    INLINE_BYTES_MAX, Sizes,
+    INLINE_BYTES_MAX, Preview, Sizes,
     journal::Journal,
     pages::Pages,
     pending_batches::{BatchItem, PendingBatches},
@@ -41,6 +41,8 @@ pub struct StoragePlanner {
     /// Entries whose values are on the disk once the current transaction is done.
     unconfirmed: Vec<Dot>,
     has_state: bool,
+    /// The preview that is not written yet.
+    preview: Option<Preview>,
 }
 
 /// The records that [`super::DiskReader`] found on a disk.
@@ -88,6 +90,7 @@ impl StoragePlanner {
             dead_bodies: Vec::new(),
             unconfirmed: Vec::new(),
             has_state: false,
+            preview: None,
         }
     }
 
@@ -155,6 +158,9 @@ impl StoragePlanner {
                 transaction.delete(RecordKey::Body(dot));
             }
         }
+        if let Some(Preview(payload)) = self.preview.take().filter(|_| self.has_state) {
+            transaction.put(RecordKey::Preview, payload);
+        }
         let is_long = commits.len() > 1;
         if last.is_some() {
             self.commit(commits, &mut transaction);
@@ -171,6 +177,11 @@ impl StoragePlanner {
             self.checkpoint(store, &mut transaction);
         }
         (!transaction.is_empty()).then_some((last, transaction))
+    }
+
+    /// Replaces the preview record with the next transaction.
+    pub fn set_preview(&mut self, preview: Preview) {
+        self.preview = Some(preview);
     }
 
     /// Notes that the transaction is done. Returns the entries whose values are on the disk with

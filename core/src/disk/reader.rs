@@ -153,6 +153,8 @@ impl DiskReader {
     /// If the record is damaged or one before it is missing. The disk then holds no valid replica.
     pub fn push(&mut self, key: &[u8], record: &[u8]) -> Result<(), DiskError> {
         let parsed = match RecordKey::parse(key) {
+            // It is only a cache, so the disk is readable even if it is damaged.
+            Ok(RecordKey::Preview) => return Ok(()),
             Ok(parsed) => parsed,
             Err(error) => return self.skip_or_fail(error),
         };
@@ -181,8 +183,8 @@ impl DiskReader {
         let damaged = |error| parsed.damaged(error);
         match parsed {
             RecordKey::State => self.read_state(payload)?,
-            // The membership record is read separately, before the others.
-            RecordKey::Membership => {}
+            // These are read separately.
+            RecordKey::Membership | RecordKey::Preview => {}
             RecordKey::Commit(number) => self.read_commit(number, payload)?,
             RecordKey::Ring(number) => {
                 self.layout.segments.push(number);

@@ -110,6 +110,7 @@ pub enum Outcome {
 pub(super) enum Key<'a> {
     State,
     Membership,
+    Preview,
     Commit(u64),
     Ring(u64),
     Page(&'a str),
@@ -122,6 +123,7 @@ impl<'a> Key<'a> {
         match self {
             Key::State => {}
             Key::Membership => bytes.push(0),
+            Key::Preview => bytes.push(1),
             Key::Commit(number) | Key::Ring(number) => bytes.extend(number.to_be_bytes()),
             Key::Page(first) => bytes.extend(first.as_bytes()),
             Key::Body(dot) => {
@@ -138,6 +140,7 @@ impl<'a> Key<'a> {
         let key = match kind {
             0 if rest.is_empty() => Some(Key::State),
             0 if *rest == [0] => Some(Key::Membership),
+            0 if *rest == [1] => Some(Key::Preview),
             1 => number().ok().map(Key::Commit),
             2 => number().ok().map(Key::Ring),
             3 => core::str::from_utf8(rest).ok().map(Key::Page),
@@ -157,7 +160,7 @@ impl<'a> Key<'a> {
 
     fn kind(self) -> u8 {
         match self {
-            Key::State | Key::Membership => 0,
+            Key::State | Key::Membership | Key::Preview => 0,
             Key::Commit(_) => 1,
             Key::Ring(_) => 2,
             Key::Page(_) => 3,
@@ -169,6 +172,7 @@ impl<'a> Key<'a> {
         match self {
             Key::State => "state",
             Key::Membership => "membership",
+            Key::Preview => "preview",
             Key::Commit(_) => "commit",
             Key::Ring(_) => "ring",
             Key::Page(_) => "page",

@@ -11,7 +11,7 @@
 //! calls       = varint count, then per client, the one with the latest request last:
 //!               id (8 bytes), varint number of the last request that was executed,
 //!               8 bytes in which bit 2^(k-1) is set if the request k numbers before was executed
-//! totals      = varint count of keys that have a value,
+//! totals      = varint count of keys that have a value, varint count of those in rows,
 //!               varint bytes of these keys and of the values that they show
 //! hashes      = of each transaction of the frontier, in order (16 bytes)
 //! forks       = varint count, then per equivocation 16 bytes and varint n of its dot, then
@@ -149,12 +149,14 @@ impl State {
 
 pub(super) fn write_totals(totals: Totals, out: &mut Vec<u8>) {
     out.varint(totals.keys as u64);
+    out.varint(totals.row_keys as u64);
     out.varint(totals.bytes);
 }
 
 pub(super) fn read_totals(reader: &mut Reader<'_>) -> Result<Totals, WireError> {
     Ok(Totals {
         keys: reader.length("keys", usize::MAX)?,
+        row_keys: reader.length("keys of rows", usize::MAX)?,
         bytes: reader.varint()?,
     })
 }

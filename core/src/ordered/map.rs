@@ -349,6 +349,13 @@ impl<'a, K, V> Iterator for Iter<'a, K, V> {
         None
     }
 
+    /// Adds up the lengths of the chunks, without visiting their entries.
+    fn count(self) -> usize {
+        let ((first, from), (last, to)) = (self.front, self.back);
+        let before_last: usize = self.chunks[first..last].iter().map(Vec::len).sum();
+        (before_last + to).saturating_sub(from)
+    }
+
     fn size_hint(&self) -> (usize, Option<usize>) {
         let ((first, from), (last, to)) = (self.front, self.back);
         if first == last {

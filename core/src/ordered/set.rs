@@ -86,6 +86,14 @@ impl<T: Ord> OrderedSet<T> {
         self.items.contains_key(item)
     }
 
+    /// Removes an item and returns it.
+    pub fn take<Q: Ord + ?Sized>(&mut self, item: &Q) -> Option<T>
+    where
+        T: Borrow<Q>,
+    {
+        self.items.remove_entry(item).map(|(item, ())| item)
+    }
+
     /// Iterates over the items in a range.
     pub fn range<Q: Ord + ?Sized>(&self, range: impl RangeBounds<Q>) -> Iter<'_, T>
     where

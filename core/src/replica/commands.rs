@@ -6,11 +6,10 @@ use super::{
     BatchId, COMMAND_MERGE_BUDGET, Command, CommandError, CommandId, Expected, Output, Replica, RequestId, Write,
     causal_view::CausalView,
     pending_command::{CommandKind, PendingCommand},
-    write_job::WriteJob,
 };
 use crate::{
     budget::Budget,
-    causality::Key,
+    causality::{Key, is_reserved},
     limits::{KEY_BYTES_MAX, TXN_EVENTS_MAX, VALUE_BYTES_MAX},
     ordered,
     time::Timestamp,
@@ -63,6 +62,7 @@ impl Replica {
                 return Err(CommandError::TransactionTooLarge { events: expected.len() });
             }
             Command::TransactIf { expected, writes } => (expected, CommandKind::Transact(validate_all(writes)?)),
+            Command::Write(mut batch) => (core::mem::take(&mut batch.expected), CommandKind::Write(batch)),
             Command::Clear => (Vec::new(), CommandKind::Clear),
             Command::Join => (Vec::new(), CommandKind::Join),
         };
@@ -117,21 +117,20 @@ impl Replica {
             self.outputs.extend(pending.id.map(|id| Output::Reply { id, result }));
             return;
         }
-        let writes = match &pending.kind {
-            CommandKind::Transact(writes) => writes.len(),
-            CommandKind::Clear => self.store.len(),
-            CommandKind::Join => 1,
+        let id = pending.id;
+        let (job, writes) = match self.start_job(pending, now) {
+            Ok(started) => started,
+            Err(error) => {
+                return self
+                    .outputs
+                    .extend(id.map(|id| Output::Reply { id, result: Err(error) }));
+            }
         };
-        if self.author.is_none() && self.is_out_of_authors() && writes > 0 {
-            let result = Err(CommandError::TooManyAuthors);
-            self.outputs.extend(pending.id.map(|id| Output::Reply { id, result }));
-            return;
-        }
         if writes > IMMEDIATE_WRITES_MAX {
-            self.write(WriteJob::new(pending), budget, now);
+            self.write(job, budget, now);
         } else {
             let mut unlimited = Budget::unlimited();
-            self.write(WriteJob::new(pending), &mut unlimited, now);
+            self.write(job, &mut unlimited, now);
             budget.spend(usize::MAX - unlimited.remaining());
         }
     }
@@ -168,7 +167,11 @@ impl Replica {
 
 impl Command {
     fn only_compares(&self) -> bool {
-        matches!(self, Self::TransactIf { writes, .. } if writes.is_empty())
+        match self {
+            Self::TransactIf { writes, .. } => writes.is_empty(),
+            Self::Write(batch) => batch.operations.is_empty(),
+            Self::Transact(_) | Self::Clear | Self::Join => false,
+        }
     }
 
     fn only_deletes(&self) -> bool {
@@ -176,6 +179,7 @@ impl Command {
             Self::Transact(writes) | Self::TransactIf { writes, .. } => {
                 writes.iter().all(|write| matches!(write, Write::Delete { .. }))
             }
+            Self::Write(batch) => batch.only_deletes(),
             Self::Clear | Self::Join => true,
         }
     }
@@ -187,28 +191,24 @@ impl Write {
             Self::Put { key, .. } | Self::Delete { key, .. } | Self::Add { key, .. } => key,
         }
     }
+
+    pub(super) fn validate(&self) -> Result<(), CommandError> {
+        match (self.key(), self) {
+            (key, _) if key.is_empty() => Err(CommandError::KeyEmpty),
+            (key, _) if is_reserved(key) => Err(CommandError::KeyReserved),
+            (key, _) if key.len() > KEY_BYTES_MAX => Err(CommandError::KeyTooLong { bytes: key.len() }),
+            (_, Self::Put { value, .. }) if value.len() > VALUE_BYTES_MAX => {
+                Err(CommandError::ValueTooLarge { bytes: value.len() })
+            }
+            _ => Ok(()),
+        }
+    }
 }
 
 fn validate_all(writes: Vec<Write>) -> Result<Vec<Write>, CommandError> {
     if writes.len() > TXN_EVENTS_MAX {
         return Err(CommandError::TransactionTooLarge { events: writes.len() });
     }
-    writes.iter().try_for_each(validate)?;
+    writes.iter().try_for_each(Write::validate)?;
     Ok(writes)
-}
-
-fn validate(write: &Write) -> Result<(), CommandError> {
-    let key = write.key();
-    if key.is_empty() {
-        return Err(CommandError::KeyEmpty);
-    }
-    if key.len() > KEY_BYTES_MAX {
-        return Err(CommandError::KeyTooLong { bytes: key.len() });
-    }
-    match write {
-        Write::Put { value, .. } if value.len() > VALUE_BYTES_MAX => {
-            Err(CommandError::ValueTooLarge { bytes: value.len() })
-        }
-        _ => Ok(()),
-    }
 }

@@ -5,7 +5,7 @@
 //! seconds, a replica writes a *merge event*: a delete that names exactly the surplus siblings
 //! (PROTOCOL.md, section 1). It is an ordinary event, so all replicas drop the same siblings, and
 //! concurrent writes are not affected. Siblings with equal values are dropped first, then those of
-//! the lowest rank. Callers are notified.
+//! the lowest rank. Callers are notified on each replica that has held the surplus.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -16,10 +16,13 @@ use super::{
     pending_command::{CommandKind, PendingCommand},
 };
 use crate::{
-    causality::{Context, Key, Kind, StoredValue},
+    causality::{Context, Key, Kind, distinct},
     id::Dot,
     limits::REMOVES_MAX,
+    mutation::Mutation,
     ordered::{OrderedMap, OrderedSet},
+    rows::{Part, Place, RowKey},
+    store::Scan,
     time::Timestamp,
 };
 
@@ -38,12 +41,13 @@ const KEYS_MAX: usize = 65_536;
 #[derive(Debug, Default)]
 pub(super) struct CrowdedKeys {
     due: OrderedSet<(Timestamp, Key)>,
-    keys: OrderedSet<Key>,
+    /// For each key, how many of its different values were above the limit when it last changed.
+    keys: OrderedMap<Key, usize>,
 }
 
 impl CrowdedKeys {
-    fn insert(&mut self, key: Key, at: Timestamp) {
-        if self.keys.len() < KEYS_MAX && self.keys.insert(key.clone()) {
+    fn insert(&mut self, key: Key, excess: usize, at: Timestamp) {
+        if self.keys.len() < KEYS_MAX && self.keys.insert(key.clone(), excess).is_none() {
             self.due.insert((at, key));
         }
     }
@@ -53,11 +57,10 @@ impl CrowdedKeys {
         self.due.first().map(|(at, _)| *at)
     }
 
-    fn pop_due(&mut self, now: Timestamp) -> Option<Key> {
+    fn pop_due(&mut self, now: Timestamp) -> Option<(Key, usize)> {
         self.next_due().filter(|at| *at <= now)?;
         let (_, key) = self.due.pop_first()?;
-        self.keys.remove(&key);
-        Some(key)
+        self.keys.remove_entry(&key)
     }
 }
 
@@ -67,17 +70,21 @@ impl Replica {
         for key in self.store.take_crowded() {
             let jitter_max = MERGE_DELAY.as_millis() as u64;
             let at = now + MERGE_DELAY + Duration::from_millis(self.random.below(jitter_max));
-            self.crowded.insert(key, at);
+            let excess = self.distinct_values(&key).saturating_sub(self.values_max(&key));
+            self.crowded.insert(key, excess, at);
         }
     }
 
     /// Writes merge events for the keys that are due and still have too many siblings.
     pub(super) fn merge_crowded(&mut self, now: Timestamp) {
         for _ in 0..KEYS_PER_TURN {
-            let Some(key) = self.crowded.pop_due(now) else { return };
-            let (surplus, values) = self.surplus(&key);
-            if surplus.is_empty() {
-                continue;
+            let Some((key, excess)) = self.crowded.pop_due(now) else {
+                return;
+            };
+            let (surplus, mut values) = self.surplus(&key);
+            if surplus.is_empty() && self.distinct_values(&key) >= self.values_max(&key) {
+                // No write has resolved the conflict, so another replica's merge event came first.
+                values = excess;
             }
             if values > 0 {
                 let key = key.clone();
@@ -86,7 +93,8 @@ impl Replica {
             }
             // An event can name at most `REMOVES_MAX` dots.
             for surplus in surplus.chunks(REMOVES_MAX) {
-                let (key, context) = (key.clone(), Some(Context::new(surplus.iter().copied())));
+                let context = Some(Context::new(surplus.iter().copied()));
+                let key = key.clone();
                 let command = PendingCommand {
                     request: None,
                     id: None,
@@ -105,22 +113,45 @@ impl Replica {
 
     /// Returns the siblings above the limit, and how many of them have a value that no remaining
     /// sibling has.
-    fn surplus(&self, key: &str) -> (Vec<Dot>, usize) {
-        let mut kept: Vec<&StoredValue> = Vec::new();
-        let (mut surplus, mut values) = (Vec::new(), 0);
+    fn surplus(&self, key: &Key) -> (Vec<Dot>, usize) {
         // Counters do not count as siblings: together they form one value.
-        for entry in self.store.siblings(key).filter(|entry| entry.kind != Kind::Counter) {
-            let is_duplicate = kept.contains(&entry.value);
-            if !is_duplicate && kept.len() < self.config.siblings_max.max(1) {
-                kept.push(entry.value);
-            } else {
-                values += usize::from(!is_duplicate);
-                surplus.push(entry.dot);
-            }
-        }
-        if kept.len() + surplus.len() <= self.config.siblings_max {
+        let siblings = self.store.siblings(key).filter(|entry| entry.kind != Kind::Counter);
+        let siblings: Vec<_> = siblings.map(|entry| (entry.dot, entry.value)).collect();
+        if siblings.len() <= self.config.siblings_max {
             return (Vec::new(), 0);
         }
-        (surplus, values)
+        let different = distinct(siblings.iter().map(|(_, value)| *value));
+        let kept = &different[..different.len().min(self.values_max(key))];
+        let surplus = siblings
+            .iter()
+            .enumerate()
+            .filter(|(at, _)| kept.binary_search(at).is_err());
+        (
+            surplus.map(|(_, (dot, _))| *dot).collect(),
+            different.len() - kept.len(),
+        )
+    }
+
+    /// Returns how many different values a key keeps.
+    fn values_max(&self, key: &Key) -> usize {
+        // Different heads hold different fields, and different subtotals are no conflict.
+        let keeps_all = RowKey::of(key).is_some_and(|row| match row.place(key) {
+            Place::Head => !self.config.mutated.is(Mutation::HeadsDropped),
+            place => matches!(place, Place::Field(_, Part::Subtotal)),
+        });
+        if keeps_all {
+            usize::MAX
+        } else {
+            self.config.siblings_max.max(1)
+        }
+    }
+
+    fn distinct_values(&self, key: &str) -> usize {
+        let scan = Scan {
+            gte: Some(key),
+            lte: Some(key),
+            ..Scan::default()
+        };
+        self.store.scan(&scan).next().map_or(0, |(_, _, siblings, _)| siblings)
     }
 }

@@ -3,7 +3,7 @@
 use alloc::sync::Arc;
 use core::fmt;
 
-use crate::causality::Key;
+use crate::{causality::Key, rows::RowKey};
 
 /// Why storage fails at present.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -25,6 +25,32 @@ pub enum CommandError {
         /// The length of the key in bytes of UTF-8.
         bytes: usize,
     },
+    /// A plain key begins with U+0000. Nothing was changed.
+    KeyReserved,
+    /// The name of a field is empty or contains U+0000. Nothing was changed.
+    InvalidName,
+    /// A value for a row, or an undo record, is not encoded as it should be. Nothing was changed.
+    Malformed,
+    /// An update of a row that does not exist. Nothing was changed.
+    NoSuchRow {
+        /// The row.
+        row: RowKey,
+    },
+    /// A change of items in a field that holds another type of value. Nothing was changed.
+    WrongType {
+        /// The name of the field.
+        field: Key,
+        /// The type that the change needs, in words.
+        expected: &'static str,
+    },
+    /// A row would be larger than [`crate::rows::ROW_BYTES_MAX`]. Nothing was changed.
+    RowTooLarge {
+        /// The size of its entries in bytes.
+        bytes: usize,
+    },
+    /// A value that an undo has to put back was not on this device when it was replaced. Nothing
+    /// was changed.
+    UndoValueLost,
     /// A value is longer than [`crate::limits::VALUE_BYTES_MAX`]. Nothing was changed.
     ValueTooLarge {
         /// The length of the value in bytes.
@@ -35,9 +61,10 @@ pub enum CommandError {
         /// The number of writes.
         events: usize,
     },
-    /// An increment of a key that holds a plain value. Nothing was changed.
+    /// An increment of a key that holds a plain value, or of a field that holds no integer. Nothing
+    /// was changed.
     NotACounter {
-        /// The key.
+        /// The key, or the name of the field.
         key: Key,
     },
     /// The transaction increments a key and also writes or deletes it. Nothing was changed.
@@ -45,18 +72,19 @@ pub enum CommandError {
         /// The key.
         key: Key,
     },
-    /// The author's subtotal of a counter would leave the range of an `i64`. Nothing was changed.
+    /// The author's subtotal of a counter would leave the range of an `i64`, or a field that of
+    /// ±(2^53 - 1). Nothing was changed.
     CounterOverflow {
-        /// The key.
+        /// The key, or the name of the field.
         key: Key,
     },
     /// The store already has [`crate::limits::AUTHORS_MAX`] authors, and this opening would need
     /// another. Nothing was changed. Copy the data to a new store.
     TooManyAuthors,
-    /// A key of [`super::Command::TransactIf`] no longer holds the siblings that were read. Nothing
-    /// was changed.
+    /// A key of [`super::Command::TransactIf`] no longer holds the siblings that were read, or an
+    /// expected row has changed. Nothing was changed.
     Changed {
-        /// The key.
+        /// The key, or the id of the row.
         key: Key,
     },
     /// The change is visible, but storage fails at present. The change is lost if the process ends
@@ -77,6 +105,27 @@ impl fmt::Display for CommandError {
                     crate::limits::KEY_BYTES_MAX
                 )
             }
+            Self::KeyReserved => write!(f, "keys that begin with U+0000 hold rows; use another first character"),
+            Self::InvalidName => write!(f, "the name of a field is empty or contains U+0000; use another name"),
+            Self::Malformed => write!(f, "a value is not canonical CBOR of the type that its place needs"),
+            Self::NoSuchRow { row } => write!(
+                f,
+                "{} has no row {}; it was deleted, or never inserted: use upsert to create it",
+                row.collection(),
+                row.id()
+            ),
+            Self::WrongType { field, expected } => {
+                write!(f, "the field \"{field}\" does not hold {expected}; set it to one first")
+            }
+            Self::RowTooLarge { bytes } => write!(
+                f,
+                "the row would take {bytes} bytes; at most {} are allowed: split it into several rows",
+                crate::rows::ROW_BYTES_MAX
+            ),
+            Self::UndoValueLost => write!(
+                f,
+                "the change cannot be undone: the value before it is not on this device"
+            ),
             Self::ValueTooLarge { bytes } => write!(
                 f,
                 "the value takes {bytes} bytes; at most {} are allowed: split it over several keys",
@@ -89,7 +138,7 @@ impl fmt::Display for CommandError {
             ),
             Self::NotACounter { key } => write!(
                 f,
-                "the key \"{key}\" holds a value that is not a counter; delete it first, or count under another key"
+                "\"{key}\" holds a value that is not a counter; delete it first, or count under another name"
             ),
             Self::TooManyAuthors => write!(
                 f,
@@ -102,7 +151,7 @@ impl fmt::Display for CommandError {
             ),
             Self::CounterOverflow { key } => write!(
                 f,
-                "the counter \"{key}\" would leave the range of 64-bit integers; delete the key to restart at 0"
+                "the counter \"{key}\" would leave the range of exact integers; delete it to restart at 0"
             ),
             Self::Changed { key } => write!(f, "the key \"{key}\" has changed since it was read; read it again"),
             Self::NotDurable(StorageFailure { reason, .. }) => {

@@ -1,8 +1,8 @@
 //! The interface between the replica and its driver: inputs, outputs and commands.
 
-use alloc::{sync::Arc, vec::Vec};
+use alloc::{boxed::Box, sync::Arc, vec::Vec};
 
-use super::{CommandError, StorageFailure};
+use super::{CommandError, Outcome, StorageFailure, WriteBatch};
 use crate::{
     causality::{Context, Equivocation, Key, StoredValue, Value, ValueRef, VersionVector},
     id::{Dot, Peer, PresenceHost, PresenceId},
@@ -79,8 +79,11 @@ pub enum Command {
         /// The writes. An empty list only checks that all reads are still valid at one moment.
         writes: Vec<Write>,
     },
-    /// Deletes every key, in as few transactions as their maximum size allows: one for up to 65,536
-    /// keys.
+    /// Writes rows and keys in one transaction, or undoes earlier batches. [`Event::Executed`]
+    /// precedes the reply, unless the command fails or its request was executed before.
+    Write(Box<WriteBatch>),
+    /// Deletes every key and row, in as few transactions as their maximum size allows: one for up
+    /// to 65,536 keys.
     Clear,
     /// Makes an event that changes no key and depends on all others. It stays unconfirmed until a
     /// member or a mailbox has stored everything that is here.
@@ -297,9 +300,17 @@ pub enum Output {
 /// A notification about the replica.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Event {
-    /// These keys have a new winner or another number of siblings. There is one event per
-    /// transaction or session, so that changes which became visible together are reported together.
+    /// These keys have a new winner or other siblings. Keys of rows are listed for every new or
+    /// removed entry. There is one event per transaction or session, so that changes which became
+    /// visible together are reported together.
     Changed(Vec<Change>),
+    /// A [`Command::Write`] is visible. It may not be durable yet.
+    Executed {
+        /// The id of the command.
+        id: CommandId,
+        /// What it has done.
+        outcome: Outcome,
+    },
     /// A session made progress.
     Progress {
         /// The peer of the session.
@@ -321,7 +332,7 @@ pub enum Event {
         peer: Peer,
     },
     /// A key had more siblings than [`super::Config::siblings_max`] for some seconds. A merge event
-    /// of this replica has removed those of the lowest rank.
+    /// of this replica or another one has removed those of the lowest rank.
     SiblingsDropped {
         /// The key.
         key: Key,

@@ -49,10 +49,11 @@ mod sessions;
 mod source;
 mod sync_state;
 mod value_fetcher;
+mod write_batch;
 mod write_job;
 
 use alloc::{collections::VecDeque, sync::Arc, vec::Vec};
-use core::cell::OnceCell;
+use core::cell::{OnceCell, RefCell};
 
 use self::{
     admission::Admission,
@@ -77,6 +78,7 @@ pub use self::{
     opener::{Opened, Opener, OpeningError},
     reads::Item,
     rescue::{Rescue, Rescued, SkippedPart},
+    write_batch::{FieldChange, FieldOperation, Operation, Outcome, RowAction, Seen, WriteBatch},
 };
 use crate::{
     budget::Budget,
@@ -84,6 +86,7 @@ use crate::{
     id::{AuthorId, Digest, Peer, PresenceHost},
     ordered::OrderedMap,
     presence::Presences,
+    rows::Indexes,
     store::Store,
     sync::Staged,
     time::{Clock, Timestamp},
@@ -122,6 +125,8 @@ const COMMAND_MERGE_BUDGET: usize = 2_000;
 pub struct Replica {
     config: Config,
     store: Store,
+    /// A cache that queries build and update, although they only read.
+    indexes: RefCell<Indexes>,
     clock: Clock,
     random: Random,
     /// Live entries whose values the disk has lost. They are fetched from peers.
@@ -209,6 +214,7 @@ impl Replica {
                 config.values,
                 config.mutated,
             ),
+            indexes: RefCell::default(),
             clock: Clock::default(),
             missing_values: MissingValues::default(),
             fetcher: ValueFetcher::default(),

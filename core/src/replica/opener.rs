@@ -3,7 +3,7 @@
 
 use core::fmt;
 
-use super::{Config, Replica};
+use super::{Config, Replica, VersionVector};
 use crate::{
     budget::Budget,
     disk::{DiskContents, DiskEntry, DiskError, DiskReader, PointReader, StoragePlanner},
@@ -92,6 +92,11 @@ impl Opener {
         let is_between = self.is_past_commits() && !self.is_complete();
         let totals = self.reader.totals().filter(|_| is_between)?;
         Some((self.reader.point_reader(), totals))
+    }
+
+    /// Returns the version vector, once [`Self::is_past_commits`] is `true`.
+    pub fn vector(&self) -> &VersionVector {
+        self.reader.vector()
     }
 
     /// Returns [`Replica::unconfirmed`] of the replica that is being loaded, once

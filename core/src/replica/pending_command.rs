@@ -1,8 +1,8 @@
 //! Commands that are validated and wait to be executed.
 
-use alloc::vec::Vec;
+use alloc::{boxed::Box, vec::Vec};
 
-use super::{CommandId, Expected, RequestId, Write, causal_view::CausalView};
+use super::{CommandId, Expected, RequestId, Write, WriteBatch, causal_view::CausalView};
 
 /// A validated command, with the causal view that its caller had when the command arrived.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -20,6 +20,7 @@ pub(super) struct PendingCommand {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum CommandKind {
     Transact(Vec<Write>),
+    Write(Box<WriteBatch>),
     Clear,
     /// Write an event that removes nothing, so that the frontier has a single tip.
     Join,

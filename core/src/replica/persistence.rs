@@ -14,9 +14,7 @@ impl Replica {
     /// Completes every step that changed the store: hands the batch to storage, notifies callers
     /// and schedules a digest for the peers.
     pub(super) fn commit(&mut self, batch: Batch, changes: Vec<Change>, now: Timestamp) -> BatchId {
-        if !changes.is_empty() {
-            self.outputs.push_back(Output::Emit(Event::Changed(changes)));
-        }
+        self.report_changes(changes);
         let id = self.persist(batch);
         self.last_change = Some(id);
         self.schedule_crowded(now);
@@ -28,6 +26,14 @@ impl Replica {
         }
         self.mark_peers_stale();
         id
+    }
+
+    /// Tells the indexes and the callers about the changes of a step.
+    pub(super) fn report_changes(&mut self, changes: Vec<Change>) {
+        if !changes.is_empty() {
+            self.indexes.get_mut().on_changes(&self.store, &changes);
+            self.outputs.push_back(Output::Emit(Event::Changed(changes)));
+        }
     }
 
     /// Hands a batch to storage.

@@ -4,10 +4,12 @@ use alloc::vec::Vec;
 
 use super::{Key, Kind, Moment, Replica, Scan, Sibling, Siblings, StoredValue, Tip, VersionVector};
 use crate::{
-    causality::distinct,
+    causality::{FIRST_PLAIN_KEY, distinct},
     id::{AuthorId, Digest, Dot, Peer, ReplicaId, StoreId},
     presence::Presences,
+    rows::{Page, Query, ValueSource},
     store::Store,
+    time::Timestamp,
 };
 
 /// One key of a scan with its winner.
@@ -37,14 +39,14 @@ impl Replica {
         self.config.replica
     }
 
-    /// The number of keys that have a value.
+    /// The number of plain keys that have a value. Rows do not count.
     pub fn len(&self) -> usize {
-        self.store.len()
+        self.store.totals().plain_keys()
     }
 
-    /// Whether no key has a value.
+    /// Whether no plain key has a value.
     pub fn is_empty(&self) -> bool {
-        self.store.is_empty()
+        self.len() == 0
     }
 
     /// Returns the winner of a key. For a counter, returns the sum.
@@ -89,15 +91,24 @@ impl Replica {
         }
     }
 
-    /// Iterates over the keys of a range with their winners, in key order.
-    pub fn scan(&self, scan: &Scan<'_>) -> impl Iterator<Item = Item<'_>> {
-        self.store.scan(scan).map(|(key, (dot, value), siblings, since)| Item {
-            key,
-            dot,
-            value,
-            siblings,
-            since,
-        })
+    /// Answers a query of rows. Returns `None` if `values` has reported pending values, or if an
+    /// index is not up to date yet. Each call does some milliseconds of work towards that.
+    pub fn query(&self, query: &Query, values: ValueSource<'_>, now: Timestamp) -> Option<Page> {
+        self.indexes.borrow_mut().query(&self.store, query, values, now)
+    }
+
+    /// Iterates over the plain keys of a range with their winners, in key order.
+    pub fn scan<'a>(&'a self, scan: &Scan<'_>) -> impl Iterator<Item = Item<'a>> + use<'a> {
+        let gte = scan.gte.max(Some(FIRST_PLAIN_KEY));
+        self.store
+            .scan(&Scan { gte, ..*scan })
+            .map(|(key, (dot, value), siblings, since)| Item {
+                key,
+                dot,
+                value,
+                siblings,
+                since,
+            })
     }
 
     /// Returns the current moment. A caller that reads a range in several steps uses it to skip
@@ -136,6 +147,11 @@ impl Replica {
     /// The number of commands that wait to be executed or to become durable.
     pub fn pending(&self) -> usize {
         self.pending_commands.len() + usize::from(self.write_job.is_some()) + self.pending_replies.len()
+    }
+
+    /// Whether a command is not executed yet, so that a read would overtake it.
+    pub fn is_executing(&self) -> bool {
+        !self.pending_commands.is_empty() || self.write_job.is_some()
     }
 
     /// Whether everything visible is durable.

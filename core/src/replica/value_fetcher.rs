@@ -281,9 +281,7 @@ impl Replica {
             link.values_fetched += batch.restored.iter().filter(|entry| is_requested(&entry.dot)).count();
         }
         self.on_values_restored(&batch, now);
-        if !changes.is_empty() {
-            self.outputs.push_back(Output::Emit(Event::Changed(changes)));
-        }
+        self.report_changes(changes);
         self.last_change = Some(self.persist(batch));
         let remaining = self.store.deferred_count() as u64;
         // A reopened replica has not counted the events. Use the number of keys.

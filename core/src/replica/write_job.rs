@@ -5,14 +5,15 @@
 //! changes at once. One pass over the writes removes the superseded siblings, encodes the gossip
 //! message and computes the hash, so a single write has little overhead.
 
-use alloc::vec::Vec;
+use alloc::vec::{self, Vec};
 
 use hashbrown::HashTable;
 
 use super::{
-    BatchId, CommandError, CommandId, Origin, Output, Replica, RequestId, Write,
+    BatchId, CommandError, CommandId, Event, Origin, Outcome, Output, Replica, RequestId, Write,
     causal_view::CausalView,
     pending_command::{CommandKind, PendingCommand},
+    write_batch::{Drafts, Plan, PlannedEvent},
 };
 use crate::{
     budget::Budget,
@@ -35,6 +36,10 @@ pub(super) struct WriteJob {
     phase: Phase,
     /// The last batch that the command has produced.
     batch: Option<BatchId>,
+    /// The timestamp of the transaction, if it is not the next one of the clock.
+    hlc: Option<Hlc>,
+    /// The outcome of a write batch.
+    outcome: Option<Outcome>,
 }
 
 /// The source of the writes.
@@ -42,6 +47,8 @@ pub(super) struct WriteJob {
 enum Source {
     /// The remaining writes of a transaction, in reverse order.
     Writes(Vec<Write>),
+    /// The remaining events of a write batch.
+    Events(vec::IntoIter<PlannedEvent>),
     /// Delete all keys after this one.
     Clear(Option<Key>),
     /// No writes: the event only joins the frontier.
@@ -73,6 +80,46 @@ enum Phase {
 }
 
 impl Replica {
+    /// Makes the job of a command, and returns it with the number of its writes.
+    pub(super) fn start_job(
+        &mut self,
+        command: PendingCommand,
+        now: Timestamp,
+    ) -> Result<(WriteJob, usize), CommandError> {
+        let mut job = WriteJob {
+            id: command.id,
+            request: command.request,
+            view: command.view,
+            source: Source::Join,
+            txn: None,
+            phase: Phase::Write,
+            batch: None,
+            hlc: None,
+            outcome: None,
+        };
+        let mut author = self.author;
+        let writes = match command.kind {
+            CommandKind::Transact(writes) => job.list(writes),
+            CommandKind::Write(batch) => {
+                let author = *author.get_or_insert_with(|| self.random.author(self.config.replica));
+                let plan = Drafts::plan(&batch, &self.store, author, job.view.vector.as_deref())?;
+                job.follow(plan, || self.clock.stamp(batch.time.unwrap_or(now)))
+            }
+            CommandKind::Clear => {
+                job.source = Source::Clear(None);
+                self.store.len()
+            }
+            CommandKind::Join => 1,
+        };
+        if self.author.is_none() && writes > 0 {
+            if self.is_out_of_authors() {
+                return Err(CommandError::TooManyAuthors);
+            }
+            self.author = author;
+        }
+        Ok((job, writes))
+    }
+
     /// Continues the command in progress, up to about `budget` writes. Returns whether there is no
     /// command left.
     pub(super) fn advance_write(&mut self, budget: &mut Budget, now: Timestamp) -> bool {
@@ -98,6 +145,7 @@ impl Replica {
                 Phase::Write => {
                     let is_last = match &job.source {
                         Source::Writes(_) => self.write_listed(&mut job, budget, now),
+                        Source::Events(_) => self.write_planned(&mut job, budget, now),
                         Source::Clear(_) => self.delete_keys(&mut job, budget, now),
                         Source::Join => {
                             self.delete_dots(&mut job, Dots::default(), now);
@@ -109,7 +157,7 @@ impl Replica {
                         // There was nothing to write.
                         Some(_) => {
                             self.log_request_without_effect(&mut job);
-                            self.reply_when_durable(job.id, job.batch);
+                            self.finish_job(job);
                             return true;
                         }
                         None => {}
@@ -125,7 +173,7 @@ impl Replica {
                     if self.store.edit().clean(budget) {
                         self.content_digest.take();
                         if is_last {
-                            self.reply_when_durable(job.id, job.batch);
+                            self.finish_job(job);
                             return true;
                         }
                         job.phase = Phase::Write;
@@ -135,6 +183,37 @@ impl Replica {
         }
         self.write_job = Some(job);
         false
+    }
+
+    fn finish_job(&mut self, job: WriteJob) {
+        let executed = job
+            .id
+            .zip(job.outcome)
+            .map(|(id, outcome)| Event::Executed { id, outcome });
+        self.outputs.extend(executed.map(Output::Emit));
+        self.reply_when_durable(job.id, job.batch);
+    }
+
+    /// Creates the events of a write batch. Returns like [`Self::write_listed`].
+    fn write_planned(&mut self, job: &mut WriteJob, budget: &mut Budget, now: Timestamp) -> Option<bool> {
+        while !budget.is_spent() {
+            let Source::Events(events) = &mut job.source else { break };
+            let Some(PlannedEvent { put, removes }) = events.next() else {
+                return Some(true);
+            };
+            budget.spend(removes.len().max(1));
+            let Some(put) = put else {
+                removes.iter().for_each(|dot| self.store.edit().remove(dot));
+                self.delete_dots(job, removes, now);
+                continue;
+            };
+            let (dot, hlc) = self.next_event(job, now);
+            let mut edit = self.store.edit();
+            let entry = edit.write(dot, hlc, put, |sibling| removes.contains(&sibling.dot()));
+            self.txn_writer.put(entry);
+            self.txn_hasher.put(entry);
+        }
+        None
     }
 
     /// Creates the events of a transaction's writes. Returns `Some(true)` once it is complete,
@@ -233,7 +312,7 @@ impl Replica {
             let replica = self.config.replica;
             let author = *self.author.get_or_insert_with(|| self.random.author(replica));
             let first = self.store.vector().get(&author) + 1;
-            let hlc = self.clock.stamp(now);
+            let hlc = job.hlc.unwrap_or_else(|| self.clock.stamp(now));
             let next = Dot::new(author, first);
             let deps = self.store.frontier().tips();
             self.txn_writer.begin(next, hlc, deps, self.config.gossip_bytes_max);
@@ -289,26 +368,30 @@ impl Replica {
 }
 
 impl WriteJob {
-    pub(super) fn new(command: PendingCommand) -> Self {
-        let (source, phase) = match command.kind {
+    /// Takes the writes of a transaction, and returns their number.
+    fn list(&mut self, writes: Vec<Write>) -> usize {
+        let count = writes.len();
+        if count <= 1 {
             // With a single write there are no duplicate keys.
-            CommandKind::Transact(writes) if writes.len() <= 1 => (Source::Writes(writes), Phase::Validate(0)),
-            CommandKind::Transact(writes) => {
-                let kept = (Vec::with_capacity(writes.len()), HashTable::with_capacity(writes.len()));
-                (Source::Writes(kept.0), Phase::Deduplicate(writes, kept.1))
-            }
-            CommandKind::Clear => (Source::Clear(None), Phase::Write),
-            CommandKind::Join => (Source::Join, Phase::Write),
-        };
-        Self {
-            id: command.id,
-            request: command.request,
-            view: command.view,
-            source,
-            txn: None,
-            phase,
-            batch: None,
+            self.source = Source::Writes(writes);
+            self.phase = Phase::Validate(0);
+        } else {
+            self.source = Source::Writes(Vec::with_capacity(count));
+            self.phase = Phase::Deduplicate(writes, HashTable::with_capacity(count));
         }
+        count
+    }
+
+    /// Takes the plan of a write batch, and returns how many entries it adds or removes. `stamp`
+    /// returns the next timestamp of the clock.
+    fn follow(&mut self, plan: Plan, stamp: impl FnOnce() -> Hlc) -> usize {
+        let count = plan.events.iter().map(|event| event.removes.len().max(1)).sum();
+        // The clock stays as it is: one row from the future must not move it.
+        let after_rows = Hlc(plan.later_than.0.saturating_add(1));
+        self.hlc = Some(plan.restored_at.unwrap_or_else(|| stamp().max(after_rows)));
+        self.source = Source::Events(plan.events.into_iter());
+        self.outcome = Some(plan.outcome);
+        count
     }
 
     /// Deduplicates the writes from last to first, because the last write to a key counts. Then

@@ -55,6 +55,7 @@ mod world;
 
 pub use oracle::{Failure, Moment, Oracle};
 pub use profile::{Hostility, Lie, Profile};
+pub use random::Random;
 pub use run::{Outcome, Violation, replay, replay_hostile, run, run_hostile, run_mutated};
 pub use stats::Stats;
 pub use sweep::sweep;

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use super::{Delivery, RequestId};
 use crate::{
-    causality::{Dots, Entry, Equivocation, Frontier, Key, StoredValue},
+    causality::{Dots, Entry, Equivocation, Frontier, Key, StoredValue, is_reserved},
     id::{AuthorId, Dot},
 };
 
@@ -44,20 +44,29 @@ pub struct Batch {
 pub struct Totals {
     /// The number of keys that have a value.
     pub keys: usize,
+    /// How many of these belong to rows.
+    pub row_keys: usize,
     /// The bytes of these keys, and of the values that plain reads of them show.
     pub bytes: u64,
 }
 
 impl Totals {
+    /// Returns the number of keys that plain reads show.
+    pub fn plain_keys(&self) -> usize {
+        self.keys.saturating_sub(self.row_keys)
+    }
+
     /// Adds a key that reads as `value`.
     pub(super) fn add(&mut self, key: &Key, value: &StoredValue) {
         self.keys += 1;
+        self.row_keys += usize::from(is_reserved(key));
         self.bytes += (key.len() + value.len()) as u64;
     }
 
     /// Subtracts a key that reads as `value`.
     pub(super) fn subtract(&mut self, key: &Key, value: &StoredValue) {
         self.keys -= 1;
+        self.row_keys -= usize::from(is_reserved(key));
         self.bytes -= (key.len() + value.len()) as u64;
     }
 }

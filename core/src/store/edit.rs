@@ -9,7 +9,9 @@ use super::{
 };
 use crate::{
     budget::Budget,
-    causality::{Dots, Entry, Equivocation, Event, Frontier, Key, Kind, Op, Tip, Txn, Value, VersionVector},
+    causality::{
+        Dots, Entry, Equivocation, Event, Frontier, Key, Kind, Op, Tip, Txn, Value, VersionVector, is_reserved,
+    },
     id::{AuthorId, Dot, TxnHash},
     limits::FORKS_MAX,
     mutation::Mutation,
@@ -118,14 +120,16 @@ impl<'a> Edit<'a> {
         let store = &mut *self.store;
         if let Some(key) = store.keys.find(&restored.key) {
             let (KeyView { winner, siblings, .. }, _) = store.key_view(key, false);
-            if let Some(winner) = winner.filter(|winner| winner.dot == *dot) {
+            // A row shows all siblings.
+            if let Some(winner) = winner.filter(|winner| winner.dot == *dot || is_reserved(&restored.key)) {
+                let value = if winner.dot == *dot {
+                    evicted
+                } else {
+                    winner.value.clone()
+                };
                 store.step.changes.push(Change {
                     key: restored.key.clone(),
-                    previous: Some(Winner {
-                        dot: *dot,
-                        time: winner.time,
-                        value: evicted,
-                    }),
+                    previous: Some(Winner { value, ..winner }),
                     current: Some(winner),
                     siblings,
                     origin: Origin::Remote,
@@ -234,7 +238,8 @@ impl<'a> Edit<'a> {
             if before.winner.is_some() != after.winner.is_some() {
                 store.key_ages.record(key, after.winner.is_some());
             }
-            if !before.looks_same(&after) {
+            // A row shows the dots and timestamps of its entries, too.
+            if !before.looks_same(&after) || is_reserved(&store.keys.get(key).text) {
                 let key = store.keys.get(key).text.clone();
                 if let Some(winner) = &after.winner {
                     store.step.totals_added.add(&key, &winner.value);
@@ -286,6 +291,7 @@ impl<'a> Edit<'a> {
         step.batch.frontier = store.frontier.clone();
         let (added, removed) = (mem::take(&mut step.totals_added), mem::take(&mut step.totals_removed));
         store.totals.keys = store.totals.keys + added.keys - removed.keys;
+        store.totals.row_keys = store.totals.row_keys + added.row_keys - removed.row_keys;
         store.totals.bytes = store.totals.bytes + added.bytes - removed.bytes;
         step.batch.totals = store.totals;
         (mem::take(&mut step.batch), mem::take(&mut step.changes))

@@ -250,6 +250,11 @@ impl Store {
         self.step.is_empty()
     }
 
+    /// Returns the deliberate bug of the replica.
+    pub(crate) fn mutated(&self) -> Mutated {
+        self.mutated
+    }
+
     fn slot(&self, dot: &Dot) -> Option<Slot> {
         self.live_dots
             .get(self.authors.number(&dot.author)? as usize)?

@@ -98,7 +98,10 @@ impl Store {
     /// [`Self::winner`] returns it, the number of different values, and the moment since which the
     /// key has had a value. That moment is recorded only for keys that got their values after a
     /// call of [`Self::moment`]; other keys have the default.
-    pub fn scan(&self, scan: &Scan<'_>) -> impl Iterator<Item = (&Key, (Dot, &StoredValue), usize, Moment)> {
+    pub fn scan<'a>(
+        &'a self,
+        scan: &Scan<'_>,
+    ) -> impl Iterator<Item = (&'a Key, (Dot, &'a StoredValue), usize, Moment)> + use<'a> {
         self.keys.scan(scan).filter_map(|key| {
             let mut slots = self.chain(key).filter(|slot| self.is_visible(*slot));
             let winner = slots.next()?;

@@ -1,8 +1,11 @@
-//! A subscriber that reads nothing and applies every reported change.
+//! A subscriber that reads nothing and applies every reported change of a plain key.
 
 use alloc::collections::BTreeMap;
 
-use crate::replica::{Change, Key, Replica, Scan, StoredValue};
+use crate::{
+    causality::is_reserved,
+    replica::{Change, Key, Replica, Scan, StoredValue},
+};
 
 /// The state of a replica according to its reported changes.
 #[derive(Debug)]
@@ -24,7 +27,7 @@ impl Subscriber {
     /// it, or that changes nothing.
     pub fn apply(&mut self, changes: &[Change]) -> Option<Key> {
         let mut wrong = None;
-        for change in changes {
+        for change in changes.iter().filter(|change| !is_reserved(&change.key)) {
             let after = change
                 .current
                 .as_ref()

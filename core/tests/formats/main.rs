@@ -4,6 +4,7 @@ mod cost;
 mod disk;
 mod golden;
 mod membership;
+mod rows;
 #[path = "../support/mod.rs"]
 mod support;
 mod wire;

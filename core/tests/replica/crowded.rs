@@ -79,7 +79,7 @@ fn a_merge_removes_duplicate_values_first_and_does_not_report_them() {
 }
 
 #[test]
-fn a_replica_that_receives_a_merge_in_time_writes_none() {
+fn a_replica_that_receives_a_merge_in_time_reports_it_and_writes_none() {
     let mut reader = crowded(40, |number| format!("value {number:02}"));
     let mut other = Driver::new(201);
     connect(&mut reader, &mut other);
@@ -87,7 +87,8 @@ fn a_replica_that_receives_a_merge_in_time_writes_none() {
     reader.advance_time(Duration::from_secs(11));
     gossip(&mut reader, &mut other);
     other.advance_time(Duration::from_secs(30));
-    assert_eq!((dropped(&reader).len(), dropped(&other).len()), (1, 0));
+    assert_eq!((dropped(&reader), dropped(&other)), (vec![24], vec![24]));
+    assert_eq!(other.replica.author(), None);
     assert_eq!(other.values("k"), reader.values("k"));
 }
 

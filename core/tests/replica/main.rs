@@ -18,6 +18,7 @@ mod presence;
 mod reopened;
 mod rescue;
 mod resumption;
+mod rows;
 mod sessions;
 mod steps;
 #[path = "../support/mod.rs"]

@@ -2,4 +2,7 @@
 
 mod model;
 mod mutations;
+mod rows;
 mod schedules;
+#[path = "../support/mod.rs"]
+mod support;

@@ -10,7 +10,7 @@ const SCHEDULES_MAX: u64 = 5_000;
 #[test]
 fn the_simulation_finds_every_deliberate_bug() {
     let mut hidden = Vec::new();
-    for mutation in Mutation::ALL {
+    for mutation in Mutation::OF_REPLICATION {
         let fails = |seed: &u64| sim::run_mutated(*seed, Some(mutation)).is_err();
         match (0..SCHEDULES_MAX).find(fails) {
             Some(seed) => println!("{mutation:?}: schedule {seed} fails"),

@@ -5,7 +5,7 @@
 //! `npm run test:long` runs 20,000 schedules, and `npm test` a tenth. `GOSSIPSTORE_SEED=42 cargo
 //! test --test simulation` runs one, and `npm run replay -- --seed 42` prints what happens in it.
 
-use std::{env, io::Write as _};
+use std::{env, io::Write as _, ops::Range};
 
 use gossipstore_core::sim::{self, Hostility, Lie};
 
@@ -28,21 +28,26 @@ fn some_of(schedules: u64) -> u64 {
     if is_long { schedules } else { schedules / 10 }
 }
 
-/// Prints a line even if the test passes. The test harness hides the output of `println!` in that
-/// case.
-fn report(line: &str) {
-    writeln!(std::io::stdout(), "{line}").expect("standard output is open");
-}
-
-#[test]
-fn every_schedule_satisfies_the_oracle() {
-    let seeds = match env::var("GOSSIPSTORE_SEED") {
+/// Returns the seeds of this run.
+pub(crate) fn seeds() -> Range<u64> {
+    match env::var("GOSSIPSTORE_SEED") {
         Ok(seed) => {
             let seed = seed.parse().expect("GOSSIPSTORE_SEED must be a number");
             seed..seed + 1
         }
         Err(_) => 0..some_of(SCHEDULES),
-    };
+    }
+}
+
+/// Prints a line even if the test passes. The test harness hides the output of `println!` in that
+/// case.
+pub(crate) fn report(line: &str) {
+    writeln!(std::io::stdout(), "{line}").expect("standard output is open");
+}
+
+#[test]
+fn every_schedule_satisfies_the_oracle() {
+    let seeds = seeds();
     let stats = sim::sweep(seeds.clone(), |_| {})
         .unwrap_or_else(|violation| panic!("{violation}\n  replay it: {}", violation.replay()));
     report(&format!("simulation: seeds {seeds:?}: no violation; {stats}"));

@@ -7,6 +7,7 @@
 )]
 
 pub mod hostile;
+pub mod rows;
 pub mod stored;
 
 pub use gossipstore_core::testing::{Driver, config, put};

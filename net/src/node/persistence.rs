@@ -14,9 +14,10 @@ impl Node {
     /// Passes new batches to the storage writer, which plans the next transaction. A long one is
     /// prepared in several turns.
     pub(super) fn persist(&mut self, now: Timestamp) {
-        if let Some(writer) = &mut self.writer
-            && !self.replica.persist(|batches, store| writer.plan(batches, store, now))
-        {
+        let preview = self.replica.take_preview();
+        let Some(writer) = &mut self.writer else { return };
+        preview.into_iter().for_each(|preview| writer.set_preview(preview));
+        if !self.replica.persist(|batches, store| writer.plan(batches, store, now)) {
             self.yield_now.request();
         }
     }
@@ -31,6 +32,8 @@ impl Node {
     /// Waits until all writes are durable and no transaction is running, or until the storage
     /// fails.
     pub(super) async fn flush_storage(&mut self) {
+        // A preview may wait although all writes are durable.
+        self.persist(self.replica.now());
         loop {
             let is_writing = self.writer.as_ref().is_some_and(StorageWriter::is_writing);
             if !is_writing && self.replica.read(Replica::is_durable) {

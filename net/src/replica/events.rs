@@ -13,6 +13,7 @@ use std::{
 
 use futures::Stream;
 use gossipstore_core::{
+    causality::is_reserved,
     ordered::OrderedMap,
     replica::{Change, Equivocation, Key, StorageFailure},
     sync::SessionError,
@@ -46,6 +47,13 @@ pub enum NodeEvent {
     /// An equivocation was found: two different writes of one author have the same number. It is
     /// reported once for each author.
     Forked(Equivocation),
+    /// A key had more concurrent values than are kept, and the oldest were dropped.
+    SiblingsDropped {
+        /// The key, which may belong to a row.
+        key: Key,
+        /// The number of different values that were dropped.
+        values: usize,
+    },
     /// A session was aborted. Nothing visible changed, and the node starts another one
     /// automatically.
     SessionFailed {
@@ -86,6 +94,12 @@ impl WatchedPrefixes {
     fn lock(&self) -> MutexGuard<'_, Vec<String>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Returns whether a key is under one of these prefixes. The empty prefix covers no rows.
+pub fn is_watched(prefixes: &[String], key: &str) -> bool {
+    let covers = |prefix: &String| key.starts_with(prefix.as_str()) && is_reserved(prefix) == is_reserved(key);
+    prefixes.iter().any(covers)
 }
 
 /// The subscribers of a store.
@@ -139,6 +153,12 @@ impl Events {
         lock(&self.queue).unwatched.is_some()
     }
 
+    /// Takes the oldest waiting changes with their revision, ahead of other events. When none are
+    /// left, the watched keys are as the changes so far have left them.
+    pub fn take_changes(&self) -> Option<(u64, Vec<Change>)> {
+        lock(&self.queue).pop_changes()
+    }
+
     /// Returns the revision after the last changes that are not watched, if there were any since
     /// the last call.
     pub fn take_unwatched(&self) -> Option<u64> {
@@ -177,6 +197,8 @@ struct Queue {
     /// The position of each key in the last batch. Filled once batches are merged into it.
     merged: HashMap<Key, usize>,
     failures: VecDeque<NodeEvent>,
+    /// The numbers of dropped siblings. No report is lost, and the keys of the store bound them.
+    dropped: OrderedMap<Key, usize>,
     progress: OrderedMap<String, (u64, u64)>,
     status_changed: bool,
     presence_changed: bool,
@@ -206,6 +228,7 @@ impl Queue {
             NodeEvent::Progress { peer, done, expected } => {
                 self.progress.insert(peer.clone(), (*done, *expected));
             }
+            NodeEvent::SiblingsDropped { key, values } => *self.dropped.entry(key.clone()).or_default() += values,
             NodeEvent::Forked(_) | NodeEvent::SessionFailed { .. } | NodeEvent::StorageFailed(_) => {
                 if self.failures.len() == QUEUED_FAILURES_MAX {
                     self.failures.pop_front();
@@ -219,8 +242,9 @@ impl Queue {
     fn watches_any(&self, changes: &[Change]) -> bool {
         let Some(watched) = &self.watched else { return true };
         let watched = watched.lock();
-        let is_watched = |change: &Change| watched.iter().any(|prefix| change.key.starts_with(prefix.as_str()));
-        changes.iter().any(|change| change.siblings > 1 || is_watched(change))
+        changes
+            .iter()
+            .any(|change| change.siblings > 1 || is_watched(&watched, &change.key))
     }
 
     /// Merges changes into the last batch. For each key, `previous` is that of the first change,
@@ -254,14 +278,21 @@ impl Queue {
         }
     }
 
+    fn pop_changes(&mut self) -> Option<(u64, Vec<Change>)> {
+        // There is room again, so the next changes get a batch of their own.
+        self.merged.clear();
+        self.changes.pop_front()
+    }
+
     fn pop(&mut self) -> Option<NodeEvent> {
-        if let Some((revision, changes)) = self.changes.pop_front() {
-            // There is room again, so the next changes get a batch of their own.
-            self.merged.clear();
+        if let Some((revision, changes)) = self.pop_changes() {
             return Some(NodeEvent::Changed { revision, changes });
         }
         if let Some(failure) = self.failures.pop_front() {
             return Some(failure);
+        }
+        if let Some((key, values)) = self.dropped.pop_first() {
+            return Some(NodeEvent::SiblingsDropped { key, values });
         }
         if let Some((peer, (done, expected))) = self.progress.pop_first() {
             return Some(NodeEvent::Progress { peer, done, expected });

@@ -28,6 +28,7 @@ impl SharedReplica {
         values: &mut Values,
     ) -> Option<T> {
         let mut state = self.lock();
+        values.revision = state.revision;
         let result = read(&state.replica, values);
         if !values.missing.is_empty() {
             values.used.clear();

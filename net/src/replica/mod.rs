@@ -4,6 +4,7 @@
 //! Architecture invariant: all outputs of an input are processed before the next input.
 //! `State::feed` is the only place that gives inputs to the replica.
 
+mod commands;
 pub(crate) mod events;
 pub(crate) mod import;
 pub(crate) mod loads;
@@ -22,16 +23,20 @@ use std::{
 
 use futures::{channel::oneshot, task::AtomicWaker};
 use gossipstore_core::{
+    disk::Preview,
     id::Peer,
     ordered::OrderedMap,
-    replica::{BatchId, Command, CommandId, Event, Input, Output, Replica, RequestId, StorageFailure},
+    replica::{BatchId, CommandId, Event, Input, Output, Replica, StorageFailure},
     store::Batch,
     sync::SessionError,
     time::Timestamp,
 };
 use web_time::Instant;
 
-use self::{loads::Awaited, local_peers::LocalPeer, mailboxes::MailboxReport, outgoing::OutgoingQueue};
+pub use self::commands::Executed;
+use self::{
+    commands::Caller, loads::Awaited, local_peers::LocalPeer, mailboxes::MailboxReport, outgoing::OutgoingQueue,
+};
 pub(crate) use self::{
     outgoing::Outgoing,
     status::{LinkedPeer, PathReport},
@@ -89,6 +94,8 @@ struct State {
     storage: Option<StorageAccess>,
     /// Batches for the storage writer.
     batches: Vec<(BatchId, Batch)>,
+    /// A preview for the storage writer.
+    preview: Option<Preview>,
     /// Values that have to be read from the storage.
     loads: VecDeque<Load>,
     /// Readers that wait for values to be fetched from peers.
@@ -100,7 +107,9 @@ struct State {
     last_batch: Option<BatchId>,
     phase: Phase,
     next_command: u64,
-    replies: HashMap<CommandId, oneshot::Sender<Result<(), StoreError>>>,
+    replies: HashMap<CommandId, Caller>,
+    /// Readers that wait until all commands are executed.
+    execution_waiters: Vec<oneshot::Sender<()>>,
     close_waiters: Vec<oneshot::Sender<()>>,
     outgoing: OutgoingQueue,
     subscribers: Subscribers,
@@ -138,6 +147,7 @@ impl SharedReplica {
                 clock,
                 storage,
                 batches: Vec::new(),
+                preview: None,
                 loads: VecDeque::new(),
                 value_waiters: Vec::new(),
                 durable_waiters: VecDeque::new(),
@@ -146,6 +156,7 @@ impl SharedReplica {
                 phase: Phase::Open,
                 next_command: 0,
                 replies: HashMap::new(),
+                execution_waiters: Vec::new(),
                 close_waiters: Vec::new(),
                 outgoing: OutgoingQueue::default(),
                 subscribers: Subscribers::default(),
@@ -166,33 +177,6 @@ impl SharedReplica {
     }
 
     // Called by the handle.
-
-    pub(crate) fn command(
-        &self,
-        command: Command,
-        request: Option<RequestId>,
-    ) -> impl Future<Output = Result<(), StoreError>> + 'static {
-        let (reply, receiver) = oneshot::channel();
-        let mut state = self.lock();
-        // If the store is not open, `reply` is dropped here and the caller gets
-        // `StoreError::Closed`.
-        if state.phase == Phase::Open {
-            let id = CommandId(state.next_command);
-            state.next_command += 1;
-            state.replies.insert(id, reply);
-            state.feed(match request {
-                Some(request) => Input::Request { id, request, command },
-                None => Input::Command { id, command },
-            });
-            // Alone and in memory, a write leaves nothing to do. Waking the node would take longer
-            // than the write.
-            if state.has_work() || state.needs_earlier_tick() {
-                self.node.wake();
-            }
-        }
-        drop(state);
-        async move { receiver.await.unwrap_or(Err(StoreError::Closed)) }
-    }
 
     pub(crate) fn read<T>(&self, read: impl FnOnce(&Replica) -> T) -> T {
         read(&self.lock().replica)
@@ -264,9 +248,9 @@ impl SharedReplica {
             state.locals.values_mut().for_each(LocalPeer::wake);
             state.outgoing.clear();
             state.value_waiters.clear();
-            for (_, reply) in state.replies.drain() {
-                // An error means that the caller has dropped its future.
-                let _ = reply.send(Err(StoreError::Superseded));
+            state.execution_waiters.clear();
+            for (_, caller) in state.replies.drain() {
+                caller.reply(Err(StoreError::Superseded));
             }
         }
         self.node.wake();
@@ -382,6 +366,7 @@ impl SharedReplica {
         state.mailboxes.clear();
         state.outgoing.clear();
         state.replies.clear();
+        state.execution_waiters.clear();
         state.value_waiters.clear();
         state.durable_waiters.clear();
         state.close_waiters.clear();
@@ -402,6 +387,7 @@ impl State {
         // A long command may leave work even if no peer is linked.
         !self.outgoing.is_empty()
             || !self.batches.is_empty()
+            || self.preview.is_some()
             || !self.loads.is_empty()
             || self.replica.has_work()
             || self.network_changed
@@ -442,9 +428,8 @@ impl State {
                     Output::Load { peer, evicted } => self.load(peer, evicted),
                     Output::Emit(event) => self.emit(event),
                     Output::Reply { id, result } => {
-                        if let Some(reply) = self.replies.remove(&id) {
-                            // An error means that the caller has dropped its future.
-                            let _ = reply.send(result.map_err(StoreError::from));
+                        if let Some(caller) = self.replies.remove(&id) {
+                            caller.reply(result.map_err(StoreError::from));
                         }
                     }
                 }
@@ -452,6 +437,9 @@ impl State {
         }
         if self.replica.pending() != pending {
             self.subscribers.notify(&NodeEvent::StatusChanged);
+        }
+        if !self.replica.is_executing() {
+            self.execution_waiters.clear();
         }
         self.wake_value_waiters();
         self.wake_durable_waiters();
@@ -479,9 +467,18 @@ impl State {
                 }
                 Some(NodeEvent::StatusChanged)
             }
+            Event::Executed { id, outcome } => {
+                if let Some(caller) = self.replies.get_mut(&id) {
+                    caller.on_executed(Executed {
+                        revision: self.revision,
+                        outcome,
+                    });
+                }
+                None
+            }
             Event::SiblingsDropped { key, values } => {
                 tracing::warn!(%key, values, "a key had too many siblings; the oldest were dropped");
-                None
+                Some(NodeEvent::SiblingsDropped { key, values })
             }
             Event::Forked(fork) => Some(NodeEvent::Forked(fork)),
             Event::PresenceChanged => Some(NodeEvent::PresenceChanged),

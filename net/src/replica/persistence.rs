@@ -2,6 +2,7 @@
 
 use futures::channel::oneshot;
 use gossipstore_core::{
+    disk::{Preview, PreviewStamp},
     replica::{BatchId, Input, StorageFailure},
     store::{Batch, Store},
 };
@@ -24,6 +25,19 @@ impl SharedReplica {
     /// Returns whether there are batches for [`Self::persist`].
     pub(crate) fn has_batches(&self) -> bool {
         !self.lock().batches.is_empty()
+    }
+
+    /// See [`Handle::save_preview`](crate::Handle::save_preview).
+    pub(crate) fn save_preview(&self, bytes: &[u8]) {
+        let state = &mut *self.lock();
+        let stamp = PreviewStamp::new(state.replica.vector(), state.replica.store().totals());
+        state.preview = Some(Preview::new(stamp, bytes));
+        self.node.wake();
+    }
+
+    /// Takes the preview that waits for the storage writer.
+    pub(crate) fn take_preview(&self) -> Option<Preview> {
+        self.lock().preview.take()
     }
 
     /// See [`Handle::durable`](crate::Handle::durable).

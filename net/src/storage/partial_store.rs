@@ -1,7 +1,7 @@
 //! Reading single keys of a store that is still being loaded.
 
 use gossipstore_core::{
-    disk::{PointRead, PointReader},
+    disk::{PointRead, PointReader, Preview, PreviewStamp},
     id::{ReplicaId, StoreId},
     replica::Value,
     store::Totals,
@@ -22,6 +22,7 @@ pub struct PartialStore {
     pub(crate) replica: ReplicaId,
     pub(crate) point_reader: PointReader,
     pub(crate) totals: Totals,
+    pub(crate) stamp: PreviewStamp,
     /// The number of own events without a confirmed copy.
     pub(crate) unconfirmed: u64,
     pub(crate) reader: Box<dyn StorageReader>,
@@ -45,6 +46,16 @@ impl PartialStore {
                 value.map(Some).ok_or_else(|| unreadable(&"a value is missing"))
             }
         }
+    }
+
+    /// Returns the bytes of [`Handle::save_preview`](crate::Handle::save_preview), unless the data
+    /// has changed since.
+    ///
+    /// # Errors
+    /// Fails if the storage cannot be read.
+    pub async fn preview(&self) -> Result<Option<Vec<u8>>, OpenError> {
+        let found = self.last(&Preview::record_key()).await?;
+        Ok(found.and_then(|(_, record)| Preview::read(&record, &self.stamp).map(<[u8]>::to_vec)))
     }
 
     async fn last(&self, upto: &[u8]) -> Result<Option<Record>, OpenError> {

@@ -16,6 +16,7 @@ use gossipstore_core::{
     ordered,
     ordered::OrderedMap,
     replica::{Key, StoredValue, Value, ValueRef},
+    rows,
 };
 
 use crate::storage::{Pending, StorageError, StorageReader};
@@ -140,9 +141,15 @@ pub struct Values {
     pub(crate) read: OrderedMap<Dot, Option<Value>>,
     pub(crate) missing: Vec<ValueRef>,
     pub(crate) used: Vec<Dot>,
+    pub(crate) revision: u64,
 }
 
 impl Values {
+    /// Returns the [revision](crate::Handle::revision) of the replica that is being read.
+    pub fn revision(&self) -> u64 {
+        self.revision
+    }
+
     /// Returns the value of an entry. `None` means that the storage has lost it, or that it has not
     /// been read yet. In the second case the read function is called again.
     pub fn get(&mut self, dot: Dot, key: &Key, body: &StoredValue) -> Option<Value> {
@@ -153,6 +160,16 @@ impl Values {
             }
             (_, Some(value_ref)) => self.get_by_ref(&value_ref),
             (_, None) => None,
+        }
+    }
+
+    /// Like [`Self::get_by_ref`], for reading rows: tells a value that is lost from one that has not
+    /// been read yet.
+    pub fn load(&mut self, value_ref: &ValueRef) -> rows::Loaded {
+        match self.get_by_ref(value_ref) {
+            Some(value) => rows::Loaded::Found(value),
+            None if self.read.contains_key(&value_ref.dot) => rows::Loaded::Lost,
+            None => rows::Loaded::Pending,
         }
     }
 

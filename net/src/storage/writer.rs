@@ -12,7 +12,7 @@ use std::{
 use futures::{FutureExt as _, TryFutureExt as _};
 use futures_timer::Delay;
 use gossipstore_core::{
-    disk::{Maintenance, Outcome, StoragePlanner, Transaction},
+    disk::{Maintenance, Outcome, Preview, StoragePlanner, Transaction},
     id::Dot,
     replica::{BatchId, ValueRef},
     store::{Batch, Store},
@@ -117,6 +117,11 @@ impl StorageWriter {
     /// Replaces the planner by one that knows the records that were loaded.
     pub(crate) fn set_planner(&mut self, planner: StoragePlanner) {
         self.planner = planner;
+    }
+
+    /// Writes a preview with the next transaction.
+    pub(crate) fn set_preview(&mut self, preview: Preview) {
+        self.planner.set_preview(preview);
     }
 
     /// Returns whether a transaction is running.

@@ -33,7 +33,8 @@ use crate::{
 ///
 /// A store in IndexedDB is returned as soon as single keys can be read
 /// ([`WasmStore::get_while_loading`]). Until [`WasmStore::loaded`] resolves, the only other members
-/// that may be used are `size`, `id`, `me`, `status`, `watch`, `supersede` and `free`.
+/// that may be used are `size`, `id`, `me`, `status`, `preview`, `watch`, `supersede` and
+/// `free`.
 ///
 /// Methods that return a promise have applied their change when they return, so a later read sees
 /// it. The promise resolves when the change is durable, and rejects with an `Error` that has a
@@ -165,8 +166,27 @@ impl WasmStore {
         }))
     }
 
-    /// Sets the prefixes under which `changed` events carry the current and previous values.
-    /// Changes of other keys are only counted.
+    /// Reads the bytes of [`WasmStore::save_preview`] while the store is loading. `undefined` if
+    /// there are none for the stored data, or if the store is loaded.
+    #[wasm_bindgen(unchecked_return_type = "Promise<Bytes | undefined>")]
+    pub fn preview(&self) -> Promise {
+        let partial = self.partial();
+        promise(async move {
+            let Some(partial) = partial else {
+                return Ok(JsValue::UNDEFINED);
+            };
+            convert::to_js(&partial.preview().await?.map(|bytes| Bytes(bytes.into())))
+        })
+    }
+
+    /// Stores bytes for the next opening, which gets them if the data is the same as now.
+    #[wasm_bindgen(js_name = savePreview)]
+    pub fn save_preview(&self, bytes: &[u8]) -> Result<(), Failure> {
+        self.handle().map(|handle| handle.save_preview(bytes))
+    }
+
+    /// Sets the prefixes under which `changed` events carry the current and previous values, or the
+    /// rows of a collection. Changes of other keys are only counted.
     pub fn watch(&self, prefixes: Vec<String>) {
         self.watched.set(prefixes);
     }
@@ -182,12 +202,12 @@ impl WasmStore {
         .to_string())
     }
 
-    /// The number of keys that have a value.
+    /// The number of plain keys that have a value.
     #[wasm_bindgen(getter)]
     pub fn size(&self) -> usize {
         match (self.handle.get(), self.partial()) {
             (Some(handle), _) => handle.read(Replica::len),
-            (None, partial) => partial.map_or(0, |partial| partial.totals().keys),
+            (None, partial) => partial.map_or(0, |partial| partial.totals().plain_keys()),
         }
     }
 
@@ -277,9 +297,7 @@ fn run(node: Node, handle: &Handle, watched: &WatchedPrefixes, listener: EventLi
         })
         .await
         {
-            // The prefixes at this moment. If the facade begins to watch a prefix later, it reads
-            // the changed values itself.
-            let event = event::from_node(event, &watched.get(), &handle).await;
+            let event = event::from_node(event, &events, &watched, &handle).await;
             // The listener reports its own exceptions. Later events must still reach it.
             if let Err(error) = listener.notify(&event) {
                 let failure = Failure::internal(message_of(&error));

@@ -14,6 +14,7 @@ use crate::{
     error::Failure,
     page::ScanRequest,
     promise::promise,
+    query::{RowPage, RowQueryRequest},
 };
 
 /// All concurrent values of a key.
@@ -89,9 +90,27 @@ impl WasmStore {
         #[wasm_bindgen(unchecked_param_type = "ScanRequest")] request: JsValue,
     ) -> Result<JsValue, Failure> {
         let request: ScanRequest = serde_wasm_bindgen::from_value(request)?;
-        // Read first, so that the page is never older than its revision.
-        let revision = self.revision();
-        self.read_values(move |replica, values| request.page(replica, values, revision))
+        self.read_values(move |replica, values| request.page(replica, values))
+    }
+
+    /// Reads the first page of a query of rows. Returns a promise while an index is being built.
+    #[wasm_bindgen(unchecked_return_type = "RowPage | Promise<RowPage>")]
+    pub fn query(
+        &self,
+        #[wasm_bindgen(unchecked_param_type = "RowQueryRequest")] request: JsValue,
+    ) -> Result<JsValue, Failure> {
+        let request: RowQueryRequest = serde_wasm_bindgen::from_value(request)?;
+        to_js_or_promise(self.handle()?.query(request.into()), RowPage::new)
+    }
+
+    /// Resolves when all earlier writes are executed, so that a read sees them. `undefined` if they
+    /// are, as most are when their call returns.
+    pub fn executed(&self) -> Option<Promise> {
+        let executed = self.handle.get()?.executed()?;
+        Some(promise(async move {
+            executed.await;
+            Ok(JsValue::UNDEFINED)
+        }))
     }
 
     /// Returns a snapshot of the keys under a prefix. With an earlier `snapshot`, also returns the
@@ -140,12 +159,19 @@ impl WasmStore {
         &self,
         read: impl FnMut(&Replica, &mut Values) -> T + MaybeSend + 'static,
     ) -> Result<JsValue, Failure> {
-        match self.handle()?.read_values(read) {
-            Read::Now(result) => convert::to_js(&result),
-            later @ Read::Later(_) => {
-                let result = async move { convert::to_js(&later.resolve().await.map_err(StoreError::from)?) };
-                Ok(promise(result).into())
-            }
+        to_js_or_promise(self.handle()?.read_values(read), |result| result)
+    }
+}
+
+fn to_js_or_promise<T: 'static, U: Serialize>(
+    read: Read<T>,
+    encode: impl FnOnce(T) -> U + 'static,
+) -> Result<JsValue, Failure> {
+    match read {
+        Read::Now(result) => convert::to_js(&encode(result)),
+        later @ Read::Later(_) => {
+            let result = async move { convert::to_js(&encode(later.resolve().await.map_err(StoreError::from)?)) };
+            Ok(promise(result).into())
         }
     }
 }

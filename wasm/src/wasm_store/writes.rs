@@ -3,15 +3,20 @@
 
 use futures::FutureExt as _;
 use gossipstore_core::{
-    replica::{Command, RequestId, Write},
+    replica::{Command, RequestId, Write, WriteBatch},
     store::ClientId,
 };
-use gossipstore_net::StoreError;
+use gossipstore_net::{Handle, StoreError};
 use js_sys::{Array, Promise};
 use wasm_bindgen::prelude::*;
 
 use super::WasmStore;
-use crate::{convert, error::Failure, promise::promise};
+use crate::{
+    convert,
+    error::Failure,
+    promise::promise,
+    write_request::{WriteOutcome, WriteRequest},
+};
 
 #[wasm_bindgen]
 impl WasmStore {
@@ -87,14 +92,33 @@ impl WasmStore {
 
     fn command(&self, command: Command, client: Option<f64>, n: Option<f64>) -> Result<Option<Promise>, Failure> {
         let handle = self.handle()?;
-        // Both are integers up to 2^53, so the casts are exact.
-        match client.zip(n) {
-            Some((client, n)) => {
-                let (client, n) = (ClientId(client as u64), n as u64);
-                settle(handle.call(RequestId { client, n }, command))
-            }
+        match request_id(client, n) {
+            Some(request) => settle(handle.call(request, command)),
             None => settle(handle.command(command)),
         }
+    }
+
+    /// Writes rows and keys, or undoes earlier writes. Otherwise as [`WasmStore::transact`].
+    ///
+    /// Returns the progress, or a promise of it if values must be read first: no other call may be
+    /// made until that settles. The outcome is `undefined` if the request was executed before.
+    #[wasm_bindgen(unchecked_return_type = "WriteProgress | Promise<WriteProgress>")]
+    pub fn write(
+        &self,
+        #[wasm_bindgen(unchecked_param_type = "WriteRequest")] request: JsValue,
+        client: Option<f64>,
+        n: Option<f64>,
+    ) -> Result<JsValue, Failure> {
+        let mut batch = WriteBatch::try_from(serde_wasm_bindgen::from_value::<WriteRequest>(request)?)?;
+        let (handle, request) = (self.handle()?.clone(), request_id(client, n));
+        let Some(values) = handle.load_for(&batch) else {
+            return submit(&handle, batch, request);
+        };
+        let progress = promise(async move {
+            batch.values.extend(values.await.map_err(StoreError::from)?);
+            submit(&handle, batch, request)
+        });
+        Ok(progress.into())
     }
 
     /// Merges an exported file, as if a peer had sent it. Resolves when that is durable.
@@ -106,6 +130,31 @@ impl WasmStore {
             Ok(JsValue::UNDEFINED)
         }))
     }
+}
+
+#[wasm_bindgen(typescript_custom_section)]
+const WRITE_PROGRESS: &str = "
+/** The outcome of a batch when it is visible, and a promise if it is not durable yet. */
+export type WriteProgress = [
+  outcome: WriteOutcome | undefined | Promise<WriteOutcome | undefined>,
+  durable: Promise<undefined> | undefined,
+];";
+
+fn submit(handle: &Handle, batch: WriteBatch, request: Option<RequestId>) -> Result<JsValue, Failure> {
+    let (executed, durable) = handle.submit(batch, request);
+    let durable = settle(durable)?;
+    let mut outcome = Box::pin(async { convert::to_js(&executed.await.map(WriteOutcome::from)) });
+    let outcome = outcome
+        .as_mut()
+        .now_or_never()
+        .unwrap_or_else(|| Ok(promise(outcome).into()))?;
+    Ok(Array::of2(&outcome, &durable.into()).into())
+}
+
+fn request_id(client: Option<f64>, n: Option<f64>) -> Option<RequestId> {
+    // Both are integers up to 2^53, so the casts are exact.
+    let (client, n) = (ClientId(client? as u64), n? as u64);
+    Some(RequestId { client, n })
 }
 
 /// Returns a promise for the end of a change, or `undefined` if it has ended, as in memory.

@@ -1,0 +1,127 @@
+//! The commands `gossipstore rows …`.
+
+use std::{
+    io::{self, Write as _},
+    process::ExitCode,
+};
+
+use gossipstore_core::{
+    replica::{FieldChange, FieldOperation, Operation, RowAction, Seen},
+    rows::{Query, Row, RowKey},
+};
+use gossipstore_net::Handle;
+use serde_json::{Map, Value as Json, json};
+
+use crate::{EXIT_NO_VALUE, Result, arguments::RowsCommand, json, member::Member};
+
+/// The properties that every row has beside its fields.
+const RESERVED_FIELDS: [&str; 4] = ["id", "updatedAt", "updatedBy", "conflicts"];
+
+pub(crate) async fn execute(command: RowsCommand, member: &Member) -> Result<ExitCode> {
+    let store = &member.store;
+    match command {
+        RowsCommand::List { collection } => {
+            member.sync().await?;
+            list(store, Query::all(&collection)).await?;
+        }
+        RowsCommand::Get { collection, id } => {
+            member.sync().await?;
+            let Some(row) = get(store, &row_key(&collection, &id)?).await? else {
+                return Ok(EXIT_NO_VALUE.into());
+            };
+            writeln!(io::stdout(), "{}", to_json(&id, &row))?;
+        }
+        RowsCommand::Update {
+            collection,
+            id,
+            json,
+            upsert,
+        } => {
+            let (key, fields) = (row_key(&collection, &id)?, parse_fields(&json)?);
+            member.sync_before_write().await?;
+            let row = get(store, &key).await?;
+            if row.is_none() && !upsert {
+                eprintln!("gossipstore: {collection} has no row {id}; add --upsert to create it");
+                return Ok(EXIT_NO_VALUE.into());
+            }
+            // Setting a field resolves its conflict, as it does in the package.
+            let seen = Seen::Version(row.map(|row| row.version).unwrap_or_default());
+            let change = |(field, value): (String, Json)| FieldChange {
+                field: field.into(),
+                operation: FieldOperation::Set(json::encode(value).into()),
+                default: None,
+                seen: seen.clone(),
+            };
+            let changes = fields.into_iter().map(change).collect();
+            let action = if upsert {
+                RowAction::Upsert(changes)
+            } else {
+                RowAction::Update(changes)
+            };
+            member.write(Operation::Row(key, action)).await?;
+        }
+        RowsCommand::Delete { collection, id } => {
+            let key = row_key(&collection, &id)?;
+            member.sync_before_write().await?;
+            member.write(Operation::Row(key, RowAction::Delete(None))).await?;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn row_key(collection: &str, id: &str) -> Result<RowKey> {
+    Ok(RowKey::new(collection, id).ok_or("the name of the collection and the id must not be empty")?)
+}
+
+fn parse_fields(text: &str) -> Result<Map<String, Json>> {
+    let fields: Map<_, _> = serde_json::from_str(text)
+        .map_err(|error| format!("the fields are no JSON object ({error}); write them as '{{\"done\":true}}'"))?;
+    match RESERVED_FIELDS.into_iter().find(|name| fields.contains_key(*name)) {
+        Some(name) => Err(format!("every row has its own \"{name}\"; leave it out").into()),
+        None => Ok(fields),
+    }
+}
+
+async fn get(store: &Handle, key: &RowKey) -> Result<Option<Row>> {
+    let read = store.read_values({
+        let key = key.clone();
+        move |replica, values| Row::read(replica.store(), &key, &mut |evicted| values.load(evicted))
+    });
+    let row = read.resolve().await?.unwrap_or(Ok(None));
+    Ok(row.map_err(|problem| format!("the row {} cannot be read: {problem}", key.id()))?)
+}
+
+async fn list(store: &Handle, mut query: Query) -> Result<()> {
+    loop {
+        let (page, _) = store.query(query.clone()).resolve().await?;
+        for (key, row) in page.rows {
+            match row {
+                Ok(row) => writeln!(io::stdout(), "{}", to_json(key.id(), &row))?,
+                Err(problem) => eprintln!("gossipstore: the row {} is left out: {problem}", key.id()),
+            }
+        }
+        let Some(last) = page.last else { return Ok(()) };
+        query.from = [&last[..], &[0]].concat();
+    }
+}
+
+fn to_json(id: &str, row: &Row) -> Json {
+    let conflicts = row.conflicts.iter().map(|conflict| {
+        let values = conflict.values.iter();
+        let values =
+            values.map(|one| json!({ "value": json::decode(&one.value), "by": one.by.to_string(), "at": one.at.0 }));
+        (conflict.field.to_string(), Json::from_iter(values))
+    });
+    let mut fields = match json::decode(&row.fields) {
+        Json::Object(fields) => fields,
+        _ => Map::new(),
+    };
+    let values = [
+        id.into(),
+        row.updated_at.0.into(),
+        row.updated_by.to_string().into(),
+        conflicts.collect(),
+    ];
+    fields.extend(RESERVED_FIELDS.map(String::from).into_iter().zip(values));
+    fields.into()
+}

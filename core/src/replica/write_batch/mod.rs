@@ -1,0 +1,126 @@
+//! Write batches: writes of rows and keys that are applied one after the other, and then committed
+//! as one transaction.
+//!
+//! The operations work on drafts, which are copies of the entries that they touch. Only
+//! the difference becomes events, so twenty updates of a field make one put. The same difference is
+//! what an undo reverses.
+
+mod draft;
+mod drafts;
+mod field_write;
+mod key_write;
+mod row_write;
+mod undo;
+mod undo_record;
+
+use alloc::vec::Vec;
+
+pub(super) use drafts::{Drafts, Plan, PlannedEvent};
+pub use field_write::{FieldChange, FieldOperation, Seen};
+pub use row_write::RowAction;
+
+use super::{CommandError, Expected, Write};
+use crate::{
+    causality::{Entry, Key, Value, ValueRef},
+    id::Dot,
+    ordered::OrderedMap,
+    rows::{self, Place, RowKey, RowVersion},
+    store::Store,
+    time::Timestamp,
+};
+
+/// The argument of [`Command::Write`](super::Command::Write).
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct WriteBatch {
+    /// The operations. Each sees the result of those before it.
+    pub operations: Vec<Operation>,
+    /// The keys that must be as they were read, as in [`super::Command::TransactIf`].
+    pub expected: Vec<Expected>,
+    /// The rows that must be as they were read. A missing row has the default version.
+    pub expected_rows: Vec<(RowKey, RowVersion)>,
+    /// Whether an operation that fails makes the whole command fail. If not, it is left out and
+    /// listed in the [`Outcome`].
+    pub is_atomic: bool,
+    /// Whether the [`Outcome`] has an undo record.
+    pub is_undoable: bool,
+    /// When the caller made the writes, if that was before the command arrived.
+    pub time: Option<Timestamp>,
+    /// The values of [`Self::evicted_values`], as far as they could be read. Without them, a write
+    /// is made although it may change nothing, is not checked against the type of its field, and
+    /// cannot be undone.
+    pub values: OrderedMap<Dot, Value>,
+}
+
+/// One step of a [`WriteBatch`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Operation {
+    /// Writes a plain key.
+    Key(Write),
+    /// Writes a row.
+    Row(RowKey, RowAction),
+    /// Reverses earlier batches of this replica, given their undo records from the oldest to the
+    /// latest. It removes no entry of another replica. Its own undo record is the redo.
+    Undo(Vec<Value>),
+}
+
+/// What a [`WriteBatch`] has done.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Outcome {
+    /// The operations that were left out, by their indexes.
+    pub failures: Vec<(usize, CommandError)>,
+    /// The opaque argument of [`Operation::Undo`], if the batch is undoable and changed something.
+    pub undo_record: Option<Value>,
+}
+
+impl WriteBatch {
+    /// Returns a batch that fails as a whole if one of its operations does.
+    pub fn atomic(operations: impl IntoIterator<Item = Operation>) -> Self {
+        Self {
+            operations: operations.into_iter().collect(),
+            is_atomic: true,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the values that the batch needs and that are on the disk only.
+    pub fn evicted_values(&self, store: &Store) -> Vec<ValueRef> {
+        let mut needed = OrderedMap::new();
+        if store.is_fully_loaded() {
+            return Vec::new();
+        }
+        for operation in &self.operations {
+            let entries = self.entries_needed_by(operation, store).into_iter();
+            let evicted = entries.filter(|entry| !entry.deferred);
+            let evicted = evicted.filter_map(|entry| ValueRef::of(entry.dot, &entry.key, &entry.value));
+            needed.extend(evicted.map(|evicted| (evicted.dot, evicted)));
+        }
+        needed.into_values().collect()
+    }
+
+    fn entries_needed_by(&self, operation: &Operation, store: &Store) -> Vec<Entry> {
+        let siblings = |key: &Key| Vec::from_iter(store.siblings(key).map(Entry::from));
+        match operation {
+            Operation::Row(row, RowAction::Update(changes) | RowAction::Upsert(changes)) => {
+                let mut entries = rows::entries_of(store, row);
+                entries.retain(|entry| match row.place(&entry.key) {
+                    Place::Field(name, _) => changes.iter().any(|change| change.field == *name),
+                    Place::Head | Place::Timestamp => true,
+                });
+                entries
+            }
+            _ if !self.is_undoable => Vec::new(),
+            Operation::Row(row, RowAction::Insert(_) | RowAction::Delete(_)) => rows::entries_of(store, row),
+            Operation::Key(write) => siblings(write.key()),
+            Operation::Undo(records) => undo_record::written_keys(records).iter().flat_map(siblings).collect(),
+        }
+    }
+
+    pub(super) fn only_deletes(&self) -> bool {
+        self.operations.iter().all(|operation| {
+            matches!(
+                operation,
+                Operation::Key(Write::Delete { .. }) | Operation::Row(_, RowAction::Delete(_))
+            )
+        })
+    }
+}

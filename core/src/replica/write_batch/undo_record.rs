@@ -1,0 +1,149 @@
+//! Undo records: the entries that a write batch has removed and added.
+//!
+//! The caller keeps them in memory and hands them back, perhaps to another process. They never
+//! leave the device.
+//!
+//! ```text
+//! record = to the end: flags (1 byte), key (length, text), hlc, length of the value,
+//!          the value or its hash (32)
+//! flags  = 1 added, 2 written by this replica, 4 counter, 8 hash
+//! ```
+
+use alloc::vec::Vec;
+
+use super::{
+    CommandError,
+    draft::{Draft, Writer},
+};
+use crate::{
+    causality::{Entry, Key, Kind, StoredValue, Value},
+    id::ContentHash,
+    limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX},
+    ordered::OrderedMap,
+    rows::RowKey,
+    time::Hlc,
+    wire::bytes::{DecodeError, Reader, Writer as _},
+};
+
+const ADDED: u8 = 1;
+const OWN: u8 = 2;
+const COUNTER: u8 = 4;
+const HASH: u8 = 8;
+
+/// A recorded entry. Entries are recognised by their values, because an undo gives them new dots.
+#[derive(Debug)]
+pub(super) struct Recorded {
+    pub(super) value: StoredValue,
+    pub(super) kind: Kind,
+    pub(super) hlc: Hlc,
+}
+
+impl Recorded {
+    pub(super) fn matches(&self, entry: &Entry) -> bool {
+        self.kind == entry.kind && self.value == entry.value
+    }
+}
+
+/// What several batches together have done to a key.
+#[derive(Debug, Default)]
+pub(super) struct Difference {
+    pub(super) added: Vec<Recorded>,
+    pub(super) removed: Vec<Recorded>,
+}
+
+/// The differences of a plain key, or of all keys of a row.
+pub(super) type Unit = OrderedMap<Key, Difference>;
+
+pub(super) fn encode<'a>(drafts: impl Iterator<Item = &'a Draft>, writer: &Writer<'_>) -> Value {
+    let mut out = Vec::new();
+    for draft in drafts {
+        for entry in &draft.removed {
+            write_entry(entry, if writer.owns(entry) { OWN } else { 0 }, &mut out);
+        }
+        draft.added().for_each(|entry| write_entry(entry, ADDED, &mut out));
+    }
+    out.into()
+}
+
+fn write_entry(entry: &Entry, flags: u8, out: &mut Vec<u8>) {
+    // An added value only has to be recognised.
+    let value = entry
+        .value
+        .loaded()
+        .filter(|_| flags != ADDED || !entry.value.is_evictable());
+    let counter = if entry.kind == Kind::Counter { COUNTER } else { 0 };
+    out.byte(flags | counter | if value.is_none() { HASH } else { 0 });
+    out.text(&entry.key);
+    out.varint(entry.hlc.0);
+    out.varint(entry.value.len() as u64);
+    match value {
+        Some(value) => out.put(value),
+        None => out.put(&entry.value.content_id().hash.0),
+    }
+}
+
+/// Joins records, from the oldest to the latest. Returns the units by their plain keys, and by the
+/// keys of their heads.
+pub(super) fn units(records: &[Value]) -> Result<OrderedMap<Key, Unit>, CommandError> {
+    let mut units: OrderedMap<Key, Unit> = OrderedMap::new();
+    for record in records {
+        let mut later = OrderedMap::<Key, Vec<(u8, Recorded)>>::new();
+        let mut reader = Reader::new(record);
+        while !reader.is_empty() {
+            let (flags, key, entry) = read_entry(&mut reader).map_err(|_| CommandError::Malformed)?;
+            later.entry(key).or_default().push((flags, entry));
+        }
+        for (key, entries) in later {
+            let unit = RowKey::of(&key).map_or_else(|| key.clone(), |row| row.head().clone());
+            units.entry(unit).or_default().entry(key).or_default().append(entries);
+        }
+    }
+    Ok(units)
+}
+
+/// Returns the keys under which an undo may remove entries.
+pub(super) fn written_keys(records: &[Value]) -> Vec<Key> {
+    let keys = units(records).unwrap_or_default().into_values().flatten();
+    keys.filter(|(_, difference)| !difference.added.is_empty())
+        .map(|(key, _)| key)
+        .collect()
+}
+
+fn read_entry(reader: &mut Reader<'_>) -> Result<(u8, Key, Recorded), DecodeError> {
+    let flags = reader.byte()?;
+    let key = reader.text(KEY_BYTES_MAX)?.into();
+    let hlc = Hlc(reader.varint()?);
+    let length = reader.length("value", VALUE_BYTES_MAX)?;
+    let value = match flags & HASH {
+        0 => StoredValue::Loaded(reader.take(length)?.into()),
+        _ => StoredValue::evicted(ContentHash(reader.array()?), length as u32),
+    };
+    let kind = if flags & COUNTER == 0 {
+        Kind::Value
+    } else {
+        Kind::Counter
+    };
+    Ok((flags, key, Recorded { value, kind, hlc }))
+}
+
+impl Difference {
+    /// Adds the entries of a later batch.
+    fn append(&mut self, entries: Vec<(u8, Recorded)>) {
+        let (mut added, mut removed) = (Vec::new(), Vec::new());
+        for (flags, entry) in entries {
+            let is_same = |earlier: &Recorded| earlier.kind == entry.kind && earlier.value == entry.value;
+            match self.added.iter().position(is_same).filter(|_| flags & OWN != 0) {
+                Some(at) => drop(self.added.remove(at)),
+                None if flags & ADDED == 0 => removed.push(entry),
+                None => added.push(entry),
+            }
+        }
+        // An earlier value that this batch did not remove was replaced by somebody else. What that
+        // value had replaced stays replaced.
+        if self.added.iter().any(|earlier| earlier.kind == Kind::Value) {
+            *self = Self::default();
+        }
+        self.added.extend(added);
+        self.removed.extend(removed);
+    }
+}

@@ -1,0 +1,97 @@
+//! Takes the entries of rows out of a store, with their values.
+
+use alloc::vec::Vec;
+
+use super::RowKey;
+use crate::{
+    causality::{Entry, StoredValue, Value, ValueRef},
+    limits::VALUE_BYTES_MAX,
+    store::{Scan, Store},
+};
+
+/// The largest row, in bytes of its encoded fields. A write that would exceed it is refused.
+pub const ROW_BYTES_MAX: usize = VALUE_BYTES_MAX;
+
+/// The largest [`stored_size`] of a row that is read. Concurrent values and the keys of items take
+/// room, so it is higher than [`ROW_BYTES_MAX`].
+pub(super) const STORED_BYTES_MAX: usize = 4 * ROW_BYTES_MAX;
+
+/// What an entry counts beside its key and value, in bytes. It bounds the number of entries.
+const ENTRY_BYTES: usize = 64;
+
+/// The answer of a [`ValueSource`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Loaded {
+    /// The value.
+    Found(Value),
+    /// The value has to be read first. The caller repeats its call afterwards.
+    Pending,
+    /// The value cannot be read.
+    Lost,
+}
+
+/// Provides the values that are not in memory.
+pub type ValueSource<'a> = &'a mut dyn FnMut(&ValueRef) -> Loaded;
+
+/// Returns the live entries of a row: by key, and the winner of each key first.
+pub(crate) fn entries_of(store: &Store, row: &RowKey) -> Vec<Entry> {
+    let end = row.end();
+    let scan = Scan {
+        gte: Some(row.head()),
+        lt: Some(&end),
+        ..Scan::default()
+    };
+    store.entries(&scan).map(Entry::from).collect()
+}
+
+/// Iterates over the rows of a range of keys, each with its entries as in [`entries_of`]. That
+/// includes rows without a head.
+pub(super) fn rows_in<'a>(store: &'a Store, scan: &Scan<'_>) -> impl Iterator<Item = (RowKey, Vec<Entry>)> + use<'a> {
+    let (mut all, is_reverse) = (store.entries(scan).peekable(), scan.reverse);
+    core::iter::from_fn(move || {
+        let (row, first) = all.find_map(|entry| Some((RowKey::of(entry.key)?, entry)))?;
+        let mut entries = Vec::from([Entry::from(first)]);
+        entries.extend(core::iter::from_fn(|| all.next_if(|entry| row.contains(entry.key))).map(Entry::from));
+        if is_reverse {
+            // The keys have come backwards, but the siblings of each key have not.
+            entries.reverse();
+            let keys = entries.chunk_by_mut(|one, other| one.key == other.key);
+            keys.for_each(<[Entry]>::reverse);
+        }
+        Some((row, entries))
+    })
+}
+
+/// Returns the siblings of a key among entries that are sorted by key.
+pub(crate) fn siblings_in<'a>(entries: &'a [Entry], key: &str) -> &'a [Entry] {
+    let entries = &entries[entries.partition_point(|entry| entry.key.as_str() < key)..];
+    &entries[..entries.partition_point(|entry| entry.key == *key)]
+}
+
+/// Returns whether an entry comes before another one in [`entries_of`].
+pub(crate) fn rank_order(one: &Entry, other: &Entry) -> bool {
+    (&one.key, other.hlc, other.dot) < (&other.key, one.hlc, one.dot)
+}
+
+/// Returns about how many bytes these entries take.
+pub(crate) fn stored_size<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> usize {
+    let sizes = entries.into_iter();
+    let sizes = sizes.map(|entry| ENTRY_BYTES + entry.key.len() + entry.value.len());
+    sizes.fold(0, usize::saturating_add)
+}
+
+/// Puts the evicted values of the wanted entries in place. Returns `false` if some are pending.
+pub(super) fn load(entries: &mut [Entry], is_wanted: impl Fn(&Entry) -> bool, source: ValueSource<'_>) -> bool {
+    if stored_size(&*entries) > STORED_BYTES_MAX {
+        return true;
+    }
+    let mut is_complete = true;
+    for entry in entries.iter_mut().filter(|entry| is_wanted(entry)) {
+        match ValueRef::of(entry.dot, &entry.key, &entry.value).map(|evicted| source(&evicted)) {
+            Some(Loaded::Found(value)) => entry.value = StoredValue::Loaded(value),
+            Some(Loaded::Pending) => is_complete = false,
+            Some(Loaded::Lost) | None => {}
+        }
+    }
+    is_complete
+}

@@ -1,0 +1,307 @@
+//! Indexes: the rows of a collection, sorted by some of their fields.
+//!
+//! An index is a cache in memory. A change only marks its row as dirty, and the next query reads
+//! the dirty rows again. So an index that nobody asks costs next to no time.
+
+use alloc::{string::ToString as _, sync::Arc, vec::Vec};
+use core::{borrow::Borrow, cmp::Ordering, ops::Bound, time::Duration};
+
+use super::{
+    Column, Fields, Page, Place, Query, RowKey, Selection, Unreadable, ValueSource, cbor, collection_prefix,
+    entries::{STORED_BYTES_MAX, load, rows_in},
+    entries_of, stored_size, write_sort_key,
+};
+use crate::{
+    causality::{Entry, Key, counter, is_reserved},
+    mutation::Mutation,
+    ordered::{OrderedMap, OrderedSet},
+    store::{Change, Scan, Store},
+    time::Timestamp,
+};
+
+/// About how many bytes of rows are indexed in one step. That takes some milliseconds.
+const STEP_BYTES: usize = 512 * 1024;
+
+/// With more dirty rows than this, an index is built anew. It bounds their memory, and the time in
+/// which one commit marks them.
+const DIRTY_ROWS_MAX: usize = 20_000;
+
+/// An index that is not declared, and was not used for this long, is dropped when another is built.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The most indexes. Each takes about 100 bytes for a row.
+const INDEXES_MAX: usize = 64;
+
+/// How many unreadable rows of an index a page names.
+const UNREADABLE_REPORTED_MAX: usize = 16;
+
+/// The indexes of a replica.
+#[derive(Debug, Default)]
+pub struct Indexes {
+    /// The one that was used last is at the end.
+    indexes: Vec<Index>,
+}
+
+impl Indexes {
+    /// Answers a query. Returns `None` if values are pending, or if the index needs another step to
+    /// be up to date. Then call it again, after other tasks have had their turn.
+    pub fn query(&mut self, store: &Store, query: &Query, source: ValueSource<'_>, now: Timestamp) -> Option<Page> {
+        if query.columns.is_empty() && query.selection != Selection::Count {
+            return query.scan(store, source);
+        }
+        let is_wanted = |index: &Index| index.collection == query.collection && index.columns == query.columns;
+        let mut index = match self.indexes.iter().position(is_wanted) {
+            Some(at) => self.indexes.remove(at),
+            None => {
+                self.make_room(now);
+                Index::new(query.collection.clone(), query.columns.clone())
+            }
+        };
+        index.used_at = now;
+        index.is_declared |= query.is_declared;
+        let page = index.update(store, source).then(|| index.page(store, query, source));
+        self.indexes.push(index);
+        page.flatten()
+    }
+
+    /// Marks the rows that a step has changed.
+    pub fn on_changes(&mut self, store: &Store, changes: &[Change]) {
+        if self.indexes.is_empty() {
+            return;
+        }
+        let changes = changes.iter().filter(|change| is_reserved(&change.key));
+        for change in changes {
+            let is_evicted = change
+                .current
+                .as_ref()
+                .is_some_and(|winner| winner.value.is_evictable());
+            if store.mutated().is(Mutation::EvictedRowKeepsPosition) && is_evicted {
+                continue;
+            }
+            self.indexes.iter_mut().for_each(|index| index.mark_dirty(&change.key));
+        }
+    }
+
+    fn make_room(&mut self, now: Timestamp) {
+        let is_in_use = |index: &Index| index.is_declared || index.used_at + IDLE_TIMEOUT > now;
+        self.indexes.retain(is_in_use);
+        if self.indexes.len() >= INDEXES_MAX {
+            self.indexes.remove(0);
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Index {
+    collection: Key,
+    columns: Vec<Column>,
+    /// The prefix of the collection's keys.
+    prefix: Key,
+    rows: IndexedRows,
+    is_declared: bool,
+    used_at: Timestamp,
+}
+
+#[derive(Debug, Default)]
+struct IndexedRows {
+    /// The positions, each with the offset of its id.
+    by_position: OrderedMap<Arc<[u8]>, u32>,
+    by_id: OrderedSet<ById>,
+    unreadable: OrderedMap<RowKey, Unreadable>,
+    dirty: OrderedSet<RowKey>,
+    progress: Progress,
+}
+
+/// How far an index is built.
+#[derive(PartialEq, Eq, Debug, Default)]
+enum Progress {
+    #[default]
+    Empty,
+    Upto(RowKey),
+    Complete,
+}
+
+impl Index {
+    fn new(collection: Key, columns: Vec<Column>) -> Self {
+        Self {
+            prefix: collection_prefix(&collection).into(),
+            collection,
+            columns,
+            rows: IndexedRows::default(),
+            is_declared: false,
+            used_at: Timestamp::default(),
+        }
+    }
+
+    fn mark_dirty(&mut self, key: &Key) {
+        if self.rows.progress == Progress::Empty || !key.starts_with(self.prefix.as_str()) {
+            return;
+        }
+        self.rows.dirty.extend(RowKey::of(key));
+        if self.rows.dirty.len() > DIRTY_ROWS_MAX {
+            self.rows = IndexedRows::default();
+        }
+    }
+
+    /// Does one step of building, or of reading dirty rows. Returns whether the index is up to
+    /// date. If values are pending it changes nothing, so that the next call needs the same values.
+    fn update(&mut self, store: &Store, source: ValueSource<'_>) -> bool {
+        if self.rows.progress != Progress::Complete {
+            let from = match &self.rows.progress {
+                Progress::Upto(row) => Some(row.end()),
+                _ => None,
+            };
+            let scan = Scan {
+                prefix: &self.prefix,
+                gte: from.as_deref(),
+                ..Scan::default()
+            };
+            let (step, is_last) = take_step(&mut rows_in(store, &scan));
+            let last = step.last().filter(|_| !is_last).map(|(row, _)| row.clone());
+            if self.place_all(store, step, source) {
+                self.rows.progress = last.map_or(Progress::Complete, Progress::Upto);
+            }
+            if self.rows.progress != Progress::Complete {
+                return false;
+            }
+        }
+        let (step, _) = take_step(&mut self.rows.dirty.iter().map(|row| (row.clone(), entries_of(store, row))));
+        self.place_all(store, step, source);
+        self.rows.dirty.is_empty()
+    }
+
+    /// Moves rows to their present positions. Returns `false` if values are pending.
+    fn place_all(&mut self, store: &Store, mut step: Vec<(RowKey, Vec<Entry>)>, source: ValueSource<'_>) -> bool {
+        let mut is_complete = true;
+        for (row, entries) in &mut step {
+            let is_indexed = |entry: &Entry| match row.place(&entry.key) {
+                Place::Head => !self.columns.is_empty(),
+                Place::Field(name, _) => self.columns.iter().any(|column| column.field == *name),
+                Place::Timestamp => false,
+            };
+            is_complete &= load(entries, is_indexed, source);
+        }
+        if is_complete {
+            step.iter().for_each(|(row, entries)| self.place(store, row, entries));
+        }
+        is_complete
+    }
+
+    fn place(&mut self, store: &Store, row: &RowKey, entries: &[Entry]) {
+        let rows = &mut self.rows;
+        let id = row.id().as_bytes();
+        rows.dirty.remove(row);
+        rows.unreadable.remove(row);
+        if let Some(old) = rows.by_id.take(id) {
+            rows.by_position.remove(&old.position);
+        }
+        if !row.exists(entries, store.mutated()) {
+            return;
+        }
+        match sort_keys(store, &self.columns, row, entries) {
+            Ok(mut position) => {
+                let id_offset = position.len() as u32;
+                position.extend_from_slice(id);
+                let position = Arc::<[u8]>::from(position);
+                rows.by_position.insert(Arc::clone(&position), id_offset);
+                rows.by_id.insert(ById { position, id_offset });
+            }
+            Err(problem) => drop(rows.unreadable.insert(row.clone(), problem)),
+        }
+    }
+
+    fn page(&self, store: &Store, query: &Query, source: ValueSource<'_>) -> Option<Page> {
+        let bounds = (Bound::Included(&query.from[..]), Bound::Excluded(&query.until[..]));
+        let mut range = self.rows.by_position.range::<[u8]>(bounds);
+        if query.selection == Selection::Count {
+            let count = range.count();
+            return Some(Page {
+                count,
+                ..Page::default()
+            });
+        }
+        let positions = core::iter::from_fn(|| if query.reverse { range.next_back() } else { range.next() });
+        let mut rows = positions.filter_map(|(position, id_offset)| {
+            let id = str::from_utf8(&position[*id_offset as usize..]).ok()?;
+            let row = RowKey::new(&self.collection, id)?;
+            let entries = entries_of(store, &row);
+            Some((row, entries, position.to_vec()))
+        });
+        let mut page = query.read_page(store, &mut rows, source)?;
+        let unreadable = self.rows.unreadable.iter().take(UNREADABLE_REPORTED_MAX);
+        page.rows
+            .extend(unreadable.map(|(row, problem)| (row.clone(), Err(*problem))));
+        Some(page)
+    }
+}
+
+/// Takes the rows of one step. Also returns whether they are the last.
+fn take_step(rows: &mut dyn Iterator<Item = (RowKey, Vec<Entry>)>) -> (Vec<(RowKey, Vec<Entry>)>, bool) {
+    let (mut step, mut bytes) = (Vec::new(), 0_usize);
+    while bytes < STEP_BYTES {
+        let Some((row, entries)) = rows.next() else {
+            return (step, true);
+        };
+        bytes = bytes
+            .saturating_add(stored_size(&entries))
+            .saturating_add(row.head().len());
+        step.push((row, entries));
+    }
+    (step, false)
+}
+
+/// Returns the position of a row without its id.
+fn sort_keys(store: &Store, columns: &[Column], row: &RowKey, entries: &[Entry]) -> Result<Vec<u8>, Unreadable> {
+    if stored_size(entries) > STORED_BYTES_MAX {
+        return Err(Unreadable::TooLarge);
+    }
+    let fields = Fields::new(row, entries, store.mutated());
+    let latest = || fields.latest().ok_or(Unreadable::Malformed);
+    let mut keys = Vec::with_capacity(64);
+    for Column { field, default } in columns {
+        let value = match field.as_str() {
+            "id" => Some(cbor::encode_text(row.id()).into()),
+            "updatedAt" => Some(counter::encode(latest()?.hlc.timestamp().0 as i64).to_vec().into()),
+            "updatedBy" => Some(cbor::encode_text(&latest()?.dot.author.replica().to_string()).into()),
+            name => fields.get(name).values()?.into_iter().next().map(|(value, _)| value),
+        };
+        let default = default
+            .as_deref()
+            .filter(|_| !store.mutated().is(Mutation::DefaultsNotIndexed));
+        write_sort_key(value.as_deref().or(default), &mut keys);
+    }
+    Ok(keys)
+}
+
+/// A position that is compared by its id.
+#[derive(Debug)]
+struct ById {
+    position: Arc<[u8]>,
+    id_offset: u32,
+}
+
+impl Borrow<[u8]> for ById {
+    fn borrow(&self) -> &[u8] {
+        &self.position[self.id_offset as usize..]
+    }
+}
+
+impl Ord for ById {
+    fn cmp(&self, other: &Self) -> Ordering {
+        <[u8]>::cmp(self.borrow(), other.borrow())
+    }
+}
+
+impl PartialOrd for ById {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for ById {
+    fn eq(&self, other: &Self) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for ById {}

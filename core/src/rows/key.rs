@@ -1,0 +1,191 @@
+//! The keys of a row. `·` stands for U+0000.
+//!
+//! ```text
+//! ·collection·id                   the head: a map of the initial values
+//! ·collection·id·field             a later value of the field
+//! ·collection·id·field·d           the default that items and subtotals start from
+//! ·collection·id·field·p name      a property of an object
+//! ·collection·id·field·e text      a text in a set
+//! ·collection·id·field·n hex       a number in a set, by its encoding
+//! ·collection·id·field·+ author    an author's subtotal
+//! ·collection·id·                  carries only a timestamp
+//! ```
+
+use alloc::{string::String, vec::Vec};
+
+use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
+
+use super::cbor;
+use crate::{
+    causality::{Entry, Key},
+    id::AuthorId,
+    mutation::{Mutated, Mutation},
+};
+
+const SEPARATOR: char = '\0';
+
+/// Returns the prefix of all keys of a collection.
+pub fn collection_prefix(collection: &str) -> String {
+    ["\0", collection, "\0"].concat()
+}
+
+/// Names a row. Rows sort by collection, and then by id.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct RowKey(Key);
+
+impl RowKey {
+    /// Returns `None` if a name is empty or contains U+0000.
+    pub fn new(collection: &str, id: &str) -> Option<Self> {
+        (is_name(collection) && is_name(id)).then(|| Self(["\0", collection, "\0", id].concat().into()))
+    }
+
+    /// Returns the row that a key belongs to, if any.
+    pub fn of(key: &Key) -> Option<Self> {
+        let length = head_length(key)?;
+        Some(Self(match length == key.len() {
+            true => key.clone(),
+            false => key[..length].into(),
+        }))
+    }
+
+    /// Returns the name of the collection.
+    pub fn collection(&self) -> &str {
+        self.0.split(SEPARATOR).nth(1).unwrap_or_default()
+    }
+
+    /// Returns the id of the row.
+    pub fn id(&self) -> &str {
+        self.0.rsplit(SEPARATOR).next().unwrap_or_default()
+    }
+
+    /// Returns the name of the field that one of the row's keys belongs to, if any.
+    pub fn field_of<'a>(&self, key: &'a str) -> Option<&'a str> {
+        match self.place(key) {
+            Place::Field(name, _) => Some(name),
+            Place::Head | Place::Timestamp => None,
+        }
+    }
+
+    /// Returns the key of the head, which is the first key of the row.
+    pub fn head(&self) -> &Key {
+        &self.0
+    }
+
+    /// Returns whether a key belongs to this row.
+    pub fn contains(&self, key: &str) -> bool {
+        let rest = key.strip_prefix(self.0.as_str());
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(SEPARATOR))
+    }
+
+    /// Returns whether the row exists, given its entries: whether it has a head.
+    pub(crate) fn exists(&self, entries: &[Entry], mutated: Mutated) -> bool {
+        let is_head = |entry: &Entry| entry.key == self.0 || mutated.is(Mutation::RowWithoutHead);
+        entries.first().is_some_and(is_head)
+    }
+
+    /// Returns the first text after all keys of the row.
+    pub(super) fn end(&self) -> String {
+        [self.0.as_str(), "\x01"].concat()
+    }
+
+    /// Returns the key of a field's whole value. The empty name gives the key that carries only a
+    /// timestamp.
+    pub(crate) fn field(&self, field: &str) -> Key {
+        [self.0.as_str(), "\0", field].concat().into()
+    }
+
+    pub(crate) fn start(&self, field: &str) -> Key {
+        self.below(field, "d", "")
+    }
+
+    pub(crate) fn subtotal(&self, field: &str, author: &AuthorId) -> Key {
+        self.below(field, "+", &BASE64URL_NOPAD.encode(&author.0))
+    }
+
+    /// Returns the key of an item by its encoded name. `None` if the name has a wrong type.
+    pub(crate) fn item(&self, field: &str, item: Item, name: &[u8]) -> Option<Key> {
+        Some(match (item, cbor::text(name)) {
+            (Item::Property, text) => self.below(field, "p", text?),
+            (Item::Element, Some(text)) => self.below(field, "e", text),
+            (Item::Element, None) => cbor::number(name).map(|_| self.below(field, "n", &HEXLOWER.encode(name)))?,
+        })
+    }
+
+    fn below(&self, field: &str, kind: &str, name: &str) -> Key {
+        [self.0.as_str(), "\0", field, "\0", kind, name].concat().into()
+    }
+
+    /// Returns the place of one of the row's keys.
+    pub(crate) fn place<'a>(&self, key: &'a str) -> Place<'a> {
+        let Some(rest) = key.get(self.0.len() + 1..) else {
+            return Place::Head;
+        };
+        let (field, part) = rest.split_once(SEPARATOR).unwrap_or((rest, ""));
+        let part = match part.split_at_checked(1) {
+            _ if field.is_empty() => return Place::Timestamp,
+            _ if field.len() == rest.len() => Part::Whole,
+            Some(("d", "")) => Part::Start,
+            Some(("+", _)) => Part::Subtotal,
+            Some(("p", name)) => Part::Property(name),
+            Some(("e", text)) => Part::Text(text),
+            Some(("n", hex)) => Part::Number(hex),
+            _ => Part::Unknown,
+        };
+        Place::Field(field, part)
+    }
+}
+
+/// What a key of a row stands for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Place<'a> {
+    Head,
+    Timestamp,
+    Field(&'a str, Part<'a>),
+}
+
+/// What a key of a field stands for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Part<'a> {
+    Whole,
+    Start,
+    Subtotal,
+    Property(&'a str),
+    Text(&'a str),
+    Number(&'a str),
+    /// Left for later versions.
+    Unknown,
+}
+
+/// The two kinds of items.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Item {
+    Property,
+    Element,
+}
+
+impl Part<'_> {
+    /// Returns the kind and the encoded name, if this is an item.
+    pub(crate) fn item(self) -> Option<(Item, Vec<u8>)> {
+        match self {
+            Self::Property(name) => Some((Item::Property, cbor::encode_text(name))),
+            Self::Text(text) => Some((Item::Element, cbor::encode_text(text))),
+            Self::Number(hex) => {
+                let name = HEXLOWER.decode(hex.as_bytes()).ok()?;
+                cbor::number(&name).map(|_| (Item::Element, name))
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Returns whether a text can name a collection, a row or a field.
+pub(crate) fn is_name(name: &str) -> bool {
+    !name.is_empty() && !name.contains(SEPARATOR)
+}
+
+/// Returns the length of the key of the head, if the key belongs to a row.
+fn head_length(key: &str) -> Option<usize> {
+    let mut names = key.strip_prefix(SEPARATOR)?.split(SEPARATOR);
+    let mut next_length = || names.next().map(str::len).filter(|length| *length > 0);
+    Some(2 + next_length()? + next_length()?)
+}

@@ -1,0 +1,31 @@
+//! Rows: ranges of ordinary keys that read as one record (PROTOCOL.md, section 8).
+//!
+//! Each field that changes gets a key of its own. So dots and siblings do all merging, and this
+//! module needs no state beside the store: [`Row::read`] is a pure function of the live entries of
+//! a range, and [`Indexes`] is a cache of its results. `replica::write_batch` makes the writes.
+//!
+//! Architecture invariant: reading a row takes O(n log n) time for its size and never panics,
+//! whatever its entries hold.
+
+pub(crate) mod cbor;
+mod entries;
+mod field;
+mod index;
+mod key;
+mod query;
+mod row;
+mod sort_key;
+mod subtotal;
+mod version;
+
+pub use entries::{Loaded, ROW_BYTES_MAX, ValueSource};
+pub(crate) use entries::{entries_of, rank_order, siblings_in, stored_size};
+pub(crate) use field::{Field, Fields, SAFE_INTEGER_MAX, Shape, is_marker, items_of};
+pub use index::Indexes;
+pub(crate) use key::{Item, Part, Place, is_name};
+pub use key::{RowKey, collection_prefix};
+pub use query::{Column, Page, Query, Selection};
+pub use row::{Conflict, FieldValue, Row, Unreadable};
+pub use sort_key::write_sort_key;
+pub(crate) use subtotal::Subtotal;
+pub use version::RowVersion;

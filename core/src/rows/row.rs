@@ -1,0 +1,140 @@
+//! A row as a reader gets it.
+
+use alloc::vec::Vec;
+use core::fmt;
+
+use super::{
+    Fields, ROW_BYTES_MAX, RowKey, RowVersion, ValueSource, cbor,
+    entries::{STORED_BYTES_MAX, load},
+    entries_of, stored_size,
+};
+use crate::{
+    causality::{Entry, Key, Value},
+    id::ReplicaId,
+    store::Store,
+    time::Timestamp,
+};
+
+/// The merged fields of a row.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Row {
+    /// The fields as a canonical CBOR map. Of concurrent values, it has the winner.
+    pub fields: Value,
+    /// The fields with several concurrent values. Of a deleted row, all fields.
+    pub conflicts: Vec<Conflict>,
+    /// Whether the row was deleted, and only updates that were concurrent with that are left.
+    pub is_deleted: bool,
+    /// The time of the latest entry, by its writer's clock.
+    pub updated_at: Timestamp,
+    /// The writer of the latest entry.
+    pub updated_by: ReplicaId,
+    /// The entries that were read.
+    pub version: RowVersion,
+}
+
+/// The concurrent values of a field.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Conflict {
+    /// The name of the field.
+    pub field: Key,
+    /// The different values, the winner first.
+    pub values: Vec<FieldValue>,
+}
+
+/// One value of a field in conflict.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct FieldValue {
+    /// The value, in CBOR.
+    pub value: Value,
+    /// The writer.
+    pub by: ReplicaId,
+    /// The time by the writer's clock.
+    pub at: Timestamp,
+}
+
+/// Why a row cannot be read.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Unreadable {
+    /// An entry holds bytes that no honest replica writes.
+    Malformed,
+    /// The row is larger than [`ROW_BYTES_MAX`].
+    TooLarge,
+    /// A value is not on this device.
+    ValueLost,
+}
+
+impl Row {
+    /// Reads a row. Returns `None` if a value is pending, and `Some(Ok(None))` if there is no such
+    /// row.
+    pub fn read(store: &Store, key: &RowKey, source: ValueSource<'_>) -> Option<Result<Option<Self>, Unreadable>> {
+        let mut entries = entries_of(store, key);
+        if !key.exists(&entries, store.mutated()) {
+            return Some(Ok(None));
+        }
+        load(&mut entries, |_| true, source).then(|| Self::merge(store, key, &entries).map(Some))
+    }
+
+    /// Merges the entries of a row, whose values are loaded as far as they can be.
+    pub(super) fn merge(store: &Store, key: &RowKey, entries: &[Entry]) -> Result<Self, Unreadable> {
+        if stored_size(entries) > STORED_BYTES_MAX {
+            return Err(Unreadable::TooLarge);
+        }
+        let fields = Fields::new(key, entries, store.mutated());
+        let (names, latest) = (fields.names()?, fields.latest().ok_or(Unreadable::Malformed)?);
+        let mut conflicts = Vec::new();
+        let merged = match (fields.heads, fields.later) {
+            // Most rows are never updated.
+            ([head], []) => head.value.loaded().cloned().ok_or(Unreadable::ValueLost)?,
+            _ => merge_fields(&fields, &names, &mut conflicts)?,
+        };
+        if merged.len() > ROW_BYTES_MAX {
+            return Err(Unreadable::TooLarge);
+        }
+        Ok(Self {
+            fields: merged,
+            conflicts,
+            is_deleted: fields.heads.is_empty(),
+            updated_at: latest.hlc.timestamp(),
+            updated_by: latest.dot.author.replica(),
+            version: RowVersion::of(entries),
+        })
+    }
+}
+
+fn merge_fields(fields: &Fields<'_>, names: &[&str], conflicts: &mut Vec<Conflict>) -> Result<Value, Unreadable> {
+    let (mut count, mut pairs) = (0, Vec::new());
+    for name in names {
+        let values = fields.get(name).values()?;
+        let Some((winner, _)) = values.first() else { continue };
+        count += 1;
+        pairs.extend(cbor::encode_text(name));
+        pairs.extend_from_slice(winner);
+        if values.len() > 1 || fields.heads.is_empty() {
+            let values = values.iter().map(|(value, entry)| FieldValue {
+                value: Value::from(&value[..]),
+                by: entry.dot.author.replica(),
+                at: entry.hlc.timestamp(),
+            });
+            conflicts.push(Conflict {
+                field: Key::from(*name),
+                values: values.collect(),
+            });
+        }
+    }
+    let mut map = Vec::new();
+    cbor::write_head(cbor::MAP, count, &mut map);
+    map.extend(pairs);
+    Ok(map.into())
+}
+
+impl fmt::Display for Unreadable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Malformed => "it is malformed",
+            Self::TooLarge => "it is larger than 16 MiB",
+            Self::ValueLost => "a part of it is not on this device, and no connected member has it",
+        })
+    }
+}
+
+impl core::error::Error for Unreadable {}

@@ -1,0 +1,99 @@
+//! Golden vectors of rows: the entries that calls write, and the sort keys of values. The tests of
+//! the npm package read the sort keys, too.
+
+use gossipstore_core::{
+    replica::{FieldOperation, Scan},
+    rows::write_sort_key,
+};
+
+use crate::{
+    golden::{self, Vectors, hex},
+    support::{
+        Driver,
+        rows::{Cbor, UNDEFINED, encode, insert, object, read, set, set_of, update, write},
+    },
+};
+
+#[test]
+fn the_entries_of_a_row_never_change() {
+    let mut driver = Driver::new(1);
+    let list = |items: [Cbor; 2]| encode(&Cbor::Array(items.into()));
+    let initial = [
+        ("title", "milk".into()),
+        ("done", false.into()),
+        ("tags", set_of(["old".into()])),
+    ];
+    let calls = [
+        insert("r", &object(initial)),
+        set("r", "done", true),
+        update("r", "title", FieldOperation::Set(UNDEFINED.into())),
+        update("r", "tags", FieldOperation::Add(list(["new".into(), 1.5.into()]))),
+        update("r", "tags", FieldOperation::Remove(list(["old".into(), "new".into()]))),
+        update(
+            "r",
+            "style",
+            FieldOperation::Assign(encode(&object([("color", "red".into())]))),
+        ),
+        update("r", "likes", FieldOperation::Increment(300)),
+        set("r", "likes", 7),
+    ];
+    calls.into_iter().for_each(|call| drop(write(&mut driver, [call])));
+    let entries = driver.replica.store().entries(&Scan::default());
+    let entries = entries.filter_map(|entry| Some((entry.key.as_str().replace('\0', "·"), hex(entry.value.loaded()?))));
+    let mut actual: Vectors = entries.collect();
+    actual.insert(
+        "merged".into(),
+        hex(&read(&driver, "r").expect("the row exists").fields),
+    );
+    assert_eq!(actual, golden::recorded("rows", Some(&actual)));
+}
+
+/// Values in ascending order.
+fn ascending() -> Vec<Cbor> {
+    let tagged = |tag, value: Cbor| Cbor::Tag(tag, value.into());
+    let bytes = |bytes: &[u8]| Cbor::Bytes(bytes.into());
+    let numbers = [f64::NEG_INFINITY, -1e300, -2.5, 5.960464477539063e-8, 0.1, 1.5].map(Cbor::from);
+    let mut values = vec![Cbor::Null, false.into(), true.into()];
+    values.extend_from_slice(&numbers[..3]);
+    values.extend([(-1).into(), 0.into()]);
+    values.extend_from_slice(&numbers[3..]);
+    values.extend([
+        300.into(),
+        100_000.5.into(),
+        (1_u64 << 52).into(),
+        f64::INFINITY.into(),
+        f64::NAN.into(),
+    ]);
+    values.extend([tagged(3, bytes(&[1, 0])), tagged(3, bytes(&[9])), tagged(3, bytes(&[]))]);
+    values.extend([tagged(2, bytes(&[])), tagged(2, bytes(&[9])), tagged(2, bytes(&[1, 0]))]);
+    values.extend([tagged(1, (-1).into()), tagged(1, 0.001.into()), tagged(1, 2.into())]);
+    values.extend(["", "\0", "\x01", "Z", "a", "a\0", "ab"].map(Cbor::from));
+    values.extend([1_024, 1_025].map(|length| Cbor::from("b".repeat(length))));
+    values.extend([
+        "ä".into(),
+        tagged(273, bytes(&[0xed, 0xa0, 0x80])),
+        "\u{ffff}".into(),
+        "😀".into(),
+    ]);
+    values.extend([
+        bytes(&[0, 1]),
+        Cbor::Array([1.into()].into()),
+        object([("a", 1.into())]),
+        set_of(["x".into()]),
+    ]);
+    values
+}
+
+#[test]
+fn sort_keys_follow_the_order_of_values_and_never_change() {
+    let mut keys = Vec::new();
+    let mut actual = Vectors::new();
+    for value in ascending().iter().map(encode) {
+        let mut key = Vec::new();
+        write_sort_key(Some(&value), &mut key);
+        actual.insert(hex(&value), hex(&key));
+        keys.push(key);
+    }
+    assert!(keys.is_sorted_by(|one, next| one < next && !next.starts_with(one)));
+    assert_eq!(actual, golden::recorded("sort-keys", Some(&actual)));
+}

@@ -1,0 +1,335 @@
+//! Tests of rows by examples. `tests/simulation/rows` checks random calls against an oracle.
+
+use std::time::Duration;
+
+use gossipstore_core::{
+    causality::{Dots, Event as TxnEvent, Kind, Op, Tips, Txn},
+    id::AuthorId,
+    replica::{CommandError, Event, FieldChange, FieldOperation, Input, Operation, RowAction, Scan, Write, WriteBatch},
+    rows::{Column, Loaded, Page, Query, Selection, Unreadable},
+    time::Hlc,
+    wire::Gossip,
+};
+
+use crate::support::{
+    Driver, connect, disconnect, put,
+    rows::{
+        Cbor, UNDEFINED, change, decode, delete, encode, execute, insert, key, object, read, set, set_of, update,
+        values_of, write,
+    },
+    settle,
+};
+
+fn meet(one: &mut Driver, other: &mut Driver) {
+    connect(one, other);
+    settle(one, other);
+    disconnect(one, other);
+}
+
+/// Returns two replicas that have the row `r` with the title "milk".
+fn pair() -> (Driver, Driver) {
+    let (mut ann, mut ben) = (Driver::new(1), Driver::new(2));
+    write(&mut ann, [insert("r", &object([("title", "milk".into())]))]);
+    meet(&mut ann, &mut ben);
+    (ann, ben)
+}
+
+fn values(driver: &Driver, field: &str) -> Vec<Cbor> {
+    values_of(&read(driver, "r").expect("the row exists"), field)
+}
+
+fn query(driver: &Driver, query: &Query) -> Page {
+    let mut steps = (0..1_000).filter_map(|_| driver.replica.query(query, &mut |_| Loaded::Lost, driver.now));
+    steps.next().expect("the query ends")
+}
+
+fn by_title() -> Query {
+    let (field, default) = ("title".into(), None);
+    Query {
+        columns: [Column { field, default }].into(),
+        ..Query::all("cards")
+    }
+}
+
+/// Gives a replica entries that no honest one writes.
+fn forge(driver: &mut Driver, entries: impl IntoIterator<Item = (String, Vec<u8>)>) {
+    let author = AuthorId([7; 16]);
+    for (key, value) in entries {
+        let op = Op::Put {
+            key: key.into(),
+            value: value.into(),
+            kind: Kind::Value,
+        };
+        let txn = Txn {
+            author,
+            first: driver.replica.vector().get(&author) + 1,
+            hlc: Hlc::default(),
+            deps: Tips::default(),
+            events: [TxnEvent {
+                op,
+                removes: Dots::default(),
+            }]
+            .into(),
+        };
+        driver.feed(Input::Gossiped {
+            peer: None,
+            message: Gossip::Txn(txn),
+        });
+    }
+}
+
+#[test]
+fn keeps_the_fields_of_200_members_who_write_offline() {
+    for is_inserted in [false, true] {
+        let mut hub = if is_inserted { pair().0 } else { Driver::new(1) };
+        let mut members: Vec<_> = (2..202).map(Driver::new).collect();
+        members.iter_mut().for_each(|member| meet(&mut hub, member));
+        for (number, member) in members.iter_mut().enumerate() {
+            let change = change(&format!("field {number}"), FieldOperation::Set(encode(&true.into())));
+            write(member, [Operation::Row(key("r"), RowAction::Upsert([change].into()))]);
+            meet(&mut hub, member);
+        }
+        hub.advance_time(Duration::from_secs(60));
+        let fields = decode(&read(&hub, "r").expect("the row exists").fields);
+        assert_eq!(fields.as_map().map(Vec::len), Some(200 + usize::from(is_inserted)));
+        assert!(
+            !hub.events
+                .iter()
+                .any(|event| matches!(event, Event::SiblingsDropped { .. }))
+        );
+    }
+}
+
+#[test]
+fn a_tick_in_a_row_of_20_kb_sends_one_short_message() {
+    let (mut ann, mut ben) = pair();
+    connect(&mut ann, &mut ben);
+    let id = "01JFZ3Q8W5T0XK4M7N2B9C";
+    write(&mut ann, [insert(id, &object([("notes", "x".repeat(20_000).into())]))]);
+    ann.gossip.clear();
+    write(&mut ann, [set(id, "done", true)]);
+    assert_eq!(Vec::from_iter(ann.gossip.iter().map(Vec::len)), [106]);
+}
+
+#[test]
+fn twenty_updates_of_a_field_in_one_batch_make_one_event() {
+    let (mut ann, _) = pair();
+    write(&mut ann, (0..20).map(|n| set("r", "title", n)));
+    let batch = ann.batches.last().expect("a batch");
+    assert_eq!((batch.entries.len(), batch.records.len()), (1, 0));
+    assert_eq!(values(&ann, "title"), [19.into()]);
+}
+
+#[test]
+fn an_operation_that_fails_spares_the_others_unless_the_batch_is_atomic() {
+    let (mut ann, _) = pair();
+    let operations = [
+        set("gone", "a", 1),
+        set("r", "a", 1),
+        update("r", "title", FieldOperation::Increment(1)),
+    ];
+    let missing = CommandError::NoSuchRow { row: key("gone") };
+    assert_eq!(
+        execute(&mut ann, WriteBatch::atomic(operations.clone())),
+        Err(missing.clone())
+    );
+    assert_eq!(values(&ann, "a"), []);
+    let batch = WriteBatch {
+        operations: operations.into(),
+        ..WriteBatch::default()
+    };
+    let failures = execute(&mut ann, batch).expect("the batch is executed").failures;
+    assert_eq!(
+        failures,
+        [(0, missing), (2, CommandError::NotACounter { key: "title".into() })]
+    );
+    assert_eq!(values(&ann, "a"), [1.into()]);
+}
+
+#[test]
+fn operations_on_a_missing_field_start_from_its_default() {
+    let (mut ann, mut ben) = pair();
+    let from = |default: Cbor, change: FieldChange| {
+        let default = Some(encode(&default));
+        Operation::Row(key("r"), RowAction::Update([FieldChange { default, ..change }].into()))
+    };
+    let tags = |tag: &str| encode(&Cbor::Array([tag.into()].into()));
+    let default_tags = || set_of(["a".into(), "b".into()]);
+    for (driver, operation) in [
+        (&mut ann, FieldOperation::Add(tags("c"))),
+        (&mut ben, FieldOperation::Remove(tags("a"))),
+    ] {
+        let count = change("stock", FieldOperation::Increment(-1));
+        write(
+            driver,
+            [from(10.into(), count), from(default_tags(), change("tags", operation))],
+        );
+    }
+    meet(&mut ann, &mut ben);
+    assert_eq!(values(&ann, "stock"), [8.into()]);
+    assert_eq!(values(&ann, "tags"), [set_of(["b".into(), "c".into()])]);
+    write(
+        &mut ann,
+        [from(10.into(), change("stock", FieldOperation::Set(UNDEFINED.into())))],
+    );
+    assert_eq!(values(&ann, "stock"), [10.into()]);
+}
+
+#[test]
+fn a_delete_wins_and_keeps_the_concurrent_update_as_a_conflict() {
+    let (mut ann, mut ben) = pair();
+    let undo = write(&mut ann, [delete("r")]);
+    write(&mut ben, [set("r", "done", true)]);
+    meet(&mut ann, &mut ben);
+    assert_eq!(read(&ben, "r"), None);
+    let conflicts = query(
+        &ann,
+        &Query {
+            selection: Selection::Conflicts,
+            ..Query::all("cards")
+        },
+    )
+    .rows;
+    let [(_, Ok(row))] = &conflicts[..] else {
+        panic!("{conflicts:?}")
+    };
+    assert_eq!((row.is_deleted, values_of(row, "done")), (true, vec![true.into()]));
+    write(&mut ann, [undo]);
+    assert_eq!(
+        [values(&ann, "title"), values(&ann, "done")],
+        [["milk".into()], [true.into()]]
+    );
+}
+
+#[test]
+fn an_update_is_later_than_a_row_from_the_future_and_leaves_the_clock_alone() {
+    let (mut ann, mut ben) = pair();
+    ben.now.0 += 86_400_000;
+    write(&mut ben, [set("r", "a", 1)]);
+    meet(&mut ann, &mut ben);
+    write(&mut ann, [set("r", "b", 1)]);
+    assert_eq!(read(&ann, "r").map(|row| row.updated_by), Some(ann.replica.replica()));
+    write(&mut ann, [insert("other", &object::<&str>([]))]);
+    assert_eq!(read(&ann, "other").map(|row| row.updated_at), Some(ann.now));
+}
+
+#[test]
+fn an_undo_of_a_plain_key_keeps_the_value_of_another_member_and_the_kind_of_a_counter() {
+    let (mut ann, mut ben) = pair();
+    let add = |amount| Write::Add {
+        key: "n".into(),
+        amount,
+    };
+    ann.transact([add(5)]).expect("a counter");
+    ben.set("k", "ben");
+    let delete = Write::Delete {
+        key: "n".into(),
+        context: None,
+    };
+    let undo = write(&mut ann, [put("k", "ann"), delete].map(Operation::Key));
+    meet(&mut ann, &mut ben);
+    let redo = write(&mut ann, [undo]);
+    ann.transact([add(1)]).expect("still a counter");
+    assert_eq!(
+        (ann.values("k"), ann.get("n")),
+        (vec!["ben".into()], Some("\x06".into()))
+    );
+    write(&mut ann, [redo]);
+    assert_eq!(ann.values("k"), ["ann", "ben"]);
+}
+
+#[test]
+fn plain_reads_and_writes_do_not_reach_rows() {
+    let (mut ann, _) = pair();
+    assert_eq!((ann.replica.len(), ann.replica.scan(&Scan::default()).count()), (0, 0));
+    assert_eq!(
+        ann.transact([put(key("r").head(), "1")]),
+        Err(CommandError::KeyReserved)
+    );
+}
+
+#[test]
+fn a_malformed_row_is_reported_and_hides_no_other() {
+    let deep = [vec![0xa1, 0x61, b'a'], vec![0x81; 100_000]].concat();
+    let claimed = vec![0xbb, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff];
+    let unsorted = vec![0xa2, 0x61, b'b', 1, 0x61, b'a', 1];
+    for head in [vec![], vec![1], vec![0xa1, 1, 1], deep, claimed, unsorted] {
+        let (mut ann, _) = pair();
+        forge(&mut ann, [("\0cards\0bad".into(), head), ("\0cards".into(), vec![1])]);
+        for all in [Query::all("cards"), by_title()] {
+            let mut rows = Vec::from_iter(query(&ann, &all).rows.into_iter().map(|(key, row)| (key, row.err())));
+            rows.sort_by_key(|(key, _)| key.clone());
+            assert_eq!(rows, [(key("bad"), Some(Unreadable::Malformed)), (key("r"), None)]);
+        }
+        write(&mut ann, [delete("bad")]);
+        assert_eq!(query(&ann, &by_title()).rows.len(), 1);
+    }
+}
+
+/// Reading would not end within the test's time if it were quadratic in the number of heads.
+#[test]
+fn reads_a_row_with_30_000_concurrent_inserts() {
+    let mut ann = Driver::new(1);
+    let head = |n: u32| encode(&object([("title".to_owned(), n.into()), (format!("f{n}"), n.into())])).to_vec();
+    let author = AuthorId([7; 16]);
+    let event = |n| TxnEvent {
+        op: Op::Put {
+            key: key("r").head().clone(),
+            value: head(n).into(),
+            kind: Kind::Value,
+        },
+        removes: Dots::default(),
+    };
+    let txn = Txn {
+        author,
+        first: 1,
+        hlc: Hlc::default(),
+        deps: Tips::default(),
+        events: (0..30_000).map(event).collect(),
+    };
+    ann.feed(Input::Gossiped {
+        peer: None,
+        message: Gossip::Txn(txn),
+    });
+    assert_eq!(values(&ann, "title").len(), 30_000);
+    write(&mut ann, [delete("r")]);
+    assert!(ann.replica.store().is_empty());
+}
+
+#[test]
+fn refuses_a_write_that_would_make_a_row_too_large() {
+    let (mut ann, _) = pair();
+    let half = Cbor::Bytes(vec![0; 9 << 20]);
+    write(&mut ann, [set("r", "a", half.clone())]);
+    let result = execute(&mut ann, WriteBatch::atomic([set("r", "b", half)]));
+    assert!(matches!(result, Err(CommandError::RowTooLarge { .. })));
+    write(&mut ann, [set("r", "a", Cbor::Bytes(vec![1; 9 << 20]))]);
+}
+
+#[test]
+fn an_index_is_built_in_steps_and_follows_changes_between_them() {
+    let mut ann = Driver::new(1);
+    let row = |n: u32| insert(&n.to_string(), &object([("title", (n * 7_919 % 30_000).into())]));
+    write(&mut ann, (0..30_000).map(row));
+    let first_three = Query { limit: 3, ..by_title() };
+    assert_eq!(ann.replica.query(&first_three, &mut |_| Loaded::Lost, ann.now), None);
+    write(
+        &mut ann,
+        [delete("0"), set("10", "title", -2), set("9999", "title", -1)],
+    );
+    let ids = |driver: &Driver| Vec::from_iter(query(driver, &first_three).rows.into_iter().map(|(key, _)| key));
+    assert_eq!(ids(&ann), ["10", "9999", "7679"].map(key));
+    // So many changes make the index start again.
+    write(&mut ann, (1..25_000).map(|n| delete(&n.to_string())));
+    assert_eq!(
+        query(
+            &ann,
+            &Query {
+                selection: Selection::Count,
+                ..by_title()
+            }
+        )
+        .count,
+        5_000
+    );
+}

@@ -1,0 +1,52 @@
+//! The simulation of rows. Real replicas with small caches make random calls, lose gossip, meet in
+//! sessions and restart. After each step, `oracle` computes from the calls alone what the replica
+//! must show, and each query must equal filtering and sorting all rows.
+//!
+//! The simulation of `schedules` proves that replicas agree on entries under every fault. This one
+//! proves that the entries mean what the callers wrote.
+//!
+//! `GOSSIPSTORE_SEED=42 cargo test --test simulation rows` runs one schedule.
+
+mod device;
+mod oracle;
+mod queries;
+mod undo;
+mod world;
+
+use gossipstore_core::mutation::Mutation;
+
+use self::world::World;
+use crate::schedules::{report, seeds};
+
+/// The number of schedules that are tried for each bug.
+const BUG_SCHEDULES_MAX: u64 = 2_000;
+
+#[test]
+fn every_schedule_shows_what_its_calls_wrote() {
+    let mut checked = 0;
+    for seed in seeds() {
+        checked += World::run(seed, None).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
+    }
+    report(&format!(
+        "rows: seeds {:?}: no violation; {checked} rows checked",
+        seeds()
+    ));
+}
+
+#[test]
+fn undo_reverses_own_writes_and_no_others_in_every_schedule() {
+    for seed in seeds() {
+        undo::run(seed, None).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
+    }
+}
+
+#[test]
+fn the_simulation_finds_every_deliberate_bug() {
+    for bug in Mutation::OF_ROWS {
+        let violation = |seed| Some((seed, World::run(seed, Some(bug)).and(undo::run(seed, Some(bug))).err()?));
+        let (seed, violation) = (0..BUG_SCHEDULES_MAX)
+            .find_map(violation)
+            .unwrap_or_else(|| panic!("{bug:?} is not found"));
+        println!("{bug:?}: schedule {seed}: {violation}");
+    }
+}

@@ -1,0 +1,149 @@
+//! Schedules with undo. An undo never removes an entry of another device. If nothing has happened
+//! since its step, the row reads as before the step, and after a redo as before the undo.
+
+use std::collections::BTreeSet;
+
+use gossipstore_core::{
+    id::Dot,
+    mutation::Mutation,
+    replica::{FieldOperation, Operation, Value},
+};
+
+use super::{
+    device::Device,
+    oracle::{COUNTER, FIELDS},
+    world::{World, operation},
+};
+use crate::support::rows::{self, Cbor, object, values_of};
+
+const ID: &str = "r";
+const STEPS: usize = 40;
+
+pub(super) fn run(seed: u64, bug: Option<Mutation>) -> Result<(), String> {
+    random_steps(World::new(seed, bug))?;
+    undone_deletes(World::new(seed, bug))
+}
+
+fn random_steps(mut world: World) -> Result<(), String> {
+    let mut stacks = vec![Vec::new(); world.devices.len()];
+    for _ in 0..STEPS {
+        let at = world.random.below(world.devices.len());
+        match world.random.below(100) {
+            ..30 => world.exchange(at),
+            30..35 => world.devices[at].restart(world.random.bytes()),
+            35..55 => {
+                let redo = undo(&mut world.devices[at], stacks[at].pop().unwrap_or_default())?;
+                stacks[at].extend(world.random.chance(30).then_some(redo));
+            }
+            _ => stacks[at].push(step(&mut world, at)?),
+        }
+        world.devices[at].flush();
+    }
+    Ok(())
+}
+
+/// Makes some calls, undoes and redoes them, and returns the records for the next undo.
+fn step(world: &mut World, at: usize) -> Result<Vec<Value>, String> {
+    let before = reading(&world.devices[at])?;
+    let has_leftovers = before.is_none() && !world.devices[at].driver.replica.store().is_empty();
+    let (mut records, mut kinds) = (Vec::new(), Vec::new());
+    for _ in 0..=world.random.below(3) {
+        let row = world.devices[at].read(ID)?;
+        let kind = world.draw(row.is_some(), 10);
+        let version = row.map(|row| row.version).unwrap_or_default();
+        records.extend(
+            world.devices[at]
+                .execute(operation(ID, &kind, version), true)
+                .ok()
+                .and_then(|outcome| outcome.undo_record),
+        );
+        world.devices[at].flush();
+        kinds.push(kind);
+    }
+    if world.random.chance(50) {
+        return Ok(records);
+    }
+    let device = &mut world.devices[at];
+    let after = reading(device)?;
+    let redo = undo(device, records)?;
+    let undone = reading(device)?;
+    // An insert stays if it has revived updates that were concurrent with a delete.
+    let is_kept = has_leftovers && undone == after;
+    if undone != before && !is_kept {
+        return Err(format!("the undo of {kinds:?} gives {undone:?} instead of {before:?}"));
+    }
+    let records = undo(device, redo)?;
+    match reading(device)? {
+        redone if redone == after => Ok(records),
+        redone => Err(format!("the redo of {kinds:?} gives {redone:?} instead of {after:?}")),
+    }
+}
+
+/// Undoes a step, and returns the records of its redo.
+fn undo(device: &mut Device, records: Vec<Value>) -> Result<Vec<Value>, String> {
+    let foreign = |device: &Device| -> BTreeSet<Dot> {
+        let replica = &device.driver.replica;
+        // Another device's undo may have copied a subtotal of this one, which may replace the copy.
+        let is_subtotal = |dot: &Dot| replica.store().key_of(dot).is_some_and(|key| key.contains("\0+"));
+        replica
+            .live_dots()
+            .filter(|dot| dot.author.replica() != replica.replica() && !is_subtotal(dot))
+            .collect()
+    };
+    let before = foreign(device);
+    let outcome = device
+        .execute(Operation::Undo(records), true)
+        .map_err(|error| error.to_string())?;
+    device.flush();
+    match before.difference(&foreign(device)).next() {
+        None => Ok(Vec::from_iter(outcome.undo_record)),
+        Some(dot) => Err(format!("an undo removes {dot:?} of another device")),
+    }
+}
+
+/// Returns all values of each field. An undone increment leaves a missing counter at 0.
+fn reading(device: &Device) -> Result<Option<[Vec<Cbor>; 5]>, String> {
+    Ok(device.read(ID)?.map(|row| {
+        FIELDS.map(|field| match values_of(&row, field) {
+            values if values.is_empty() && field == COUNTER => [0.into()].into(),
+            values => values,
+        })
+    }))
+}
+
+/// One device deletes the row and undoes that, while all count. No increment is lost or doubled.
+fn undone_deletes(mut world: World) -> Result<(), String> {
+    let execute = |device: &mut Device, operation| device.execute(operation, true).map_err(|error| error.to_string());
+    let (mut expected, mut deletes) = (10, Vec::new());
+    execute(
+        &mut world.devices[0],
+        rows::insert(ID, &object([(COUNTER, expected.into())])),
+    )?;
+    world.settle();
+    for _ in 0..STEPS {
+        let at = world.random.below(world.devices.len());
+        let exists = world.devices[at].read(ID)?.is_some();
+        match world.random.below(100) {
+            ..35 => world.exchange(at),
+            35..50 => drop(undo(&mut world.devices[0], Vec::from_iter(deletes.pop()))?),
+            50..65 if at == 0 && exists => {
+                deletes.extend(execute(&mut world.devices[0], rows::delete(ID))?.undo_record)
+            }
+            _ if exists => {
+                let amount = 1 + world.random.below(9) as i64;
+                expected += amount;
+                execute(
+                    &mut world.devices[at],
+                    rows::update(ID, COUNTER, FieldOperation::Increment(amount)),
+                )?;
+            }
+            _ => {}
+        }
+    }
+    undo(&mut world.devices[0], deletes)?;
+    world.settle();
+    match world.devices[1].read(ID)?.map(|row| values_of(&row, COUNTER)) {
+        Some(values) if values == [expected.into()] => Ok(()),
+        values => Err(format!("the counter is {values:?} instead of {expected}")),
+    }
+}

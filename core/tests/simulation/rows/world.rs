@@ -1,0 +1,370 @@
+//! One schedule: the devices, their random steps, and the record of their calls.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use gossipstore_core::{
+    cache::Limits,
+    id::Dot,
+    mutation::{Mutated, Mutation},
+    replica::{CommandError, Config, FieldChange, FieldOperation, Input, Operation, RowAction, Seen, Value},
+    rows::RowVersion,
+    sim::Random,
+    store::Batch,
+    time::Hlc,
+};
+
+use super::{
+    device::Device,
+    oracle::{COUNTER, Call, Calls, FIELDS, ITEMS, Kind, OBJECT, Oracle, SET},
+    queries,
+};
+use crate::support::{
+    config, decoded,
+    rows::{self, Cbor, UNDEFINED, encode, item_of, object, set_of, values_of},
+};
+
+pub(super) const IDS: [&str; 3] = ["r", "r2", "s"];
+const STEPS: usize = 70;
+
+/// The longest initial value that stays in the head of a row, in bytes.
+const INITIAL_BYTES_MAX: usize = 256;
+
+pub(super) struct World {
+    pub(super) random: Random,
+    pub(super) devices: Vec<Device>,
+    /// Each call with its device.
+    calls: Vec<(usize, Call)>,
+    /// The call that wrote each entry.
+    writers: BTreeMap<Dot, usize>,
+    /// What the caller on a device has last read of a row.
+    reads: BTreeMap<(usize, &'static str), (RowVersion, Calls)>,
+    values: usize,
+}
+
+impl World {
+    pub(super) fn new(seed: u64, bug: Option<Mutation>) -> Self {
+        let mut random = Random::new(seed);
+        let (size, siblings_max) = (random.pick(&[2, 3, 3, 5]), random.pick(&[2, 16]));
+        let devices = (0..size).map(|at| {
+            let mut device = Device::new(Config {
+                siblings_max,
+                values: Limits::new(None, Some(random.pick(&[1, 1 << 20]))).expect("not 0"),
+                mutated: Mutated::new(bug),
+                ..config(at)
+            });
+            device.driver.now.0 += random.pick(&[0, 0, 0, 3_600_000, 86_400_000]);
+            device
+        });
+        Self {
+            devices: devices.collect(),
+            random,
+            calls: Vec::new(),
+            writers: BTreeMap::new(),
+            reads: BTreeMap::new(),
+            values: 0,
+        }
+    }
+
+    /// Runs a schedule, and returns how many rows it has checked.
+    pub(super) fn run(seed: u64, bug: Option<Mutation>) -> Result<usize, String> {
+        let mut world = Self::new(seed, bug);
+        let (exchanges, deletes) = (world.random.pick(&[15, 40, 60]), world.random.pick(&[0, 4, 10]));
+        let mut checked = 0;
+        for step in 0..STEPS {
+            let at = world.random.below(world.devices.len());
+            let id = world.random.pick(&["r", "r", "r", "r", "r2", "s"]);
+            match world.random.below(100) {
+                _ if world.random.chance(exchanges) => world.exchange(at),
+                0..5 => world.devices[at].restart(world.random.bytes()),
+                5..15 => world.read(at, id)?,
+                15..22 => world.wait_for_merge_events(at),
+                _ => world.call(at, id, deletes)?,
+            }
+            world.devices[at].flush();
+            checked += world
+                .check(at)
+                .map_err(|violation| format!("step {step}, device {at}: {violation}"))?;
+        }
+        world.settle();
+        world.check(0)?;
+        for id in IDS {
+            if world
+                .devices
+                .iter()
+                .any(|device| device.read(id) != world.devices[0].read(id))
+            {
+                return Err("the replicas differ".into());
+            }
+            world.devices[0]
+                .execute(rows::delete(id), true)
+                .map_err(|error| error.to_string())?;
+        }
+        match world.devices[0].driver.replica.store().is_empty() {
+            true => Ok(checked),
+            false => Err("a delete leaves entries".into()),
+        }
+    }
+
+    /// Lets a device meet another one, or receive some of its gossip.
+    pub(super) fn exchange(&mut self, at: usize) {
+        let from = self.random.below(self.devices.len());
+        let Ok([device, other]) = self.devices.get_disjoint_mut([at, from]) else {
+            return;
+        };
+        if self.random.chance(60) {
+            return device.meet(other);
+        }
+        for message in other.driver.gossip.iter().filter(|_| self.random.chance(80)) {
+            let (peer, message) = (None, decoded(message));
+            device.driver.feed(Input::Gossiped { peer, message });
+        }
+    }
+
+    pub(super) fn settle(&mut self) {
+        let (first, others) = self.devices.split_first_mut().expect("there are devices");
+        for _ in 0..2 {
+            others.iter_mut().for_each(|other| first.meet(other));
+        }
+    }
+
+    fn visible(&self, at: usize) -> impl Iterator<Item = &(usize, Call)> {
+        let vector = self.devices[at].driver.replica.vector();
+        self.calls.iter().filter(|(_, call)| vector.covers(&call.rank.1))
+    }
+
+    fn oracle(&self, at: usize, id: &str) -> Oracle<'_> {
+        Oracle::new(
+            self.visible(at)
+                .map(|(_, call)| call)
+                .filter(|call| call.id == id)
+                .collect(),
+        )
+    }
+
+    fn check(&mut self, at: usize) -> Result<usize, String> {
+        let mut rows = Vec::new();
+        for id in IDS {
+            let row = self.devices[at].read(id)?;
+            self.oracle(at, id)
+                .check(row.as_ref())
+                .map_err(|violation| format!("row {id}: {violation}"))?;
+            rows.extend(row.map(|row| (id, row)));
+        }
+        if self.random.chance(30) {
+            queries::check(&self.devices[at], &rows, &mut self.random)?;
+        }
+        Ok(rows.len())
+    }
+
+    fn read(&mut self, at: usize, id: &'static str) -> Result<(), String> {
+        let read = self.present(at, id)?;
+        self.reads.extend(read.map(|read| ((at, id), read)));
+        Ok(())
+    }
+
+    fn present(&self, at: usize, id: &str) -> Result<Option<(RowVersion, Calls)>, String> {
+        let calls = self.visible(at).map(|(_, call)| call.number).collect();
+        Ok(self.devices[at].read(id)?.map(|row| (row.version, calls)))
+    }
+
+    fn wait_for_merge_events(&mut self, at: usize) {
+        let driver = &mut self.devices[at].driver;
+        let before = driver.batches.len();
+        driver.advance_time(Duration::from_secs(11));
+        for batch in driver.batches[before..].to_vec() {
+            let Some((dot, _)) = batch.records.last() else { continue };
+            let mut dropped: Calls = batch
+                .removed
+                .iter()
+                .filter_map(|entry| self.writers.get(&entry.dot))
+                .copied()
+                .collect();
+            let Some(id) = dropped.first().map(|number| self.calls[*number].1.id) else {
+                continue;
+            };
+            // Of inserts, only a copy of one that stays may be dropped.
+            let live: Vec<_> = self.devices[at]
+                .driver
+                .replica
+                .live_dots()
+                .filter_map(|dot| self.writers.get(&dot))
+                .collect();
+            let initial = |number: usize| match &self.calls[number].1 {
+                Call {
+                    kind: Kind::Insert(fields),
+                    id,
+                    ..
+                } => Some((*id, fields)),
+                _ => None,
+            };
+            dropped.retain(|number| {
+                initial(*number).is_none() || live.iter().any(|other| initial(**other) == initial(*number))
+            });
+            self.record(at, id, Kind::Drop(dropped), (Default::default(), *dot), Calls::new());
+        }
+    }
+
+    /// Returns a random call.
+    pub(super) fn draw(&mut self, exists: bool, deletes: usize) -> Kind {
+        let field = self.random.pick(&FIELDS);
+        match self.random.below(100) {
+            roll if roll < 4 || !exists && roll < 90 => {
+                let fields: Vec<_> = FIELDS.into_iter().filter(|_| self.random.chance(60)).collect();
+                Kind::Insert(object(fields.into_iter().map(|field| (field, self.value(field)))))
+            }
+            _ if self.random.chance(deletes) => Kind::Delete,
+            ..45 => Kind::Set(field, self.random.chance(80).then(|| self.value(field))),
+            45..65 => Kind::SetItem(
+                SET,
+                self.random.pick(&ITEMS),
+                self.random.chance(50).then_some(true.into()),
+            ),
+            65..85 => Kind::SetItem(
+                OBJECT,
+                self.random.pick(&ITEMS),
+                self.random.chance(50).then(|| self.value(COUNTER)),
+            ),
+            _ => Kind::Increment(self.random.pick(&[-3, 1, 2, 9])),
+        }
+    }
+
+    fn value(&mut self, field: &str) -> Cbor {
+        self.values += 1;
+        let names: Vec<_> = ITEMS.into_iter().filter(|_| self.random.chance(50)).collect();
+        match (field, self.random.below(4)) {
+            (COUNTER, small) => (small as u64 * 30).into(),
+            (SET, _) => set_of(names.into_iter().map(Cbor::from)),
+            (OBJECT, _) => object(names.into_iter().map(|name| (name, self.value(COUNTER)))),
+            (_, 0) => "same".into(),
+            // Longer than an initial value in a head, and long enough to be evicted.
+            (_, 1) => format!("{:300}", self.values).into(),
+            _ => format!("v{}", self.values).into(),
+        }
+    }
+
+    fn call(&mut self, at: usize, id: &'static str, deletes: usize) -> Result<(), String> {
+        let (exists, has_increments) = (self.oracle(at, id).exists(), self.oracle(at, id).has_increments());
+        let kind = self.draw(exists, deletes);
+        let stale = self.reads.get(&(at, id)).filter(|_| self.random.chance(30)).cloned();
+        let (version, mut seen) = stale.or(self.present(at, id)?).unwrap_or_default();
+        let before = self.devices[at].driver.batches.len();
+        let loads_values = self.random.chance(90) || matches!(kind, Kind::Increment(_));
+        let result = self.devices[at].execute(operation(id, &kind, version), loads_values);
+        match (result, &kind) {
+            (Ok(_), Kind::Insert(_) | Kind::Delete) => {}
+            (Ok(_), _) if exists => {}
+            (Err(CommandError::NoSuchRow { .. }), _) if !exists => return Ok(()),
+            (result, _) => return Err(format!("{kind:?} gives {result:?}")),
+        }
+        let Some(batch) = self.devices[at].driver.batches.get(before).cloned() else {
+            return self.check_unchanged(at, id, &kind);
+        };
+        match kind {
+            Kind::Insert(_) if exists => {}
+            Kind::Insert(fields) => self.record_insert(at, id, &fields, &batch),
+            kind => {
+                let kind = match kind {
+                    Kind::Set(COUNTER, None) if has_increments => Kind::Set(COUNTER, Some(0.into())),
+                    kind => kind,
+                };
+                seen.extend(
+                    self.visible(at)
+                        .filter(|(by, _)| *by == at)
+                        .map(|(_, call)| call.number),
+                );
+                // Only a merge event ever names the start value of a field, and only a copy.
+                let entry = batch.entries.iter().find(|entry| !entry.key.ends_with("\0d"));
+                let rank = entry.map(|entry| (entry.hlc, entry.dot));
+                let dot = Dot::new(batch.vector[0].0, batch.vector[0].1);
+                self.record(at, id, kind, rank.unwrap_or((Default::default(), dot)), seen);
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks a call that has made no event: the row must show its value already, unless the call
+    /// has not seen what it would remove.
+    fn check_unchanged(&self, at: usize, id: &str, kind: &Kind) -> Result<(), String> {
+        let shown = |field| {
+            self.devices[at]
+                .read(id)
+                .map(|row| row.map(|row| values_of(&row, field)).unwrap_or_default())
+        };
+        let is_right = match kind {
+            Kind::Insert(_) => self.oracle(at, id).exists(),
+            Kind::Set(field, value) => shown(field)? == Vec::from_iter(value.clone()),
+            Kind::SetItem(field, name, Some(value)) => {
+                shown(field)?.first().and_then(|whole| item_of(whole, name)) == Some(value.clone())
+            }
+            Kind::SetItem(.., None) | Kind::Delete => true,
+            Kind::Increment(_) | Kind::Drop(_) => false,
+        };
+        is_right.then_some(()).ok_or_else(|| format!("{kind:?} has no effect"))
+    }
+
+    /// Records an insert. Its long values count as updates.
+    fn record_insert(&mut self, at: usize, id: &'static str, fields: &Cbor, batch: &Batch) {
+        let own: Calls = self
+            .visible(at)
+            .filter(|(by, _)| *by == at)
+            .map(|(_, call)| call.number)
+            .collect();
+        let rank_of = |suffix: &str| {
+            let entry = batch
+                .entries
+                .iter()
+                .find(|entry| entry.key.ends_with(&format!("\0{suffix}")));
+            entry
+                .map(|entry| (entry.hlc, entry.dot))
+                .expect("the insert has written the key")
+        };
+        let values = FIELDS
+            .into_iter()
+            .filter_map(|field| Some((field, item_of(fields, field)?)));
+        let (long, short): (Vec<_>, Vec<_>) = values.partition(|(_, value)| encode(value).len() > INITIAL_BYTES_MAX);
+        self.record(at, id, Kind::Insert(object(short)), rank_of(id), Calls::new());
+        for (field, value) in long {
+            self.record(at, id, Kind::Set(field, Some(value)), rank_of(field), own.clone());
+        }
+    }
+
+    fn record(&mut self, at: usize, id: &'static str, kind: Kind, rank: (Hlc, Dot), seen: Calls) {
+        let number = self.calls.len();
+        let past = self.visible(at).map(|(_, call)| call.number).collect();
+        self.writers.insert(rank.1, number);
+        self.calls.push((
+            at,
+            Call {
+                number,
+                id,
+                kind,
+                rank,
+                past,
+                seen,
+            },
+        ));
+    }
+}
+
+/// Returns the operation for a call by somebody who has seen this version of the row.
+pub(super) fn operation(id: &str, kind: &Kind, version: RowVersion) -> Operation {
+    let or_undefined = |value: &Option<Cbor>| value.as_ref().map_or(Value::from(UNDEFINED), encode);
+    let list = |name: &str| encode(&Cbor::Array([name.into()].into()));
+    let (field, operation) = match kind {
+        Kind::Insert(fields) => return rows::insert(id, fields),
+        Kind::Delete | Kind::Drop(_) => return Operation::Row(rows::key(id), RowAction::Delete(Some(version))),
+        Kind::Set(field, value) => (*field, FieldOperation::Set(or_undefined(value))),
+        Kind::SetItem(SET, name, Some(_)) => (SET, FieldOperation::Add(list(name))),
+        Kind::SetItem(SET, name, None) => (SET, FieldOperation::Remove(list(name))),
+        Kind::SetItem(field, name, value) => {
+            let map_of_one = [&[0xa1], &encode(&(*name).into())[..], &or_undefined(value)].concat();
+            (*field, FieldOperation::Assign(map_of_one.into()))
+        }
+        Kind::Increment(amount) => (COUNTER, FieldOperation::Increment(*amount)),
+    };
+    let change = FieldChange {
+        seen: Seen::Version(version),
+        ..rows::change(field, operation)
+    };
+    Operation::Row(rows::key(id), RowAction::Update([change].into()))
+}

@@ -1,0 +1,99 @@
+//! Commands, and the callers that wait for them.
+
+use futures::{FutureExt as _, channel::oneshot};
+use gossipstore_core::replica::{Command, CommandId, Input, Outcome, RequestId, WriteBatch};
+
+use super::{Phase, SharedReplica};
+use crate::error::StoreError;
+
+/// A write batch that is visible, and perhaps not durable yet.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Executed {
+    /// The first [revision](crate::Handle::revision) that includes the batch.
+    pub revision: u64,
+    /// What the batch has done.
+    pub outcome: Outcome,
+}
+
+/// The caller of a command that is not answered yet. Sending fails only if it has dropped its
+/// future.
+#[derive(Debug)]
+pub(super) struct Caller {
+    executed: Option<oneshot::Sender<Executed>>,
+    reply: oneshot::Sender<Result<(), StoreError>>,
+}
+
+impl Caller {
+    pub(super) fn on_executed(&mut self, executed: Executed) {
+        if let Some(sender) = self.executed.take() {
+            let _ = sender.send(executed);
+        }
+    }
+
+    pub(super) fn reply(self, result: Result<(), StoreError>) {
+        let _ = self.reply.send(result);
+    }
+}
+
+impl SharedReplica {
+    pub(crate) fn command(
+        &self,
+        command: Command,
+        request: Option<RequestId>,
+    ) -> impl Future<Output = Result<(), StoreError>> + use<> {
+        self.submit(command, request, None)
+    }
+
+    /// See [`Handle::submit`](crate::Handle::submit).
+    pub(crate) fn write(
+        &self,
+        batch: WriteBatch,
+        request: Option<RequestId>,
+    ) -> (
+        impl Future<Output = Option<Executed>> + use<>,
+        impl Future<Output = Result<(), StoreError>> + use<>,
+    ) {
+        let (sender, executed) = oneshot::channel();
+        let durable = self.submit(Command::Write(batch.into()), request, Some(sender));
+        (executed.map(Result::ok), durable)
+    }
+
+    /// See [`Handle::executed`](crate::Handle::executed).
+    pub(crate) fn executed(&self) -> Option<impl Future<Output = ()> + use<>> {
+        let mut state = self.lock();
+        (state.replica.is_executing() && state.phase == Phase::Open).then(|| {
+            let (waiter, executed) = oneshot::channel();
+            state.execution_waiters.push(waiter);
+            // The sender is dropped when the wait is over.
+            executed.map(drop)
+        })
+    }
+
+    fn submit(
+        &self,
+        command: Command,
+        request: Option<RequestId>,
+        executed: Option<oneshot::Sender<Executed>>,
+    ) -> impl Future<Output = Result<(), StoreError>> + use<> {
+        let (reply, receiver) = oneshot::channel();
+        let mut state = self.lock();
+        // If the store is not open, `reply` is dropped here and the caller gets
+        // `StoreError::Closed`.
+        if state.phase == Phase::Open {
+            let id = CommandId(state.next_command);
+            state.next_command += 1;
+            state.replies.insert(id, Caller { executed, reply });
+            state.feed(match request {
+                Some(request) => Input::Request { id, request, command },
+                None => Input::Command { id, command },
+            });
+            // Alone and in memory, a write leaves nothing to do. Waking the node would take longer
+            // than the write.
+            if state.has_work() || state.needs_earlier_tick() {
+                self.node.wake();
+            }
+        }
+        drop(state);
+        async move { receiver.await.unwrap_or(Err(StoreError::Closed)) }
+    }
+}

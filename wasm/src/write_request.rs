@@ -1,0 +1,199 @@
+//! Write batches as the facade sends them, and their outcomes.
+
+use gossipstore_core::{
+    causality::counter,
+    replica::{
+        CommandError, Context, Expected, FieldChange, FieldOperation, Operation, RowAction, Seen, Write, WriteBatch,
+    },
+    rows::{RowKey, RowVersion},
+    time::Timestamp,
+};
+use gossipstore_net::Executed;
+use serde::{Deserialize, Serialize};
+use tsify::Tsify;
+
+use crate::{
+    convert::{self, Bytes, InputBytes},
+    error::Failure,
+};
+
+/// Writes of rows and keys that make one transaction.
+#[derive(Debug, Deserialize, Tsify)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct WriteRequest {
+    /// Each sees the result of those before it.
+    operations: Vec<WriteOperation>,
+    /// The keys that must be as they were read, with their contexts.
+    #[tsify(optional)]
+    expected_keys: Option<Vec<(String, InputBytes)>>,
+    /// The rows that must be as they were read: collection, id and version. A missing row has the
+    /// empty version.
+    #[tsify(optional)]
+    expected_rows: Option<Vec<(String, String, String)>>,
+    /// Whether one operation that fails makes all fail.
+    is_atomic: bool,
+    /// Whether the outcome has an undo record.
+    is_undoable: bool,
+    /// When the calls were made, in milliseconds since 1970.
+    time: f64,
+}
+
+/// One step of a batch.
+#[derive(Debug, Deserialize, Tsify)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum WriteOperation {
+    /// Key, value and context. Without a value, it deletes.
+    Put(String, Option<InputBytes>, Option<InputBytes>),
+    /// Key and amount.
+    Add(String, f64),
+    /// Collection, id and the encoded fields.
+    Insert(String, String, InputBytes),
+    Update(String, String, Vec<EncodedChange>),
+    Upsert(String, String, Vec<EncodedChange>),
+    /// Collection, id and the version that the caller has seen.
+    Delete(String, String, Option<String>),
+    /// Undo records, the oldest first.
+    Undo(Vec<InputBytes>),
+}
+
+/// A change of one field.
+#[derive(Debug, Deserialize, Tsify)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct EncodedChange {
+    field: String,
+    /// `keep` sets a value that the caller shows already.
+    #[tsify(type = "'set' | 'keep' | 'increment' | 'assign' | 'add' | 'remove'")]
+    kind: String,
+    /// The value, the amount, an object of properties or an array of elements.
+    value: InputBytes,
+    /// The default of the field.
+    #[tsify(optional, type = "Uint8Array | undefined")]
+    fallback: Option<InputBytes>,
+    /// The version of the row whose entries the change replaces.
+    version: String,
+    /// Whether it also replaces the present winner, because the caller does not show the row.
+    is_blind: bool,
+}
+
+/// What a batch has done.
+#[derive(Debug, Serialize, Tsify)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct WriteOutcome {
+    /// The first revision that includes the batch. See `Changes`.
+    revision: f64,
+    /// The operations that were left out, by their indexes.
+    failures: Vec<(usize, Failure)>,
+    #[tsify(optional)]
+    undo_record: Option<Bytes>,
+}
+
+impl TryFrom<WriteRequest> for WriteBatch {
+    type Error = Failure;
+
+    fn try_from(request: WriteRequest) -> Result<Self, Failure> {
+        let mut batch = Self {
+            is_atomic: request.is_atomic,
+            is_undoable: request.is_undoable,
+            time: Some(Timestamp(request.time as u64)),
+            ..Self::default()
+        };
+        for operation in request.operations {
+            batch.operations.push(operation.try_into()?);
+        }
+        for (key, bytes) in request.expected_keys.into_iter().flatten() {
+            let (key, context) = (key.into(), context(bytes)?);
+            batch.expected.push(Expected { key, context });
+        }
+        for (collection, id, text) in request.expected_rows.into_iter().flatten() {
+            batch.expected_rows.push((row_key(&collection, &id)?, version(&text)?));
+        }
+        Ok(batch)
+    }
+}
+
+impl TryFrom<WriteOperation> for Operation {
+    type Error = Failure;
+
+    fn try_from(operation: WriteOperation) -> Result<Self, Failure> {
+        let changes =
+            |changes: Vec<EncodedChange>| changes.into_iter().map(TryInto::try_into).collect::<Result<_, _>>();
+        let (collection, id, action) = match operation {
+            WriteOperation::Put(key, value, bytes) => {
+                let (key, context) = (key.into(), bytes.map(context).transpose()?);
+                return Ok(Self::Key(match value {
+                    Some(InputBytes(value)) => Write::Put { key, value, context },
+                    None => Write::Delete { key, context },
+                }));
+            }
+            WriteOperation::Add(key, amount) => {
+                let (key, amount) = (key.into(), convert::integer(amount)?);
+                return Ok(Self::Key(Write::Add { key, amount }));
+            }
+            WriteOperation::Undo(records) => {
+                return Ok(Self::Undo(records.into_iter().map(|record| record.0).collect()));
+            }
+            WriteOperation::Insert(collection, id, fields) => (collection, id, RowAction::Insert(fields.0)),
+            WriteOperation::Update(collection, id, all) => (collection, id, RowAction::Update(changes(all)?)),
+            WriteOperation::Upsert(collection, id, all) => (collection, id, RowAction::Upsert(changes(all)?)),
+            WriteOperation::Delete(collection, id, seen) => (
+                collection,
+                id,
+                RowAction::Delete(seen.as_deref().map(version).transpose()?),
+            ),
+        };
+        Ok(Self::Row(row_key(&collection, &id)?, action))
+    }
+}
+
+impl TryFrom<EncodedChange> for FieldChange {
+    type Error = Failure;
+
+    fn try_from(change: EncodedChange) -> Result<Self, Failure> {
+        let InputBytes(value) = change.value;
+        let operation = match change.kind.as_str() {
+            "set" => FieldOperation::Set(value),
+            "keep" => FieldOperation::Keep(value),
+            "assign" => FieldOperation::Assign(value),
+            "add" => FieldOperation::Add(value),
+            "remove" => FieldOperation::Remove(value),
+            _ => FieldOperation::Increment(counter::decode(&value).ok_or(CommandError::Malformed)?),
+        };
+        let version = version(&change.version)?;
+        Ok(Self {
+            field: change.field.into(),
+            operation,
+            default: change.fallback.map(|default| default.0),
+            seen: if change.is_blind {
+                Seen::WinnersAnd(version)
+            } else {
+                Seen::Version(version)
+            },
+        })
+    }
+}
+
+impl From<Executed> for WriteOutcome {
+    fn from(Executed { revision, outcome }: Executed) -> Self {
+        Self {
+            revision: revision as f64,
+            failures: outcome
+                .failures
+                .into_iter()
+                .map(|(at, error)| (at, error.into()))
+                .collect(),
+            undo_record: outcome.undo_record.map(Bytes),
+        }
+    }
+}
+
+fn row_key(collection: &str, id: &str) -> Result<RowKey, Failure> {
+    Ok(RowKey::new(collection, id).ok_or(CommandError::InvalidName)?)
+}
+
+fn version(text: &str) -> Result<RowVersion, Failure> {
+    RowVersion::decode(text).ok_or_else(|| Failure::internal("the version of a row is damaged"))
+}
+
+fn context(InputBytes(bytes): InputBytes) -> Result<Context, Failure> {
+    Context::decode(&bytes).ok_or_else(Failure::invalid_context)
+}
