@@ -1,5 +1,5 @@
 // A shared task board. `?ADDRESS` at the end of the page's address names the relay.
-import { between, GossipStore, type Row } from '@gossipstore/core';
+import { between, GossipStore, increment, type Row } from '@gossipstore/core';
 import { useField, useOthers, useRows } from '@gossipstore/core/react';
 import { type DragEvent, StrictMode, useEffect, useState } from 'react';
 import { createRoot } from 'react-dom/client';
@@ -54,7 +54,7 @@ function Card({ card }: { card: Row<typeof CARD> }) {
     <article draggable onDragStart={(event) => event.dataTransfer.setData('text', id)}>
       <input type="checkbox" checked={done} onChange={() => cards.update(id, { done: !done })} />
       <input placeholder="Title" {...useField(cards, card, 'title')} />
-      <button onClick={() => cards.counter(id, 'likes').increment()}>♥ {likes}</button>
+      <button onClick={() => cards.update(id, { likes: increment(1) })}>♥ {likes}</button>
       <button onClick={() => cards.delete(id)}>Delete</button>
       {Object.entries(conflicts).flatMap(([field, versions]) =>
         versions.map(({ value, by }) => (

@@ -1,6 +1,6 @@
 // A poll. Votes are counters, so votes of several people at the same time add up. `?ADDRESS` at the
 // end of the page's address names the relay.
-import { GossipStore } from '@gossipstore/core';
+import { GossipStore, increment } from '@gossipstore/core';
 import { useRows, useValue } from '@gossipstore/core/react';
 import { createRoot } from 'react-dom/client';
 
@@ -26,7 +26,7 @@ function Poll() {
       </h1>
       {rows.map(({ id, text, votes }) => (
         <p key={id}>
-          <button onClick={() => options.counter(id, 'votes').increment()}>{text}</button>{' '}
+          <button onClick={() => options.update(id, { votes: increment(1) })}>{text}</button>{' '}
           <meter aria-label={text} value={votes} max={Math.max(all, 1)} /> {votes}
         </p>
       ))}

@@ -4,7 +4,7 @@
  */
 import type { GossipStore } from '@gossipstore/core';
 import { describe, expect, it } from 'vitest';
-import { BatchSplitter } from '../ts/operations/batch.js';
+import { KeySplitter } from '../ts/operations/batch.js';
 import { collect, failure, open } from './store.js';
 
 const LIMITS = { keyBytes: 1_024, transactionWrites: 65_536, presenceBytes: 4_096 };
@@ -19,15 +19,13 @@ function writes(count: number, valueBytes: number): Write[] {
 }
 
 function split(items: readonly Write[], limits: typeof LIMITS): Write[][] {
-  const splitter = new BatchSplitter(limits);
-  for (const item of items) {
-    splitter.add(item, ({ key, value }, _, values) => {
-      if (value) values.append(value, value.length);
-      else values.delete();
-      return key;
-    });
-  }
-  return splitter.finish().map(({ keys, values }) => {
+  const splitter = new KeySplitter<Write>(limits, ({ key, value }, _, values) => {
+    if (value) values.append(value, value.length);
+    else values.delete();
+    return key;
+  });
+  for (const item of items) splitter.add(item);
+  return splitter.finish().map(([{ keys, values }]) => {
     if (!('bytes' in values)) throw new Error('the values are not packed');
     let end = 0;
     expect(values.lengths.length).toBe(keys.length);
@@ -135,7 +133,11 @@ it('does not block the page', async () => {
 it.each<[string, (store: GossipStore<never>) => unknown, RegExp]>([
   ['setMany(null)', (store) => store.setMany(null as never), /setMany: expected entries.*not null/],
   ['setMany of a string', (store) => store.setMany('ab' as never), /expected entries.*not of type string/],
-  ['setMany of an object', (store) => store.setMany({ milk: 1 } as never), /expected entries.*not of type object/],
+  [
+    'setMany of an object',
+    (store) => store.setMany({ milk: 1 } as never),
+    /expected entries.*not an object of the class Object/,
+  ],
   ['setMany([null])', (store) => store.setMany([null] as never), /entry 0 is null.*key and a value/],
   ['setMany with a string for an entry', (store) => store.setMany(['ab'] as never), /entry 0 is of type string/],
   ['setMany with an entry of one', (store) => store.setMany([['a']] as never), /entry 0 is an array of 1/],

@@ -124,7 +124,7 @@ describe('the buffer', () => {
       versions: [1],
       hasDeferred: false,
     };
-    return { event: 'changed', ...columns, by: [''], at: [0], siblings: [], revision: 0, conflicts: [], size: 0 };
+    return { event: 'changed', ...columns, by: [''], at: [0], collections: [], revision: 0, conflicts: [], size: 0 };
   };
 
   it('does not grow while keys are created and deleted', async () => {

@@ -1,182 +1,271 @@
-/**
- * Collections: rows whose fields merge one by one. Two replicas exchange their data by files, as
- * two devices do that were offline meanwhile.
- */
-import { type Collection, GossipStore, type Row, type StandardSchema, type StoreErrorEvent } from '@gossipstore/core';
-import { expect, it } from 'vitest';
-import { failure, open } from './store.js';
+/** Writes of rows: how they merge, their order, and what is refused. */
+import { add, assign, GossipStore, increment, type Row, remove } from '@gossipstore/core';
+import { describe, expect, it, vi } from 'vitest';
+import { type Card, card, engineOf, fieldsOf, person, siblings, skipTime, two } from './cards.js';
+import { collect, errorsOf, failure, meet, member, temporaryFolder } from './store.js';
 
-interface Card {
-  title: string;
-  notes: string;
-  done: boolean;
-  column: string;
-  likes: number;
-}
+describe('concurrent changes', () => {
+  it('of different fields, counters, sets and objects all stay', async () => {
+    const { ada, ben, sync } = await two({
+      title: 'milk',
+      likes: 10,
+      tags: new Set(['a', 'b']),
+      style: { x: 1, y: 1 },
+    });
+    await ada.cards.update('r', { title: 'oat', likes: increment(2), tags: add('c'), style: assign({ x: 2 }) });
+    await ben.cards.update('r', { done: true, tags: remove('a'), style: assign({ y: undefined, z: 3 }) });
+    await ben.cards.counter('r', 'likes').decrement();
+    await sync();
+    for (const one of [ada, ben]) {
+      expect(await card(one)).toEqual({
+        title: 'oat',
+        done: true,
+        likes: 11,
+        tags: new Set(['b', 'c']),
+        style: { x: 2, z: 3 },
+      });
+      expect(await one.cards.conflicts()).toEqual([]);
+    }
+  });
 
-const DEFAULTS = { title: '', notes: '', done: false, column: 'todo', likes: 0 };
-
-const cardsOf = (store: GossipStore): Collection<Card> => store.collection<Card>('cards', { defaults: DEFAULTS });
-
-/** Merges everything that `from` has into `to`. */
-async function send(from: GossipStore, to: GossipStore): Promise<void> {
-  const merged = await GossipStore.import(to.name, await from.export(), { relays: [], storage: 'memory' });
-  await merged.close();
-}
-
-async function exchange(a: GossipStore, b: GossipStore): Promise<void> {
-  await send(a, b);
-  await send(b, a);
-}
-
-/** Opens two replicas of a store, which both have one card. */
-async function two(): Promise<{
-  ann: GossipStore;
-  ben: GossipStore;
-  id: string;
-  cards: [Collection<Card>, Collection<Card>];
-}> {
-  const secret = crypto.getRandomValues(new Uint8Array(32));
-  const options = { relays: [], storage: 'memory', secret } as const;
-  const [ann, ben] = [await open(options), await open(options)];
-  const cards: [Collection<Card>, Collection<Card>] = [cardsOf(ann), cardsOf(ben)];
-  const id = cards[0].insert({ title: 'milk', notes: 'fresh' });
-  await exchange(ann, ben);
-  await expect.poll(() => cards[1].get(id)?.title).toBe('milk');
-  return { ann, ben, id, cards };
-}
-
-const fields = (row: Row<Card> | undefined) => row && { title: row.title, notes: row.notes, done: row.done };
-
-it('merges the edits of different fields', async () => {
-  const { ann, ben, id, cards } = await two();
-  await cards[0].update(id, { title: 'oat milk' });
-  await cards[1].update(id, { done: true });
-  await exchange(ann, ben);
-  for (const { get } of cards.map((all) => ({ get: () => all.get(id) }))) {
-    await expect.poll(() => fields(get())).toEqual({ title: 'oat milk', notes: 'fresh', done: true });
-    expect(get()?.conflicts).toEqual({});
-  }
-});
-
-it('keeps all values of a field that several people have edited, until somebody sets it', async () => {
-  const { ann, ben, id, cards } = await two();
-  await cards[0].update(id, { title: 'oat milk' });
-  await cards[1].update(id, { title: 'soy milk' });
-  await exchange(ann, ben);
-  for (const all of cards) {
-    await expect.poll(() => all.get(id)?.conflicts.title?.length).toBe(2);
-    const { title, conflicts } = all.get(id) as Row<Card>;
+  it('of one field are conflicts, until somebody who has seen them sets it', async () => {
+    const { ada, ben, sync } = await two();
+    await ada.cards.update('r', { title: 'oat' });
+    await ben.cards.update('r', { title: 'soy' });
+    await sync();
+    await ada.cards.update('r', { notes: 'both?' });
+    const { title, conflicts } = (await ada.cards.get('r')) as Row<Card>;
     expect(conflicts.title?.[0]?.value).toBe(title);
-    const versions = conflicts.title?.map(({ value, by }) => [value, by]).sort();
-    expect(versions).toEqual([
-      ['oat milk', ann.me],
-      ['soy milk', ben.me],
-    ]);
-  }
-  await cards[0].update(id, { notes: 'both?' });
-  expect(cards[0].get(id)?.conflicts.title).toHaveLength(2);
-  await cards[0].update(id, { title: 'both' });
-  await exchange(ann, ben);
-  await expect.poll(() => cards[1].get(id)?.title).toBe('both');
-  expect(cards[1].get(id)?.conflicts).toEqual({});
-});
+    expect(new Map(conflicts.title?.map(({ value, by }) => [value, by]))).toEqual(
+      new Map([
+        ['oat', ada.store.me],
+        ['soy', ben.store.me],
+      ]),
+    );
+    await ada.cards.update('r', { title });
+    await sync();
+    expect(await ben.cards.get('r')).toMatchObject({ title });
+    expect(await ben.cards.conflicts()).toEqual([]);
+  });
 
-it('shows own writes when the call returns, and the same objects until they change', async () => {
-  const cards = cardsOf(await open());
-  const view = cards.view({ where: { column: 'todo' }, orderBy: 'title' });
-  await view.ready;
-  const ids = ['b', 'a', 'c'].map((title) => cards.insert({ title }));
-  const titles = () => view.current.map(({ title }) => title);
-  expect(titles()).toEqual(['a', 'b', 'c']);
-  const before = view.current;
-  const changed = cards.update(ids[0] as string, { title: 'd' });
-  expect(titles()).toEqual(['a', 'c', 'd']);
-  expect(view.current[0]).toBe(before[0]);
-  const now = view.current;
-  await changed;
-  await new Promise((resolve) => setTimeout(resolve, 50));
-  expect(view.current).toBe(now);
-  const moved = cards.update(ids[1] as string, { column: 'done' });
-  expect(titles()).toEqual(['c', 'd']);
-  expect(cards.view({ where: { column: 'done' } }).current.map(({ title }) => title)).toEqual(['a']);
-  expect(cards.view({ limit: 2, reverse: true }).current.map(({ title }) => title)).toEqual(['c', 'a']);
-  const deleted = cards.delete(ids[2] as string);
-  expect(titles()).toEqual(['d']);
-  await Promise.all([moved, deleted]);
-});
-
-it('runs a function again if the row has changed meanwhile', async () => {
-  const cards = cardsOf(await open());
-  const id = cards.insert({ title: 'votes', likes: 0 });
-  await Promise.all(Array.from({ length: 10 }, () => cards.update(id, ({ likes }) => ({ likes: likes + 1 }))));
-  expect(cards.get(id)?.likes).toBe(10);
-});
-
-it('counts what several people add at the same time', async () => {
-  const { ann, ben, id, cards } = await two();
-  await cards[0].counter(id, 'likes').increment(2);
-  await cards[1].counter(id, 'likes').increment(3);
-  await exchange(ann, ben);
-  for (const all of cards) await expect.poll(() => all.get(id)?.likes).toBe(5);
-  await cards[0].delete(id);
-  expect(await ann.toArray()).toEqual([]);
-});
-
-it('brings a whole deleted row back if somebody has edited it at the same time', async () => {
-  const { ann, ben, id, cards } = await two();
-  await cards[0].delete(id);
-  await cards[1].update(id, { done: true });
-  await exchange(ann, ben);
-  for (const all of cards) {
-    await expect.poll(() => fields(all.get(id))).toEqual({ title: 'milk', notes: 'fresh', done: true });
-  }
-  await failure('NoSuchRow', () => cards[0].update('nowhere', { done: true }));
-});
-
-it('keeps what others write into a field while it is being edited', async () => {
-  const { ann, ben, id, cards } = await two();
-  const editor = cards[0].edit(cards[0].get(id) as Row<Card>, 'title');
-  editor.set('milk,');
-  await cards[1].update(id, { title: 'cheese' });
-  await exchange(ben, ann);
-  editor.set('milk, 2 l');
-  await exchange(ann, ben);
-  for (const all of cards) {
-    await expect
-      .poll(() =>
-        all
-          .get(id)
-          ?.conflicts.title?.map(({ value }) => value)
-          .sort(),
-      )
-      .toEqual(['cheese', 'milk, 2 l']);
-  }
-});
-
-it('checks rows by a schema, and leaves out those that do not fit', async () => {
-  const schema: StandardSchema<Card> = {
-    '~standard': {
-      version: 1,
-      vendor: 'test',
-      validate: (value) => {
-        const row = { ...DEFAULTS, ...(value as object) };
-        return row.title === '' ? { issues: [{ message: 'is empty', path: ['title'] }] } : { value: row };
-      },
+  it.each([[new Date(2)], [5n], [new Set([1])], [Uint8Array.of(1)], [Number.NaN]])(
+    'to the equal value %s are no conflict',
+    async (any) => {
+      const { ada, ben, sync } = await two();
+      for (const { cards } of [ada, ben]) await cards.update('r', { any });
+      await sync();
+      expect([await card(ada), await ada.cards.conflicts()]).toEqual([{ title: 'milk', any }, []]);
     },
-  };
-  const store = await open();
-  const errors: string[] = [];
-  store.addEventListener('error', (event) => errors.push((event as StoreErrorEvent).error.message));
-  await store.set('cards/other', { title: '' });
-  const cards = store.collection('cards', { schema });
-  const view = cards.view();
-  await view.ready;
-  expect(view.current).toEqual([]);
-  expect(errors).toEqual([expect.stringContaining('title: is empty')]);
-  const id = cards.insert({ title: 'milk' });
-  expect(cards.get(id)?.column).toBe('todo');
-  await failure('InvalidRow', () => cards.insert({ title: '' }));
-  await failure('InvalidRow', () => cards.update(id, { title: '' }));
-  await failure('InvalidOptions', () => cards.insert({ id: 'mine' } as object));
+  );
+
+  it('lose against a delete, are listed, and apply if the id is inserted again', async () => {
+    const { ada, ben, sync } = await two();
+    await ada.cards.delete('r');
+    await ben.cards.update('r', { notes: 'an hour of writing' });
+    await sync();
+    const notes = [{ value: 'an hour of writing', by: ben.store.me }];
+    for (const { cards } of [ada, ben]) {
+      expect([await cards.find(), await cards.conflicts()]).toMatchObject([
+        [],
+        [{ id: 'r', deleted: true, fields: { notes } }],
+      ]);
+    }
+    await failure('NoSuchRow', () => ada.cards.counter('r', 'likes').increment());
+    ada.cards.insert({ title: 'again' }, 'r');
+    expect(await card(ada)).toEqual({ title: 'again', notes: 'an hour of writing' });
+  });
+
+  it('win over the values of an insert', async () => {
+    const [ada, ben] = [await person(), await person()];
+    ada.cards.insert({ title: 'Inbox' }, 'r');
+    await ada.cards.update('r', { title: 'Mine' });
+    await skipTime();
+    ben.cards.insert({ title: 'Inbox' }, 'r');
+    await meet(ada.store, ben.store);
+    expect([await card(ben), await ben.cards.conflicts()]).toEqual([{ title: 'Mine' }, []]);
+  });
+
+  it('by 200 members all stay, and a surplus of values of one field is reported', async () => {
+    const { ada } = await two({});
+    const errors = errorsOf(ada.store);
+    const options = { storage: 'memory', relays: [] } as const;
+    const before = await ada.store.export();
+    const numbers = Array.from({ length: 200 }, (_, n) => n);
+    for (const n of numbers) {
+      await using other = await GossipStore.import('other', before, options);
+      await other.collection('cards').update('r', { [`field ${n}`]: n, title: `${n}` });
+      await (await GossipStore.import(ada.store.name, await other.export(), options)).close();
+    }
+    expect(await card(ada)).toMatchObject(Object.fromEntries(numbers.map((n) => [`field ${n}`, n])));
+    await expect.poll(() => siblings(ada, 'title')).toHaveLength(16);
+    await expect
+      .poll(() => errors.at(-1))
+      .toMatchObject({ code: 'SiblingsDropped', message: expect.stringContaining('title') });
+  });
+
+  it('name the last writer, also after one whose clock is ahead, and also for a removal', async () => {
+    const { ada, ben, sync } = await two();
+    await skipTime(86_400_000);
+    await ada.cards.update('r', { notes: 'tomorrow' });
+    vi.restoreAllMocks();
+    await sync();
+    const before = (await ben.cards.get('r')) as Row<Card>;
+    await ben.cards.update('r', { title: undefined });
+    const after = (await ben.cards.get('r')) as Row<Card>;
+    expect([after.updatedBy, after.updatedAt >= before.updatedAt]).toEqual([ben.store.me, true]);
+  });
+});
+
+describe.each(['with a view', 'without a view'])('calls that are not awaited, %s,', (mode) => {
+  async function start() {
+    const ada = await person();
+    if (mode === 'with a view') await ada.cards.view().ready;
+    ada.cards.insert({ title: 'a', likes: 0 }, 'r');
+    return { ada, cards: ada.cards };
+  }
+
+  it('erase no field', async () => {
+    const { ada, cards } = await start();
+    const editor = cards.edit((await cards.get('r')) as Row<Card>, 'title');
+    editor.set('ab');
+    void cards.update('r', { done: true });
+    for (let n = 0; n < 10; n += 1) void cards.update('r', ({ likes }) => ({ likes: likes + 1 }));
+    editor.set('abc');
+    expect(await card(ada)).toEqual({ title: 'abc', done: true, likes: 10 });
+  });
+
+  it('do not bring a deleted row back', async () => {
+    const { ada, cards } = await start();
+    await Promise.all([
+      cards.update('r', { done: true }),
+      cards.update('r', ({ title }) => ({ notes: title })),
+      cards.delete('r'),
+    ]);
+    expect([await card(ada), await cards.conflicts()]).toEqual([undefined, []]);
+  });
+
+  it('store their arguments as they were at the call', async () => {
+    const { ada, cards } = await start();
+    const list = [1];
+    void cards.update('r', ({ likes }) => ({ likes }));
+    void cards.update('r', { any: list, style: assign({ list }) });
+    list.push(2);
+    expect(await card(ada)).toMatchObject({ any: [1], style: { list: [1] } });
+  });
+
+  it('fail alone', async () => {
+    const { ada, cards } = await start();
+    const calls = [
+      cards.update('missing', { done: true }),
+      cards.update('r', { done: true }),
+      cards.update('r', { title: increment(1) as never }),
+    ];
+    const codes = await Promise.all(calls.map((call) => call.catch(({ code }) => code)));
+    expect([codes, await card(ada)]).toEqual([
+      ['NoSuchRow', undefined, 'NotACounter'],
+      { title: 'a', likes: 0, done: true },
+    ]);
+  });
+
+  it('are one call of the engine', async () => {
+    const { ada, cards } = await start();
+    await cards.get('r');
+    const calls = vi.spyOn(engineOf(ada.store), 'call');
+    await Promise.all(Array.from({ length: 20 }, (_, n) => cards.update('r', { title: `${n}`, likes: increment(1) })));
+    expect(calls.mock.calls.map(([{ call }]) => call)).toEqual(['write']);
+    expect(await card(ada)).toEqual({ title: '19', likes: 20 });
+  });
+});
+
+it('never replaces a stored row by an insert, also while the store is loading', async () => {
+  const options = { storage: { directory: temporaryFolder() } };
+  const first = await member(options, 'settings');
+  await first.collection('settings').insertMany([{ id: 'main', theme: 'dark', name: 'Ada' }]);
+  await first.close();
+  const settings = (await member(options, 'settings')).collection('settings');
+  const view = settings.row('main');
+  settings.insert({ theme: 'light' }, 'main');
+  expect(fieldsOf(await settings.get('main'))).toEqual({ theme: 'dark', name: 'Ada' });
+  expect(fieldsOf(await view.ready)).toEqual({ theme: 'dark', name: 'Ada' });
+});
+
+it('counts from the value of the field, and sets a counter like any field', async () => {
+  const { ada } = await two({ likes: 10 });
+  const likes = ada.cards.counter('r', 'likes');
+  await likes.decrement();
+  expect(await likes.value()).toBe(9);
+  await ada.cards.update('r', { likes: 50 });
+  expect(await likes.value()).toBe(50);
+});
+
+it('keeps rows and plain keys apart', async () => {
+  const { ada } = await two();
+  await ada.store.set('cards/r/title', Uint8Array.of(1));
+  expect([await card(ada), await collect(ada.store.keys()), ada.store.size]).toEqual([
+    { title: 'milk' },
+    ['cards/r/title'],
+    1,
+  ]);
+  await expect(ada.store.set('\0cards\0r', 1)).rejects.toThrow(/U\+0000/);
+  await ada.store.clear();
+  expect(await ada.cards.count()).toBe(0);
+});
+
+it('stores any name of a field, an empty row, and a copy of a row', async () => {
+  const { cards } = await person();
+  const odd = JSON.parse('{ "__proto__": 1, "constructor": 2, "a/b": 3, "é🙂": 4 }');
+  cards.insert({}, 'a/b');
+  await cards.update('a/b', odd);
+  await cards.update('a/b', (row) => ({ ...row, done: true }));
+  cards.insert({ ...(await cards.get('a/b')) }, 'copy');
+  const expected = Object.entries({ ...odd, done: true }).sort();
+  for (const row of await cards.find()) expect(Object.entries(fieldsOf(row) as object).sort()).toEqual(expected);
+});
+
+it('writes rows of several collections and keys in one transaction, or none of them', async () => {
+  const { ada } = await two();
+  const { store, cards } = ada;
+  const lists = store.collection<{ count: number }>('lists');
+  const move = (hasFailed: boolean) =>
+    store.transaction(async (tx) => {
+      tx.set('last', (await tx.collection(cards).get('r'))?.title);
+      tx.collection(cards).delete('r');
+      void tx.collection(lists).upsert('done', { count: increment(1) });
+      if (hasFailed) void tx.collection(cards).update('r', { done: true });
+    });
+  const state = async () => [await store.get('last'), await cards.count(), (await lists.get('done'))?.count];
+  await failure('NoSuchRow', () => move(true));
+  await failure('InvalidOptions', () => store.transaction(() => cards.delete('r')));
+  expect(await state()).toEqual([undefined, 1, undefined]);
+  await move(false);
+  expect(await state()).toEqual(['milk', 0, 1]);
+});
+
+it('writes many rows with progress, checks them first, and goes on after a missing one', async () => {
+  const { cards } = await person();
+  const progress: number[] = [];
+  const rows = Array.from({ length: 5_000 }, (_, likes) => ({ likes, notes: 'x'.repeat(100) }));
+  await failure('ValueNotStorable', () => cards.insertMany([...rows, { any: Symbol() }]));
+  const ids = await cards.insertMany(rows, { onProgress: (done) => progress.push(done) });
+  expect([progress.length > 1, progress.at(-1), await cards.count()]).toEqual([true, 5_000, 5_000]);
+  await failure('NoSuchRow', () => cards.updateMany(['missing', ...ids].map((id) => [id, { likes: increment(1) }])));
+  await cards.deleteMany(ids.slice(2));
+  await cards.updateMany(ids.slice(0, 2).map((id) => [id, ({ likes }) => ({ likes: likes * 10 })]));
+  expect((await cards.find()).map(({ likes }) => likes)).toEqual([10, 20]);
+});
+
+it.each<[string, (cards: Awaited<ReturnType<typeof person>>['cards']) => unknown]>([
+  ['an empty id', (cards) => cards.insert({}, '')],
+  ['an id with U+0000', (cards) => cards.get('a\0')],
+  ['an id that is a number', (cards) => cards.delete(1 as never)],
+  ['an unknown option', (cards) => cards.insert({}, { key: 'a' } as never)],
+  ['another id as a field', (cards) => cards.update('r', { id: 'mine' } as never)],
+  ['a reserved field', (cards) => cards.insert({ updatedAt: 1 } as never)],
+  ['fields that are no object', (cards) => cards.update('r', [1] as never)],
+  ['a fraction as an increment', (cards) => cards.update('r', { likes: increment(0.5) })],
+  ['an object as an element', (cards) => cards.update('r', { tags: add({} as never) })],
+])('refuses %s', async (_, call) => {
+  const { ada } = await two();
+  await failure('InvalidOptions', () => call(ada.cards));
+  expect(await ada.cards.find()).toMatchObject([{ title: 'milk' }]);
 });

@@ -58,6 +58,8 @@ class StuckStore {
     return CONNECTED;
   }
 
+  executed(): undefined {}
+
   transact(): Promise<undefined> {
     return new Promise(() => {});
   }

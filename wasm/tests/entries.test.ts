@@ -73,7 +73,7 @@ it('copies values, so that later changes do not affect the store', async () => {
 describe('keys', () => {
   it('may contain any valid characters, up to 1,024 bytes of UTF-8', async () => {
     const store = await open<number>();
-    const keys = ['a', ' ', '\0', 'é'.repeat(512), '𝄞'.repeat(256), 'x'.repeat(1_024), '\uffff', '__proto__'];
+    const keys = ['a', ' ', 'a\0', 'é'.repeat(512), '𝄞'.repeat(256), 'x'.repeat(1_024), '\uffff', '__proto__'];
     await store.setMany(keys.map((key, n) => [key, n]));
     expect(await store.getMany(keys)).toEqual(keys.map((_, n) => n));
   });

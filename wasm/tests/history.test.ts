@@ -1,94 +1,142 @@
-/** Undo and redo of what this tab has changed. */
-import type { Collection, GossipStore } from '@gossipstore/core';
-import { expect, it } from 'vitest';
-import { History, type Reversal } from '../ts/operations/history.js';
-import { open } from './store.js';
+/** Undo and redo remove only what this device wrote, and put back all that it had replaced. */
+import { add, assign, increment, remove } from '@gossipstore/core';
+import { describe, expect, it } from 'vitest';
+import { card, person, siblings, skipTime, two } from './cards.js';
 
-interface Card {
-  title: string;
-  likes: number;
-}
-
-/** A store with a view of everything, so that all of its changes are recorded. */
-async function viewed(): Promise<{ store: GossipStore; all: () => Record<string, unknown> }> {
-  const store = await open();
-  const view = store.view({ prefix: '' });
-  await view.ready;
-  return { store, all: () => Object.fromEntries(view.current) };
-}
-
-/** Waits until the next change is not undone together with the last one. */
-const pause = () => new Promise((resolve) => setTimeout(resolve, 550));
-
-it('groups changes without a pause, and forgets undone steps after the next change', async () => {
-  const history = new History();
-  const restored: Reversal[][] = [];
-  const restorer = { restore: async (reversals: readonly Reversal[]) => void restored.push([...reversals]) };
-  const written = Promise.resolve();
-  history.record({ restorer, target: 'a', before: 1, after: 2 }, written, 0);
-  history.record({ restorer, target: 'a', before: 2, after: 3 }, written, 400);
-  history.record({ restorer, target: 'b', before: undefined, after: 1 }, written, 800);
-  history.record({ restorer, target: 'b', before: 1, after: 2 }, written, 2_000);
-  history.record({ restorer, target: 'c', before: 1, after: 2 }, Promise.reject(new Error('not stored')), 4_000);
-  await written;
-  await Promise.all([history.undo(), history.undo(), history.undo()]);
-  expect(restored).toEqual([
-    [{ target: 'b', from: 2, to: 1 }],
-    [
-      { target: 'b', from: 1, to: undefined },
-      { target: 'a', from: 3, to: 1 },
-    ],
-  ]);
-  expect([history.canUndo, history.canRedo]).toEqual([false, true]);
-  await history.redo();
-  expect(restored.at(-1)).toEqual([
-    { target: 'a', from: 1, to: 3 },
-    { target: 'b', from: undefined, to: 1 },
-  ]);
-  history.record({ restorer, target: 'a', before: 3, after: 4 }, written, 5_000);
-  expect([history.canUndo, history.canRedo]).toEqual([true, false]);
-});
-
-it('undoes writes, transactions and counters, except where somebody has written since', async () => {
-  const { store, all } = await viewed();
-  await store.set('a', 1);
-  await pause();
-  await store.transaction((tx) => {
-    tx.set('a', 2);
-    tx.set('b', { n: 2 });
+describe('of plain keys', () => {
+  it('groups changes without a pause, and forgets undone steps after the next change', async () => {
+    const { store } = await person();
+    const view = store.view({ prefix: '' });
+    const all = () => Object.fromEntries(view.current);
+    await skipTime();
+    await store.set('a', 1);
+    await skipTime();
+    await store.transaction((tx) => {
+      tx.set('a', 2);
+      tx.set('b', { n: 2 });
+    });
+    await skipTime(400);
+    await store.counter('n').increment(5);
+    await skipTime(400);
+    await store.delete('a');
+    await store.undo();
+    expect(all()).toEqual({ a: 1, n: 0 });
+    await store.redo();
+    expect(all()).toEqual({ b: { n: 2 }, n: 5 });
+    await store.setMany([['b', 'cannot be undone']]);
+    await Promise.all([store.undo(), store.undo(), store.undo()]);
+    expect([all(), store.canUndo, store.canRedo]).toEqual([{ b: 'cannot be undone', n: 0 }, false, true]);
+    await store.set('c', 1);
+    expect([store.canUndo, store.canRedo]).toEqual([true, false]);
   });
-  await store.counter('n').increment(5);
-  await store.delete('a');
-  await store.undo();
-  expect(all()).toEqual({ a: 1, n: 0 });
-  await store.redo();
-  expect(all()).toEqual({ b: { n: 2 }, n: 5 });
-  await store.setMany([['b', 'by somebody else']]);
-  await store.undo();
-  await store.undo();
-  expect(all()).toEqual({ b: 'by somebody else', n: 0 });
-  expect(store.canUndo).toBe(false);
-  await store.undo();
+
+  it('keeps the concurrent value of another member', async () => {
+    const { ada, ben, sync } = await two();
+    const view = ada.store.view('k');
+    await ben.store.set('k', 'Ben');
+    await skipTime();
+    await ada.store.set('k', 'Ada');
+    await sync();
+    await ada.store.undo();
+    expect(view.current).toBe('Ben');
+  });
+
+  it('keeps a counter a counter', async () => {
+    const { store } = await person();
+    const view = store.view('k');
+    await store.counter('k').increment(5);
+    await skipTime();
+    await store.delete('k');
+    await store.undo();
+    await store.counter('k').increment();
+    expect(view.current).toBe(6);
+  });
 });
 
-it('undoes what was done to rows', async () => {
-  const store = await open();
-  const cards: Collection<Card> = store.collection<Card>('cards');
-  await cards.view().ready;
-  const id = cards.insert({ title: 'milk' });
-  await pause();
-  await cards.update(id, { title: 'oat milk' });
-  await cards.counter(id, 'likes').increment(3);
-  await pause();
-  await cards.delete(id);
-  expect(cards.get(id)).toBeUndefined();
-  await store.undo();
-  expect(cards.get(id)).toMatchObject({ title: 'oat milk', likes: 3 });
-  await store.redo();
-  expect(await store.toArray()).toEqual([]);
-  await store.undo();
-  await store.undo();
-  expect(cards.get(id)).toMatchObject({ title: 'milk', likes: 0 });
-  await store.undo();
-  expect(cards.get(id)).toBeUndefined();
+describe('of rows', () => {
+  it('goes back and forth through inserts, updates of any type and deletes, awaited or not', async () => {
+    const ada = await person();
+    const { cards, store } = ada;
+    const states = [await card(ada)];
+    for (const step of [
+      () => cards.insert({ any: new Date(1), tags: new Set(['a']), style: { x: 1 }, likes: 0 }, 'r'),
+      () => cards.update('r', { any: new Map([[1n, Uint8Array.of(2)]]), likes: increment(3), tags: add('b') }),
+      () => cards.update('r', ({ likes }) => ({ likes: likes * 2, tags: remove('a'), style: assign({ y: 2 }) })),
+      () => cards.update('r', { any: undefined, tags: new Set([1]), style: undefined }),
+      () => cards.delete('r'),
+    ]) {
+      await skipTime();
+      void step();
+      states.push(await card(ada));
+    }
+    const cardAfter = (call: Promise<void>) => Promise.all([card(ada), call]).then(([fields]) => fields);
+    expect(await Promise.all(states.slice(1).map(() => cardAfter(store.undo())))).toEqual(
+      states.slice(0, -1).reverse(),
+    );
+    expect(await Promise.all(states.slice(1).map(() => cardAfter(store.redo())))).toEqual(states.slice(1));
+  });
+
+  it('undoes an update by a function that is still running, and not the step before', async () => {
+    const ada = await person();
+    await ada.cards.upsert('r', { likes: 1 });
+    await skipTime();
+    void ada.cards.update('r', ({ likes }) => ({ likes: likes + 1 }));
+    await ada.store.undo();
+    expect(await card(ada)).toEqual({ likes: 1 });
+  });
+
+  it('keeps an inserted row that another member has changed', async () => {
+    const { ada, ben, sync } = await two();
+    ada.cards.insert({ title: 'Plan' }, 'new');
+    await sync();
+    await ben.cards.update('new', { notes: 'an hour of writing' });
+    await sync();
+    await ada.store.undo();
+    expect(await ada.cards.get('new')).toMatchObject({ title: 'Plan', notes: 'an hour of writing' });
+  });
+
+  it('keeps the concurrent value of another member, also through a delete', async () => {
+    const { ada, ben, sync } = await two();
+    await ben.cards.update('r', { title: 'soy' });
+    await skipTime();
+    await ada.cards.update('r', { title: 'oat' });
+    await sync();
+    await skipTime();
+    await ada.cards.delete('r');
+    await ada.store.undo();
+    expect(await siblings(ada, 'title')).toEqual(['oat', 'soy']);
+    await ada.store.undo();
+    expect([await card(ada), await siblings(ada, 'title')]).toEqual([{ title: 'soy' }, undefined]);
+  });
+
+  it('counts once after a delete is undone, by one member or by both', async () => {
+    const { ada, ben, sync } = await two();
+    await ben.cards.update('r', { likes: increment(5) });
+    await sync();
+    await skipTime();
+    for (const { cards, store } of [ada, ben]) await Promise.all([cards.delete('r'), store.undo()]);
+    await sync();
+    await ben.cards.update('r', { likes: increment(1) });
+    await sync();
+    expect(await card(ada)).toEqual({ title: 'milk', likes: 6 });
+  });
+
+  it('applies the concurrent update when a delete is undone', async () => {
+    const { ada, ben, sync } = await two({ title: 'milk', likes: 5 });
+    await ada.cards.delete('r');
+    await ben.cards.update('r', { done: true });
+    await sync();
+    await ada.store.undo();
+    expect(await card(ada)).toEqual({ title: 'milk', likes: 5, done: true });
+  });
+
+  it('leaves the row of another member that has the id of an own, deleted one', async () => {
+    const { ada, ben, sync } = await two();
+    ada.cards.insert({ title: 'Ada' }, 'new');
+    await ada.cards.delete('new');
+    ben.cards.insert({ title: 'Ben' }, 'new');
+    await sync();
+    await ada.store.undo();
+    expect(await ada.cards.get('new')).toMatchObject({ title: 'Ben' });
+  });
 });

@@ -1,12 +1,12 @@
 /** The React hooks, with the real React in StrictMode. */
-import { type Collection, GossipStore } from '@gossipstore/core';
-import { useField, useOthers, useRows, useStatus, useValue } from '@gossipstore/core/react';
+import type { Collection, FieldSibling } from '@gossipstore/core';
+import { type FieldProps, useField, useOthers, useRow, useRows, useStatus, useValue } from '@gossipstore/core/react';
 import { type ReactElement, StrictMode } from 'react';
 import { renderToString } from 'react-dom/server';
 // @ts-expect-error it has no types
 import { act, create } from 'react-test-renderer';
-import { expect, it } from 'vitest';
-import { open } from './store.js';
+import { describe, expect, it } from 'vitest';
+import { meet, member, open } from './store.js';
 
 Object.assign(globalThis, { IS_REACT_ACT_ENVIRONMENT: true });
 
@@ -18,6 +18,7 @@ interface Item {
 async function render(element: ReactElement): Promise<{
   root: { findByType(type: string): { props: unknown } };
   toJSON(): unknown;
+  update(element: ReactElement): void;
   unmount(): void;
 }> {
   let rendered: unknown;
@@ -63,27 +64,70 @@ it('renders nothing of the store on the server and in hydration, even if it is l
   expect(renderToString(<List />)).toBe('undefined 0');
 });
 
-it('keeps the typed text of a field until it loses the focus', async () => {
-  const store = await open<unknown>({ relays: [], storage: 'memory' });
-  const items: Collection<Item> = store.collection<Item>('items');
-  await items.view().ready;
-  const id = items.insert({ text: 'milk' });
-  function Input() {
-    const [row] = useRows(items);
-    return row ? <input {...useField(items, row, 'text')} /> : null;
+describe('useField', () => {
+  async function editor() {
+    const [ada, ben] = [await member(), await member()];
+    const items = ada.collection<Item>('items');
+    await items.insertMany([
+      { id: 'a', text: 'milk' },
+      { id: 'b', text: 'bread' },
+    ]);
+    await Promise.all([items.view().ready, meet(ada, ben)]);
+    const Input = ({ id }: { id: string }) => <input {...useField(items, useRow(items, id), 'text')} />;
+    const { root, update } = await render(<Input id="a" />);
+    const props = () => root.findByType('input').props as FieldProps;
+    return {
+      ada,
+      ben,
+      items,
+      props,
+      type: (value: string) => act(async () => props().onChange({ target: { value } })),
+      select: (id: string) =>
+        act(async () =>
+          update(
+            <StrictMode>
+              <Input id={id} />
+            </StrictMode>,
+          ),
+        ),
+      texts: async () => (await items.find()).map(({ text }) => text),
+    };
   }
-  const { root, unmount } = await render(<Input />);
-  const input = () =>
-    root.findByType('input').props as { value: string; onChange(event: unknown): void; onBlur(): void };
-  expect(input().value).toBe('milk');
-  await act(async () => input().onChange({ target: { value: 'oat milk' } }));
-  expect([input().value, items.get(id)?.text]).toEqual(['oat milk', 'oat milk']);
-  // Another opening of the store edits the row as it was shown there.
-  const other = await GossipStore.open(store.name, { storage: 'memory' });
-  await act(async () => input().onChange({ target: { value: 'oat milk, 1 l' } }));
-  await act(async () => input().onBlur());
-  await expect.poll(() => items.get(id)?.text).toBe('oat milk, 1 l');
-  expect(input().value).toBe('oat milk, 1 l');
-  await other.close();
-  await act(async () => unmount());
+
+  it('shows the text of another member only after the focus has left, and keeps both', async () => {
+    const { ada, ben, items, props, type } = await editor();
+    await type('milk,');
+    await ben.collection<Item>('items').update('a', { text: 'cheese' });
+    await act(() => meet(ada, ben));
+    expect(props().value).toBe('milk,');
+    await type('milk, 2 l');
+    await act(async () => props().onBlur());
+    const row = await act(() => items.get('a'));
+    expect(row.conflicts.text.map(({ value }: FieldSibling) => value).sort()).toEqual(['cheese', 'milk, 2 l']);
+    expect(props().value).toBe(row.text);
+  });
+
+  it('follows another row at once', async () => {
+    const { props, type, select, texts } = await editor();
+    await type('milk!');
+    await select('b');
+    expect(props().value).toBe('bread');
+    await type('rye');
+    await select('missing');
+    await type('lost');
+    expect([props().value, await texts()]).toEqual(['', ['milk!', 'rye']]);
+  });
+
+  it("follows this tab's updates and undo at once, and leaves other fields alone", async () => {
+    const { ada, items, props, type } = await editor();
+    await type('milk!');
+    await act(() => ada.undo());
+    expect(props().value).toBe('milk');
+    await type('oat');
+    await act(() => items.update('a', { done: true }));
+    await type('oat milk');
+    expect(await items.get('a')).toMatchObject({ text: 'oat milk', done: true });
+    await act(() => items.update('a', { text: '' }));
+    expect(props().value).toBe('');
+  });
 });

@@ -52,6 +52,10 @@ class LoadingStore {
 
   durable(): undefined {}
 
+  executed(): undefined {}
+
+  async preview(): Promise<undefined> {}
+
   status(): Status {
     return STATUS;
   }

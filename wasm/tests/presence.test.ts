@@ -40,6 +40,7 @@ beforeEach(() => {
     me: 'me',
     limits,
     size: 0,
+    revision: 0,
     status: {} as never,
     presences: encodePresences({ ada: { name: 'Ada' } }),
   };
@@ -146,7 +147,15 @@ it('shows a value of a newer version as unreadable', () => {
   const bytes = encodeValue(['eve', { '': new Uint8Array([255, 255]) }]);
   const host = { call: () => Promise.resolve(undefined), subscribe: () => () => {} } as unknown as StoreHost;
   const limits = { keyBytes: 1, transactionWrites: 1, presenceBytes: 1 };
-  const opened = { store: '', me: 'me', limits, size: 0, status: {} as never, presences: [['eve', bytes]] as const };
+  const opened = {
+    store: '',
+    me: 'me',
+    limits,
+    size: 0,
+    revision: 0,
+    status: {} as never,
+    presences: [['eve', bytes]] as const,
+  };
   const [eve] = new Presence(host, opened).others;
   expect(eve?.value).toBeInstanceOf(UnreadableValue);
 });

@@ -14,7 +14,7 @@ afterAll(() => rmSync(folder, { recursive: true }));
 // The blocks import the package by its name, as an application does.
 mkdirSync(join(folder, 'node_modules', '@gossipstore'), { recursive: true });
 symlinkSync(join(ROOT, 'wasm', 'dist'), join(folder, 'node_modules', '@gossipstore', 'core'));
-for (const name of ['@tanstack', '@types', 'classic-level', 'keyv', 'react', 'yjs', 'zustand'])
+for (const name of ['@tanstack', '@types', 'classic-level', 'keyv', 'react', 'yjs', 'zod', 'zustand'])
   symlinkSync(join(ROOT, 'node_modules', name), join(folder, 'node_modules', name));
 
 interface Block {

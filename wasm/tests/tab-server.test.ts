@@ -91,7 +91,7 @@ function changed(key: string, value: number | undefined, previous?: number): Cha
   const maybe = (n: number | undefined) => (n === undefined ? undefined : bytes(n));
   const columns = { keys: [key], values: [maybe(value)], previous: [maybe(previous)] };
   const writers = { origins: ['remote'], by: [''], at: [0], versions: [1], hasDeferred: false } as const;
-  return { event: 'changed', ...columns, ...writers, siblings: [], revision: 0, conflicts: [], size: 5 };
+  return { event: 'changed', ...columns, ...writers, collections: [], revision: 0, conflicts: [], size: 5 };
 }
 
 /** Returns the events that were sent, and removes them. */

@@ -2,7 +2,7 @@
 import { gossipCollectionOptions } from '@gossipstore/core/tanstack-db';
 import { count, createCollection, createLiveQueryCollection, eq } from '@tanstack/db';
 import { expect, it } from 'vitest';
-import { failure, open } from './store.js';
+import { open } from './store.js';
 
 interface Todo {
   text: string;
@@ -31,23 +31,33 @@ it('joins collections, and writes to both sides are seen on the other', async ()
   expect(shown()).toEqual([['Home', 1]]);
 
   await todos.insert({ id: 'bread', text: 'bread', list: home }).isPersisted.promise;
-  expect(rows.get('bread')).toMatchObject({ text: 'bread', list: home });
+  expect(await rows.get('bread')).toMatchObject({ text: 'bread', list: home });
   expect(shown()).toEqual([['Home', 2]]);
   await todos.update(milk, (draft) => {
     draft.text = 'oat milk';
   }).isPersisted.promise;
-  expect(rows.get(milk)?.text).toBe('oat milk');
+  expect((await rows.get(milk))?.text).toBe('oat milk');
   await rows.update(milk, { text: 'soy milk' });
   await expect.poll(() => todos.get(milk)?.text).toBe('soy milk');
   await todos.delete(milk).isPersisted.promise;
-  expect(rows.get(milk)).toBeUndefined();
+  expect(await rows.get(milk)).toBeUndefined();
   await rows.delete('bread');
   await expect.poll(shown).toEqual([]);
 });
 
-it('refuses an id that is taken or invalid', async () => {
+it('copies an item, applies mutations of one turn in their order, and reports a failed insert', async () => {
   const rows = (await open({ relays: [], storage: 'memory' })).collection<Todo>('todos');
-  rows.insert({ text: 'milk' }, 'a');
-  expect((await failure('InvalidOptions', () => rows.insert({ text: 'bread' }, 'a'))).message).toContain('use update');
-  await failure('InvalidOptions', () => rows.insert({ text: 'bread' }, 'a/b'));
+  await rows.upsert('a', { text: 'milk', list: 'home' });
+  const todos = createCollection(gossipCollectionOptions(rows));
+  await todos.preload();
+  await todos.insert({ ...(todos.get('a') as Todo), id: 'copy' }).isPersisted.promise;
+  const mutations = [todos.update('a', (draft) => Object.assign(draft, { text: 'oat milk' })), todos.delete('a')];
+  await Promise.all(mutations.map(({ isPersisted }) => isPersisted.promise));
+  const [copy, ...others] = await rows.find();
+  expect([Object.keys(copy ?? {}).sort(), others]).toEqual([
+    ['conflicts', 'id', 'list', 'text', 'updatedAt', 'updatedBy'],
+    [],
+  ]);
+  const refused = todos.insert({ id: 'long', text: 'x'.repeat(2 ** 24 + 1), list: 'home' });
+  await expect(refused.isPersisted.promise).rejects.toMatchObject({ code: 'ValueTooLarge' });
 });

@@ -1,9 +1,5 @@
 /** Views show only states that the store has had. */
 import { expect, it } from 'vitest';
-import { toBytes } from '../ts/codec/payload.js';
-import type { ChangedEvent } from '../ts/engine/host.js';
-import type { Page } from '../ts/gossipstore.js';
-import { LiveRange } from '../ts/views/live-range.js';
 import { meet, member, temporaryFolder } from './store.js';
 
 it.each(['this', 'another'])(
@@ -71,15 +67,4 @@ it('withdraws a transaction that has failed from all views at once', async () =>
   await expect(failed).rejects.toMatchObject({ code: 'InvalidContext' });
   await expect.poll(() => views[1]?.current).toBeUndefined();
   expect(shown).toEqual(new Set([',', '1,1']));
-});
-
-it('ignores an event that its loading has overtaken', async () => {
-  const stateAt = (revision: number) => ({ keys: ['k'], values: [toBytes(revision)], siblings: [], revision });
-  const range = new LiveRange('k', { scan: async () => stateAt(2) as unknown as Page }, () => {});
-  (await range.load())();
-  const shown = [1, 2, 3].map((revision) => {
-    range.onChanged(stateAt(revision) as unknown as ChangedEvent);
-    return range.get('k');
-  });
-  expect(shown).toEqual([2, 2, 3]);
 });

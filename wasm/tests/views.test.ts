@@ -73,6 +73,10 @@ it('makes keys that sort between two others', () => {
     keys.splice(i, 0, between(keys[i - 1], keys[i]));
   }
   expect(keys).toEqual([...new Set(keys)].sort());
-  expect(between(keys[0], keys[0]) > (keys[0] as string)).toBe(true);
-  expect(() => between('!', undefined)).toThrow(/between/);
+  for (const [i, key] of keys.slice(0, -1).entries()) {
+    const behindCopy = between(key, key);
+    expect(key < behindCopy && behindCopy < (keys[i + 1] as string)).toBe(true);
+  }
+  for (const bounds of [['!'], [undefined, ''], [keys[1], keys[0]]])
+    expect(() => between(...bounds)).toThrow(/between/);
 });

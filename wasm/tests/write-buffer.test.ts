@@ -116,7 +116,7 @@ describe('a store', () => {
 
   it('keeps keys of any characters apart', async () => {
     const store = await open<number>();
-    const keys = ['a', 'é', '\u{1F600}', '日本', '\0', 'é\u{1F600}b', 'z'];
+    const keys = ['a', 'é', '\u{1F600}', '日本', 'a\0', 'é\u{1F600}b', 'z'];
     await Promise.all(keys.map((key, i) => store.set(key, i)));
     expect(await store.getMany(keys)).toEqual(keys.map((_, i) => i));
     await store.setMany(keys.map((key, i) => [key, -i]));

@@ -2,7 +2,7 @@
  * Checks the arguments of public calls: their types, the names of options, and strings that cannot
  * be stored.
  */
-import { bytesOf, classOf } from './built-in.js';
+import { bytesOf, classOf, isPlainObject } from './built-in.js';
 import { isWellFormed } from './codec/text.js';
 import { GossipStoreError } from './errors.js';
 import type { Limits } from './gossipstore.js';
@@ -15,6 +15,9 @@ export function checkKey(key: unknown, limits: Limits): string {
     throw new GossipStoreError('InvalidKey', `the key is of type ${typeof key}; keys are strings`);
   }
   if (key === '') throw new GossipStoreError('KeyEmpty', 'the key is empty; use a non-empty string');
+  if (key.charCodeAt(0) === 0) {
+    throw new GossipStoreError('InvalidKey', 'keys that begin with U+0000 hold rows; use another first character');
+  }
   if (!isWellFormed(key)) {
     const remedy = 'use whole characters, or encode binary keys as hexadecimal';
     throw new GossipStoreError('InvalidKey', `the key holds half of a surrogate pair; ${remedy}`);
@@ -63,6 +66,24 @@ export function checkText(method: string, name: string, value: unknown): string 
   return value;
 }
 
+/** Returns an optional boolean, `false` by default. */
+export function checkFlag(method: string, name: string, value: unknown): boolean {
+  if (value === undefined || typeof value === 'boolean') return value ?? false;
+  throw invalidOptions(method, `\`${name}\` is ${typeName(value)}; pass true or false`);
+}
+
+/** Returns an optional limit, infinite by default. */
+export function checkLimit(method: string, limit: number = Number.POSITIVE_INFINITY): number {
+  if (limit === Number.POSITIVE_INFINITY || (Number.isInteger(limit) && limit >= 0)) return limit;
+  throw invalidOptions(method, '`limit` must be a whole number, 0 or more');
+}
+
+/** Returns the own properties of an object literal or its equivalent. */
+export function checkObject(method: string, name: string, value: unknown): [name: string, value: unknown][] {
+  if (isPlainObject(value)) return Object.entries(value);
+  throw invalidOptions(method, `\`${name}\` is ${typeName(value)}; pass a plain object`);
+}
+
 /** Returns an optional abort signal. */
 export function checkSignal(method: string, signal: unknown): AbortSignal | undefined {
   if (signal === undefined) return undefined;
@@ -108,7 +129,7 @@ export async function checkFile(method: string, file: Blob | ArrayBuffer | Uint8
 function typeName(value: unknown): string {
   if (value === null || value === undefined) return String(value);
   if (Array.isArray(value)) return `an array of ${value.length}`;
-  return `of type ${typeof value}`;
+  return typeof value === 'object' ? `an object of the class ${value.constructor?.name}` : `of type ${typeof value}`;
 }
 
 /** Makes the `InvalidOptions` error of `method`. */

@@ -33,6 +33,7 @@ export type ErrorCode =
   | 'NotDurable'
   | 'QuotaExceeded'
   | 'SessionFailed'
+  | 'SiblingsDropped'
   | 'StorageLost'
   | 'StorageUnreadable'
   | 'Superseded'

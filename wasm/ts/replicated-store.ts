@@ -6,11 +6,15 @@
 
 export { UnreadableValue } from './codec/payload.js';
 export { between } from './collections/between.js';
-export type { Collection, CollectionOptions, RowChanges } from './collections/collection.js';
+export type { Collection, RowsView, ViewQuery } from './collections/collection.js';
 export type { FieldEditor } from './collections/field-editor.js';
-export type { FieldSibling, Row, RowInfo } from './collections/row.js';
-export type { RowQuery } from './collections/rows.js';
+export type { InsertOptions } from './collections/id.js';
+export { add, assign, type FieldOperator, increment, remove } from './collections/operators.js';
+export type { RowQuery, ValueRange } from './collections/query.js';
+export type { FieldSibling, Row, RowChanges, RowConflict, RowFields, RowInfo } from './collections/row.js';
+export type { CollectionOptions } from './collections/row-format.js';
 export type { StandardSchema } from './collections/schema.js';
+export type { TransactionCollection } from './collections/transaction-collection.js';
 export type { Context } from './engine/host.js';
 export type { WasmSource } from './engine/wasm-source.js';
 export { type ErrorCode, GossipStoreError } from './errors.js';
@@ -38,4 +42,5 @@ export type { Transaction } from './operations/transaction.js';
 export type { CacheOptions, EngineOptions, ForgetOptions, IceServer, OpenOptions, StorageOption } from './options.js';
 export type { Rescued } from './storage/rescue.js';
 export { GossipStore } from './store.js';
-export type { View } from './views/view.js';
+export type { KeyQuery } from './views/key-views.js';
+export type { ListView, View, ViewChanges } from './views/view.js';

@@ -5,15 +5,26 @@
  */
 
 import { asyncDispose } from './built-in.js';
-import { checkEntry, checkFile, checkFunction, checkIterable, checkKey, checkOptions, checkText } from './check.js';
+import {
+  checkEntry,
+  checkFile,
+  checkFlag,
+  checkFunction,
+  checkIterable,
+  checkKey,
+  checkLimit,
+  checkOptions,
+  checkText,
+} from './check.js';
 import { fromBytes, toBytes, toSink } from './codec/payload.js';
-import type { Collection, CollectionOptions } from './collections/collection.js';
+import type { Collection } from './collections/collection.js';
 import { Collections } from './collections/collections.js';
-import { Client } from './engine/client.js';
+import type { CollectionOptions } from './collections/row-format.js';
 import { toError, toFailure } from './engine/failure.js';
-import type { Calls, HostEvent, StoreHost, Writes } from './engine/host.js';
+import type { HostEvent, StoreHost } from './engine/host.js';
 import { type AcquiredStore, acquire } from './engine/open-stores.js';
 import { StatusTracker } from './engine/status-tracker.js';
+import type { StoreState } from './engine/store-state.js';
 import { GossipStoreError } from './errors.js';
 import { eventsOf, StatusEvent, StoreErrorEvent, StoreEventTarget } from './events.js';
 import type { Limits, Status, ValueBytes } from './gossipstore.js';
@@ -26,55 +37,51 @@ import {
 } from './membership/invitation.js';
 import { join } from './membership/join.js';
 import { checkLink, type LinkOptions, type OpenLinkOptions, openLink, toLink } from './membership/link.js';
-import { type BatchOptions, checkBatch, type EncodeItem, writeBatch } from './operations/batch.js';
+import { type BatchOptions, checkBatch, type EncodeItem, KeySplitter, writeBatch } from './operations/batch.js';
 import { CallQueue } from './operations/call-queue.js';
 import { type Change, ChangeStreams, type ChangesOptions, checkChanges } from './operations/changes.js';
 import { Counter } from './operations/counter.js';
-import { PendingOperations } from './operations/pending-operations.js';
+import { PendingWrites } from './operations/pending-writes.js';
 import type { Presence } from './operations/presence.js';
 import { checkRange, type Range, RangeReader } from './operations/range.js';
 import { checkContext, decodeSiblings, type Siblings, type WriteOptions } from './operations/siblings.js';
 import { checkSynced, type SyncedOptions, untilSynced } from './operations/synced.js';
-import { type CommitRequest, type Transaction, Transactions } from './operations/transaction.js';
-import { UndoRecorder } from './operations/undo-recorder.js';
+import { type Transaction, Transactions } from './operations/transaction.js';
+import { Updates } from './operations/updates.js';
 import { WatchedPrefixes } from './operations/watched-prefixes.js';
+import { Writer } from './operations/writer.js';
 import { type CheckedOptions, checkOpen, type EngineOptions, type ForgetOptions, type OpenOptions } from './options.js';
 import { forget } from './storage/forget.js';
 import { list } from './storage/list.js';
 import type { Place } from './storage/place.js';
 import { type Rescued, rescue } from './storage/rescue.js';
-import { LiveRanges } from './views/live-ranges.js';
-import type { View } from './views/view.js';
+import { type KeyQuery, KeyViews } from './views/key-views.js';
+import type { ListView, View } from './views/view.js';
+import { Views } from './views/views.js';
 
 /**
  * A replicated key-value store. Every call works offline. Writes are exchanged with other replicas
  * whenever they are connected.
  *
  * Calls take effect in the order in which they are made: a read sees every earlier write, even one
- * that was not awaited. A long batch and a transaction that awaits something are the exceptions.
+ * that was not awaited. A transaction that reads is the exception: it takes effect at its commit.
  */
 export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   readonly #host: StoreHost;
-  readonly #client: Client;
-  /** Calls the host past the queue. */
-  readonly #direct: Client;
-  readonly #queue: CallQueue;
+  readonly #state: StoreState;
   readonly #place: Place;
   readonly #limits: Limits;
-  readonly #transactions: Transactions<V>;
-  readonly #undo: UndoRecorder;
-  readonly #pending = new PendingOperations();
-  /**
-   * The application's transactions. Their callbacks may take for ever, so `close` does not wait.
-   */
-  readonly #running = new PendingOperations();
-  readonly #deferredWrites: (() => void)[] = [];
-  readonly #ranges = new RangeReader((request) => this.#client.call(request));
-  readonly #streams: ChangeStreams;
-  readonly #liveRanges: LiveRanges;
-  readonly #collections: Collections;
   readonly #status: StatusTracker;
-  #size: number;
+  readonly #queue: CallQueue;
+  readonly #pending: PendingWrites;
+  readonly #writer: Writer;
+  readonly #updates: Updates;
+  readonly #transactions: Transactions<V>;
+  readonly #ranges = new RangeReader((request) => this.#queue.call(request));
+  readonly #streams: ChangeStreams;
+  readonly #views: Views;
+  readonly #keyViews: KeyViews;
+  readonly #collections: Collections;
   #isClosed = false;
   #closing: Promise<void> | undefined;
 
@@ -93,61 +100,57 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    */
   readonly me: string;
 
-  private constructor({ name }: CheckedOptions, { host, opened, place, presence }: AcquiredStore) {
+  private constructor({ name }: CheckedOptions, { host, state, place, presence }: AcquiredStore) {
     super();
-    this.#place = place;
+    const { opened } = state;
+    const { limits, me } = opened;
     this.name = name;
     this.id = opened.store;
-    this.me = opened.me;
-    this.#host = host;
-    this.#limits = opened.limits;
-    this.#status = new StatusTracker(opened.status, (status) => this.dispatchEvent(new StatusEvent(status)));
-    this.#size = opened.size;
+    this.me = me;
     this.presence = presence as Presence<P>;
-    const { limits } = opened;
-    const toTransactions = <T>(client: Client, commit: (request: CommitRequest) => Promise<void>) =>
-      new Transactions<T>(
-        limits,
-        (key) => client.call({ call: 'siblings', key, isExpected: true }),
-        async (request) => {
-          await commit(request);
-          this.#ranges.skip(request.keys.filter((_, i) => request.values[i] === null));
-        },
-      );
-    const direct = new Client(host);
-    this.#direct = direct;
-    this.#queue = new CallQueue(
-      host,
-      toTransactions(direct, (request) => this.#commit(direct, request)),
-    );
-    const client = new Client(this.#queue);
-    this.#client = client;
-    this.#transactions = toTransactions(client, (request) => this.#commit(client, request));
-    // `undo` does not see these. Collections record their rows themselves.
-    const unrecorded = toTransactions(client, (request) => this.#transact(request));
+    this.#host = host;
+    this.#state = state;
+    this.#place = place;
+    this.#limits = limits;
+    const reportError = (error: unknown) => this.reportError(error);
+    const status = new StatusTracker(opened.status, (status) => this.dispatchEvent(new StatusEvent(status)));
+    const queue = new CallQueue(host);
+    const pending = new PendingWrites(status);
     const watched = new WatchedPrefixes((prefixes) => void host.call({ call: 'watch', prefixes }));
+    const views = new Views(opened.revision, watched, reportError);
+    this.#keyViews = new KeyViews(views, queue);
+    const writer = new Writer(host, queue, views, this.#keyViews, status);
+    const updates = new Updates(limits, queue, writer, views);
+    this.#status = status;
+    this.#queue = queue;
+    this.#pending = pending;
+    this.#views = views;
+    this.#writer = writer;
+    this.#updates = updates;
+    this.#transactions = new Transactions(
+      limits,
+      (request) => queue.call(request),
+      async (commit) => {
+        await writer.commit(commit);
+        this.#ranges.skip(commit.keys.filter((_, i) => (commit.values as readonly unknown[])[i] === null));
+      },
+    );
     const isShared = opened.status.storage.kind === 'indexeddb';
     this.#streams = new ChangeStreams(
       watched,
-      isShared ? (request) => client.call({ call: 'catchUp', ...request }) : undefined,
+      isShared ? (request) => queue.call({ call: 'catchUp', ...request }) : undefined,
     );
-    this.#liveRanges = new LiveRanges(
-      { scan: (request, isReload) => (isReload ? direct : client).call({ call: 'scan', ...request }) },
-      watched,
-      (error) => this.reportError(error),
-    );
-    const transact = (keys: readonly string[], values: Writes['values']) => this.#transact({ keys, values });
-    this.#undo = new UndoRecorder(this.#liveRanges, unrecorded, (key, amount) => transact([key], [amount]));
+    const isInTransaction = () => this.#transactions.isInCallback;
     this.#collections = new Collections({
+      me,
       limits,
-      liveRanges: this.#liveRanges,
-      undo: this.#undo,
-      writer: opened.me + Math.random().toString(36).slice(2, 6),
-      transact,
-      transaction: (work) => this.#addPendingWrite(unrecorded.run(work)),
-      addPendingWrite: (operation) => this.#addPendingWrite(operation),
-      counter: (key) => this.counter(key),
-      reportError: (error) => this.reportError(error),
+      queue,
+      writer,
+      updates,
+      views,
+      pending,
+      isInTransaction,
+      reportError,
     });
     host.subscribe((event) => this.#onHostEvent(event));
     const { lost } = opened.status.storage;
@@ -246,7 +249,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     const bytes = await checkFile('import', file);
     const store = await GossipStore.open<V, P>(name, options);
     try {
-      await store.#client.call({ call: 'import', file: bytes });
+      await store.#queue.call({ call: 'import', file: bytes });
       return store;
     } catch (error) {
       await store.close();
@@ -263,9 +266,9 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     return rescue(name, options);
   }
 
-  /** The number of keys that have a value, as of the last change that this tab has received. */
+  /** The number of keys that have a value, as of the last change that this tab has received. Rows do not count. */
   get size(): number {
-    return this.#size;
+    return this.#state.size;
   }
 
   /**
@@ -283,7 +286,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * `NoRelay` for a store without relays, because its members could not find each other.
    */
   async invite(options?: InviteOptions): Promise<string> {
-    return this.#client.call({ call: 'invite', expires: checkInvite(options, this.status.relays.length) });
+    return this.#queue.call({ call: 'invite', expires: checkInvite(options, this.status.relays.length) });
   }
 
   /**
@@ -302,7 +305,11 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   set(key: string, value: V, options?: WriteOptions): Promise<void> {
     // Not an `async` function, because that would make one more promise for each write.
     try {
-      return this.#write('set', checkKey(key, this.#limits), toBytes(value), options);
+      return this.#writer.writeKey(
+        checkKey(key, this.#limits),
+        toBytes(value),
+        options && checkContext('set', options),
+      );
     } catch (error) {
       return Promise.reject(error);
     }
@@ -313,13 +320,13 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * latest by its writer's clock, the same on every replica.
    */
   async get<T = V>(key: string): Promise<T | undefined> {
-    const [bytes] = await this.#client.call({ call: 'get', keys: [checkKey(key, this.#limits)] });
+    const [bytes] = await this.#queue.call({ call: 'get', keys: [checkKey(key, this.#limits)] });
     return fromBytes<T>(bytes);
   }
 
   /** Returns whether the key has a value. */
   async has(key: string): Promise<boolean> {
-    return this.#client.call({ call: 'has', key: checkKey(key, this.#limits) });
+    return this.#queue.call({ call: 'has', key: checkKey(key, this.#limits) });
   }
 
   /**
@@ -328,7 +335,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    */
   async delete(key: string, options?: WriteOptions): Promise<void> {
     checkKey(key, this.#limits);
-    const deleted = this.#write('delete', key, null, options);
+    const deleted = this.#writer.writeKey(key, null, options && checkContext('delete', options));
     this.#ranges.skip([key]);
     await deleted;
   }
@@ -340,27 +347,24 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   counter(key: string): Counter {
     const keys = [checkKey(key, this.#limits)];
     return new Counter(key, {
-      add: (amount) => this.#transactUndoable({ keys, values: [amount] }),
-      read: async () => (await this.#client.call({ call: 'get', keys }))[0],
+      add: (amount) => this.#writer.writeKey(key, amount),
+      read: async () => (await this.#queue.call({ call: 'get', keys }))[0],
     });
   }
 
   /**
-   * Deletes every key, on all replicas (`forget` affects this device alone). Concurrent writes of
-   * peers survive.
+   * Deletes every key and row, on all replicas (`forget` affects this device alone). Concurrent
+   * writes of peers survive.
    */
   async clear(): Promise<void> {
     this.#ranges.skip(undefined);
-    const done = this.#client.call({ call: 'clear' });
-    this.#status.track(done);
-    this.#liveRanges.clear(done);
-    await done;
+    await this.#writer.clear();
   }
 
   /**
    * Writes many entries, in as few transactions as gossip can carry. All keys and values are
    * checked first: if one cannot be stored, nothing is written. The batch as a whole is not atomic
-   * (`transaction` is), and other calls may take effect in the middle of one above 300 KB.
+   * (`transaction` is). Later calls wait for it, and views show one above 300 KB as it is stored.
    */
   async setMany(entries: Iterable<readonly [key: string, value: V]>, options?: BatchOptions): Promise<void> {
     checkIterable('setMany', 'entries, each an array of a key and a value', entries);
@@ -387,7 +391,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   /** Returns the values of these keys, in the same order, all read at one moment. */
   async getMany<T = V>(keys: Iterable<string>): Promise<(T | undefined)[]> {
     const checked = Array.from(checkIterable('getMany', 'keys', keys), (key) => checkKey(key, this.#limits));
-    const values = await this.#client.call({ call: 'get', keys: checked });
+    const values = await this.#queue.call({ call: 'get', keys: checked });
     return values.map((bytes) => fromBytes<T>(bytes));
   }
 
@@ -397,28 +401,29 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    */
   async getSiblings<T = V>(key: string): Promise<Siblings<T>> {
     checkKey(key, this.#limits);
-    return decodeSiblings<T>(await this.#client.call({ call: 'siblings', key }));
+    return decodeSiblings<T>(await this.#queue.call({ call: 'siblings', key }));
   }
 
   /**
    * Returns a live view of the entries under a prefix, as a map in key order, or of one key's
    * value. It is read synchronously, for rendering: `view.current` includes the writes of this tab
-   * as soon as the call returns. Calls with the same argument return the same view.
+   * as soon as the call returns. Calls with equal arguments return the same view.
    */
-  view<T = V>(range: { prefix: string }): View<ReadonlyMap<string, T>>;
+  view<T = V>(query: KeyQuery): ListView<ReadonlyMap<string, T>, [key: string, value: T]>;
   view<T = V>(key: string): View<T | undefined>;
-  view<T = V>(target: string | { prefix: string }): View<T | undefined> | View<ReadonlyMap<string, T>> {
-    if (typeof target === 'string') return this.#liveRanges.value<T>(checkKey(target, this.#limits));
-    const { prefix } = checkOptions('view', target, ['prefix']);
-    return this.#liveRanges.entries<T>(checkText('view', 'prefix', prefix) ?? '');
+  view<T = V>(target: string | KeyQuery): View<T | undefined> | View<ReadonlyMap<string, T>> {
+    if (typeof target === 'string') return this.#keyViews.value<T>(checkKey(target, this.#limits));
+    const { prefix, reverse, limit } = checkOptions('view', target, ['prefix', 'reverse', 'limit']);
+    const text = checkText('view', 'prefix', prefix) ?? '';
+    return this.#keyViews.entries<T>(text, checkFlag('view', 'reverse', reverse), checkLimit('view', limit));
   }
 
   /**
-   * Returns the collection of this name: rows whose fields merge one by one, under the keys
-   * `name/id`. Calls with the same name return the same collection, and the options of the first
-   * call count.
+   * Returns the collection of this name: rows whose fields merge one by one. Rows are apart from
+   * plain keys. Calls with equal options return the same object, and a call without options returns
+   * the latest one.
    */
-  collection<T extends object>(name: string, options?: CollectionOptions<T>): Collection<T> {
+  collection<T extends object = Record<string, unknown>>(name: string, options?: CollectionOptions<T>): Collection<T> {
     return this.#collections.get(name, options);
   }
 
@@ -430,7 +435,12 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   async update<T = V>(key: string, change: (value: T | undefined) => T | undefined): Promise<void> {
     checkFunction('update', 'change', change);
     checkKey(key, this.#limits);
-    await this.#addPendingWrite(this.#queue.update(key, change as (value: unknown) => unknown));
+    const apply = async (tx: Transaction) => {
+      const value = change(await tx.get<T>(key));
+      if (value === undefined) tx.delete(key);
+      else tx.set(key, value);
+    };
+    await this.#pending.add(this.#updates.add(async (tx) => tx.sequence(key, () => apply(tx))));
   }
 
   /**
@@ -439,38 +449,39 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * result when the writes are durable.
    *
    * Transactions of one browser are serializable: they act as if they ran one after the other. If a
-   * key that the callback has read through `tx` changes before the commit, the callback is run
+   * key or row that the callback has read through `tx` changes before the commit, it is run
    * again, up to 100 times; then the call rejects with `TransactionConflict`. So side effects of
    * the callback must be safe to repeat. A transaction that reads takes effect, and is shown in
    * views, when it is committed. `synced` waits for it, so do not await that inside the callback.
    */
   async transaction<T>(work: (tx: Transaction<V>) => T | PromiseLike<T>): Promise<T> {
     checkFunction('transaction', 'work', work);
-    return this.#running.add(this.#transactions.run(work));
+    return this.#pending.addTransaction(this.#transactions.run(work));
   }
 
   /**
-   * Undoes the last changes of this tab, in keys and rows that one of its views or collections
-   * covers. Changes within half a second are undone together. Later changes by others stay.
-   * `setMany`, `deleteMany` and `clear` cannot be undone. Resolves when the result is durable.
+   * Undoes the last changes of this tab, in rows and in keys that one of its views covers. Changes
+   * within half a second are undone together. It removes only what this device wrote, and puts back
+   * all that this had replaced. So an insert stays once somebody else has changed the row. Batches
+   * such as `setMany`, and `clear`, cannot be undone. Resolves when the result is durable.
    */
   async undo(): Promise<void> {
-    await this.#addPendingWrite(this.#undo.history.undo());
+    await this.#pending.add(this.#writer.reverse('undo'));
   }
 
   /** Repeats the changes that `undo` has last undone. */
   async redo(): Promise<void> {
-    await this.#addPendingWrite(this.#undo.history.redo());
+    await this.#pending.add(this.#writer.reverse('redo'));
   }
 
   /** Whether there is something to undo. */
   get canUndo(): boolean {
-    return this.#undo.history.canUndo;
+    return this.#writer.history.can('undo');
   }
 
   /** Whether there is something to redo. */
   get canRedo(): boolean {
-    return this.#undo.history.canRedo;
+    return this.#writer.history.can('redo');
   }
 
   /**
@@ -478,9 +489,8 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * or a copy for another device.
    */
   async export(): Promise<Blob> {
-    const pending = this.#pending.settled();
-    if (pending) await pending;
-    const file = await this.#queue.exclusive(() => this.#direct.call({ call: 'export' }));
+    this.#pending.flush();
+    const file = await this.#queue.exclusive(() => this.#queue.callNow({ call: 'export' }));
     return new Blob([file], { type: 'application/octet-stream' });
   }
 
@@ -543,26 +553,32 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   /**
    * Waits until another member holds everything that is here, and this one holds everything that it
    * has. While no member is linked, a mailbox counts, unless `peers` asks for a number of members.
-   * That includes the writes of all earlier calls, awaited or not.
+   * That includes the writes of all earlier calls, awaited or not. Views then show what has arrived.
    */
   async synced(options?: SyncedOptions): Promise<void> {
     const checked = checkSynced(options);
-    await this.#settled(checked.signal);
+    await this.#pending.allSettled(checked.signal);
     await untilSynced(checked, {
-      call: (request) => this.#client.call(request),
+      call: (request) => this.#queue.call(request),
       subscribe: (listener) => this.#host.subscribe(listener),
     });
+    if (this.#views.isEmpty) return;
+    // An empty transaction tells the revision that includes what has arrived.
+    this.#views.expect(
+      await this.#queue.call({ call: 'transact', keys: [], values: [], expected: { keys: [], contexts: [] } }),
+    );
+    await this.#views.settled();
   }
 
   /** Deletes the encrypted copies at the relays. Members upload new ones at their next visit. */
   async eraseMailbox(): Promise<void> {
-    await this.#client.call({ call: 'eraseMailbox' });
+    await this.#queue.call({ call: 'eraseMailbox' });
   }
 
   /** Deletes the store from this device only; see `GossipStore.forget`. */
   async forget(options?: Pick<ForgetOptions, 'discard'>): Promise<void> {
     const { discard } = checkOptions('forget', options, ['discard']);
-    const pending = !discard && this.#settled(undefined);
+    const pending = !discard && this.#pending.allSettled();
     if (pending) await pending;
     // A write between the check and the deletion would be lost.
     await this.#queue.exclusive(async () => forget(this.name, this.#place, discard));
@@ -574,7 +590,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * harmless.
    */
   close(): Promise<void> {
-    this.#runDeferredWrites();
+    this.#pending.flush();
     this.#isClosed = true;
     this.#closing ??= this.#close();
     return this.#closing;
@@ -590,22 +606,11 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * `synced` and `forget` count it from now on. It must not reject.
    */
   deferWrite(write: () => Promise<unknown> | undefined): void {
-    void this.#addPendingWrite(new Promise((resolve) => this.#deferredWrites.push(() => resolve(write()))));
-    queueMicrotask(() => this.#runDeferredWrites());
+    this.#pending.defer(write);
   }
 
   [asyncDispose](): Promise<void> {
     return this.close();
-  }
-
-  #runDeferredWrites(): void {
-    for (const write of this.#deferredWrites.splice(0)) write();
-  }
-
-  #write(method: string, key: string, value: Uint8Array | null, options: WriteOptions | undefined): Promise<void> {
-    const context = options && checkContext(method, options);
-    const write = { keys: [key], values: [value] };
-    return this.#transactUndoable(context ? { ...write, contexts: [context] } : write);
   }
 
   async #writeMany<T>(
@@ -614,59 +619,13 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     options: BatchOptions | undefined,
     encodeItem: EncodeItem<T>,
   ): Promise<void> {
-    const transact = (writes: Writes) => this.#transact(writes);
-    await this.#addPendingWrite(writeBatch(items, encodeItem, this.#limits, transact, checkBatch(method, options)));
-  }
-
-  /** Counts an operation that writes later: for the status, and for calls that wait for it. */
-  #addPendingWrite<T>(operation: Promise<T>): Promise<T> {
-    this.#status.track(operation);
-    return this.#pending.add(operation);
-  }
-
-  /** Waits until all earlier calls have written. `undefined` if they have. */
-  #settled(signal: AbortSignal | undefined): Promise<unknown> | undefined {
-    const operations = [this.#pending.settled(), this.#running.settled()];
-    if (!operations.some(Boolean) || signal?.aborted) return undefined;
-    return new Promise((resolve) => {
-      signal?.addEventListener('abort', resolve, { once: true });
-      void Promise.all(operations)
-        .then(resolve)
-        .then(() => signal?.removeEventListener('abort', resolve));
-    });
-  }
-
-  /**
-   * Sends one transaction to the engine, and resolves when it is durable. Views show it at once.
-   */
-  #transact(request: Calls['transact']['request']): Promise<void> {
-    const { reply, written } = this.#client.write(request);
-    if (request.keys.length > 0) this.#status.track(reply);
-    this.#liveRanges.write(request, reply);
-    return written;
-  }
-
-  /**
-   * Commits a transaction. One that has read may still be repeated, so views show it only
-   * afterwards.
-   */
-  #commit(client: Client, request: CommitRequest): Promise<void> {
-    if (!request.expected) return this.#transactUndoable(request);
-    return this.#undo.record(request, async () => {
-      const committed = client.call({ call: 'transact', ...request });
-      if (request.keys.length > 0) this.#status.track(committed);
-      await this.#liveRanges.whenShown(request.keys, await committed);
-    });
-  }
-
-  /** As `#transact`, for writes that can be undone. */
-  #transactUndoable(request: Calls['transact']['request']): Promise<void> {
-    return this.#undo.record(request, () => this.#transact(request));
+    const splitter = new KeySplitter(this.#limits, encodeItem);
+    await this.#pending.add(writeBatch(items, splitter, this.#writer.keyBatches, checkBatch(method, options)));
   }
 
   #onHostEvent(event: HostEvent): void {
-    if ('size' in event) this.#size = event.size;
-    for (const consumer of [this.#liveRanges, this.#streams]) {
+    if (event.event === 'reopened') this.#collections.onReopened();
+    for (const consumer of [this.#views, this.#streams]) {
       try {
         consumer.onHostEvent(event);
       } catch (error) {
@@ -675,7 +634,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     }
     if (event.event === 'status') this.#status.report(event.status);
     // Another opening of this page may have deleted the store.
-    if (this.#host.hasEnded) this.#liveRanges.end();
+    if (this.#host.hasEnded) this.#views.end();
     for (const domEvent of eventsOf(event)) {
       // The engine has stopped, or the store was deleted: no more changes will come.
       const isFatal = domEvent instanceof StoreErrorEvent && ['Internal', 'Forgotten'].includes(domEvent.error.code);
@@ -686,11 +645,11 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
 
   async #close(): Promise<void> {
     this.#streams.end();
-    const pending = this.#pending.settled();
+    const pending = this.#pending.operationsSettled();
     if (pending) await pending;
-    this.#liveRanges.end();
+    this.#views.end();
     try {
-      await this.#client.call({ call: 'close' });
+      await this.#queue.write(() => this.#queue.callNow({ call: 'close' }));
     } catch (error) {
       // An engine that has stopped has nothing left to close.
       if (!(error instanceof GossipStoreError && ['Closed', 'Internal'].includes(error.code))) throw error;

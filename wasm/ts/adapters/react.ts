@@ -3,7 +3,7 @@
  * concurrent rendering and with hot reload.
  */
 import { useCallback, useRef, useState, useSyncExternalStore } from 'react';
-import type { Collection, Row, RowQuery, Status, View } from '../replicated-store.js';
+import type { Collection, FieldEditor, Row, RowQuery, Status, View } from '../replicated-store.js';
 
 /** A store, as the hooks use it. */
 interface ObservedStore<P> {
@@ -19,23 +19,40 @@ interface ObservedStore<P> {
 /** The other tabs in server rendering and hydration. */
 const NOBODY: readonly never[] = [];
 
-/** Renders the current result of a view. */
+/** Renders the current result of a view, and again when its `loaded`, `hasMore` or `total` changes. */
 export function useView<T>(view: View<T>): T {
-  return useSyncExternalStore(
+  const state = view as View<T> & { readonly hasMore?: boolean; readonly total?: number };
+  useSyncExternalStore(
     view.subscribe,
-    () => view.current,
-    () => view.initial,
+    () => `${state.loaded} ${state.hasMore} ${state.total}`,
+    () => '',
   );
+  return useCurrent(view);
 }
 
-/** Renders the rows of a query. Equal queries share one view. */
-export function useRows<T extends object>(collection: Collection<T>, query?: RowQuery<T>): readonly Row<T>[] {
-  return useView(collection.view(query));
+/**
+ * Renders the rows of a query. Equal queries share one view. For a `filter`, `hasMore` or `total`,
+ * pass a view to `useView`, and keep it with `useMemo`.
+ */
+export function useRows<T extends object>(
+  collection: Collection<T>,
+  query?: Omit<RowQuery<T>, 'filter'>,
+): readonly Row<T>[] {
+  if ((query as RowQuery<T> | undefined)?.filter) {
+    // A function that each render makes anew would load a new view for ever.
+    throw new TypeError('useRows: a `filter` needs `useView(useMemo(() => collection.view(query), …))`');
+  }
+  return useCurrent(collection.view(query));
+}
+
+/** Renders one row. `undefined` if there is none, or it is not loaded yet. */
+export function useRow<T extends object>(collection: Collection<T>, id: string): Row<T> | undefined {
+  return useCurrent(collection.row(id));
 }
 
 /** Renders the value of a key. */
 export function useValue<T>(store: { view(key: string): View<unknown> }, key: string): T | undefined {
-  return useView(store.view(key) as View<T | undefined>);
+  return useCurrent(store.view(key) as View<T | undefined>);
 }
 
 /** Renders the other tabs that have the store open, on this and other devices. */
@@ -67,29 +84,52 @@ export interface FieldProps {
   readonly onBlur: () => void;
 }
 
+/** The field that is being typed into, and its text. */
+interface Typing {
+  readonly target: readonly unknown[];
+  readonly editor: FieldEditor<never>;
+  readonly text: string;
+}
+
 /**
  * Binds an input to a text field of a row: `<input {...useField(cards, card, 'title')} />`. Typed
- * text appears at once and is saved. Text that others write into the field meanwhile appears when
- * the input loses the focus, as one of `row.conflicts`.
+ * text appears at once and is saved. The input follows another row, and this tab's own updates and
+ * undo, at once. Text that others write into the field meanwhile waits until the input loses the
+ * focus, and is then one of `row.conflicts`. Without a row, the input is empty and takes no text.
  */
 export function useField<T extends object>(
   collection: Collection<T>,
-  row: Row<T>,
+  row: Row<T> | undefined,
   field: keyof T & string,
 ): FieldProps {
-  /** The typed text; `undefined` while the field is not being edited. */
-  const [text, setText] = useState<string>();
-  const editor = useRef<ReturnType<typeof collection.edit>>(undefined);
+  const [rendered, setTyping] = useState<Typing>();
+  // Two events may come before the next render, and must share their editor.
+  const latest = useRef<Typing>(undefined);
+  const target = [collection, row?.id, field];
+  const current = (typing: Typing | undefined) =>
+    typing && !typing.editor.isSuperseded && typing.target.every((part, i) => part === target[i]) ? typing : undefined;
+  // Forgotten for good, so that the old text does not return with its row.
+  if (rendered && !current(rendered)) setTyping(undefined);
   return {
-    value: text ?? String((row as T)[field] ?? ''),
-    onChange: ({ target: { value } }) => {
-      editor.current ??= collection.edit(row, field);
-      setText(value);
-      editor.current.set(value as T[typeof field]);
+    value: current(rendered)?.text ?? String((row as T | undefined)?.[field] ?? ''),
+    onChange: ({ target: { value: text } }) => {
+      if (!row) return;
+      const editor = current(latest.current)?.editor ?? (collection.edit(row, field) as FieldEditor<never>);
+      latest.current = { target, editor, text };
+      setTyping(latest.current);
+      editor.set(text as never);
     },
     onBlur: () => {
-      editor.current = undefined;
-      setText(undefined);
+      latest.current = undefined;
+      setTyping(undefined);
     },
   };
+}
+
+function useCurrent<T>(view: View<T>): T {
+  return useSyncExternalStore(
+    view.subscribe,
+    () => view.current,
+    () => view.initial,
+  );
 }

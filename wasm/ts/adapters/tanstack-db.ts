@@ -2,12 +2,15 @@
  * `@gossipstore/core/tanstack-db`: the rows of a collection for TanStack DB, whose live queries
  * have joins and aggregates.
  */
-import type { ChangeMessageOrDeleteKeyMessage, CollectionConfig } from '@tanstack/db';
-import type { Collection } from '../replicated-store.js';
+import type { CollectionConfig } from '@tanstack/db';
+import type { Collection, RowFields } from '../replicated-store.js';
 
 type Item<T> = T & { id: string };
 
-/** Returns the options for `createCollection`. Changes go both ways, at once. */
+/**
+ * Returns the options for `createCollection`. Changes go both ways, at once. A mutation counts as
+ * persisted when it is durable on this device.
+ */
 export function gossipCollectionOptions<T extends object>(
   rows: Collection<T>,
 ): CollectionConfig<Item<T>, string> & { schema?: never } {
@@ -18,27 +21,27 @@ export function gossipCollectionOptions<T extends object>(
       rowUpdateMode: 'full',
       sync({ begin, write, commit, markReady }) {
         const view = rows.view();
-        let previous: ReadonlyMap<string, Item<T>> = new Map();
-        const stop = view.subscribe((current) => {
-          const next = new Map(current.map((row) => [row.id, row as Item<T>]));
+        const ids = new Set<string>();
+        const stop = view.subscribe((_, { changed, removed }) => {
           begin();
-          for (const change of diff(previous, next)) write(change);
+          for (const row of changed) {
+            write({ type: ids.has(row.id) ? 'update' : 'insert', value: row as Item<T> });
+            ids.add(row.id);
+          }
+          for (const key of removed) if (ids.delete(key)) write({ type: 'delete', key });
           commit();
-          previous = next;
         });
-        view.ready.then(markReady);
+        // The store reports a view that cannot be loaded.
+        view.ready.then(markReady, markReady);
         return stop;
       },
     },
     async onInsert({ transaction }) {
-      for (const { modified } of transaction.mutations) {
-        const { id, ...fields } = modified;
-        rows.insert(fields as unknown as Partial<T>, id);
-      }
+      // `upsert`, because it can be awaited and undone. TanStack DB refuses ids that exist.
+      await Promise.all(transaction.mutations.map(({ key, modified }) => rows.upsert(key, fieldsOf<T>(modified))));
     },
     async onUpdate({ transaction }) {
-      const updates = transaction.mutations.map(({ key, changes }) => rows.update(key, changes as Partial<T>));
-      await Promise.all(updates);
+      await Promise.all(transaction.mutations.map(({ key, changes }) => rows.update(key, fieldsOf<T>(changes))));
     },
     async onDelete({ transaction }) {
       await Promise.all(transaction.mutations.map(({ key }) => rows.delete(key)));
@@ -46,14 +49,8 @@ export function gossipCollectionOptions<T extends object>(
   };
 }
 
-/** Yields what has changed. A row is the same object until something in it changes. */
-function* diff<T extends object>(
-  before: ReadonlyMap<string, T>,
-  after: ReadonlyMap<string, T>,
-): Generator<ChangeMessageOrDeleteKeyMessage<T, string>> {
-  for (const [id, value] of after) {
-    const previous = before.get(id);
-    if (previous !== value) yield { type: previous ? 'update' : 'insert', value };
-  }
-  for (const key of before.keys()) if (!after.has(key)) yield { type: 'delete', key };
+/** Leaves out the properties that TanStack DB adds to its items, such as `$synced`. */
+function fieldsOf<T>(item: object): RowFields<T> {
+  const added = ['$synced', '$hasPendingWrites', '$origin', '$key', '$collectionId'];
+  return Object.fromEntries(Object.entries(item).filter(([name]) => !added.includes(name))) as RowFields<T>;
 }

@@ -6,10 +6,10 @@ import type { GossipStore } from '../replicated-store.js';
 /**
  * Links two stores of this process as if a network connected them: they exchange data and
  * presences, and each sees the other in `status.peers`. Both must be the same store under different
- * names, opened with one `secret` or by an invitation, and with `storage: 'memory'` or a directory.
+ * names, opened with one `secret` or by an invitation. One in IndexedDB must be led by this tab.
  *
  * Resolves with a function that separates them again, as when a device goes offline. Closing one of
- * the stores separates them, too.
+ * the stores separates them, too, and so does a change of the leading tab.
  */
 export async function connect<V, P>(one: GossipStore<V, P>, other: GossipStore<V, P>): Promise<() => void> {
   if (one.id !== other.id) {
@@ -25,6 +25,6 @@ function hostOf<V, P>({ name, id, me }: GossipStore<V, P>): LocalHost {
   const entry = [...openStores().values()].find(({ state }) => state?.opened.store === id && state.opened.me === me);
   const host = entry?.host.local;
   if (host) return host;
-  const problem = entry ? 'shares its data with other tabs' : 'is closed';
+  const problem = entry ? 'is led by another tab' : 'is closed';
   throw new Error(`connect: the store \`${name}\` ${problem}; open it with \`storage: 'memory'\``);
 }

@@ -1,6 +1,6 @@
 /** Encodes values. `codec.ts` describes the format. */
 
-import { classOf } from '../built-in.js';
+import { classOf, isPlainObject } from '../built-in.js';
 import { GossipStoreError } from '../errors.js';
 import {
   ARRAY,
@@ -106,7 +106,7 @@ export class Encoder {
 
   #object(value: object): void {
     if (Array.isArray(value)) this.#array(value);
-    else if (isPlain(value)) this.#plainObject(value as Record<string, unknown>);
+    else if (isPlainObject(value)) this.#plainObject(value);
     else if (ArrayBuffer.isView(value)) this.#typedArray(value);
     else if (!this.#builtIn(value)) throw this.#unsupportedTypeError(value);
   }
@@ -315,14 +315,4 @@ function tryCall<T>(method: (this: never) => T, value: unknown): T | undefined {
 function isCollection(value: object): boolean {
   const { size, [Symbol.iterator]: iterator } = value as Partial<Set<unknown>>;
   return Number.isSafeInteger(size) && (size as number) >= 0 && typeof iterator === 'function';
-}
-
-/**
- * Returns whether an object is an object literal or equivalent, possibly from another frame or
- * context.
- */
-function isPlain(value: object): boolean {
-  const prototype: unknown = Object.getPrototypeOf(value);
-  if (prototype === Object.prototype || prototype === null) return true;
-  return Object.getPrototypeOf(prototype) === null && Object.hasOwn(prototype as object, 'isPrototypeOf');
 }

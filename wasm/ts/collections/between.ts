@@ -8,17 +8,26 @@ import { invalidOptions } from '../check.js';
  */
 const JITTER_BITS = 20;
 
+/** Appended to a key, this gives one so close behind it that no other key lies between. */
+const RIGHT_BEHIND = '00000001';
+
 /**
  * Returns a text that sorts between two others, for a field by which rows are ordered:
  * `between(previous?.order, next?.order)`. `undefined` stands for the beginning or the end of the
- * list. There is always room for another key.
+ * list. If both are equal, as for a row and its copy, the result is right behind them.
+ *
+ * Throws `InvalidOptions` if `after` sorts before `before`, or is the empty text, before which
+ * nothing sorts. So give each row its place when it is inserted.
  */
 export function between(before?: string, after?: string): string {
-  // Rows without a place of their own sort first.
-  let low = before || null;
-  // Two rows may have the same key. Then the new one is inserted behind both.
-  let high = after && (!low || after > low) ? after : null;
+  if (after === '') {
+    throw invalidOptions('between', 'nothing sorts before the empty text; give that row a key of `between` first');
+  }
   try {
+    // Rows without a place of their own sort first.
+    let low = before || null;
+    let high = after !== undefined && after === before ? after + RIGHT_BEHIND : (after ?? null);
+    if (low !== null && high !== null && high < low) throw new RangeError(`${high} sorts before ${low}`);
     let key = generateKeyBetween(low, high);
     for (let bit = 0; bit < JITTER_BITS; bit += 1) {
       if (Math.random() < 0.5) low = key;
@@ -27,6 +36,7 @@ export function between(before?: string, after?: string): string {
     }
     return key;
   } catch (cause) {
-    throw invalidOptions('between', 'expected two keys that `between` has returned, or `undefined`', { cause });
+    const expected = 'expected two keys that `between` has returned, in ascending order, or `undefined`';
+    throw invalidOptions('between', expected, { cause });
   }
 }

@@ -1,192 +1,247 @@
-/** Collections: rows whose fields merge one by one. */
-import { checkKey, checkOptions, invalidOptions } from '../check.js';
+/** Collections: rows whose fields merge one by one. The rules are in `core/src/rows`. */
+import { checkEntry, checkIterable, invalidOptions } from '../check.js';
 import { toBytes } from '../codec/payload.js';
-import { GossipStoreError } from '../errors.js';
 import type { Limits } from '../gossipstore.js';
-import type { Counter } from '../operations/counter.js';
+import { type BatchOptions, checkBatch, ListSplitter, writeBatch } from '../operations/batch.js';
+import type { CallQueue } from '../operations/call-queue.js';
+import { Counter } from '../operations/counter.js';
+import type { PendingWrites } from '../operations/pending-writes.js';
 import type { Transaction } from '../operations/transaction.js';
-import type { UndoRecorder } from '../operations/undo-recorder.js';
-import type { LiveRanges } from '../views/live-ranges.js';
-import type { View } from '../views/view.js';
+import type { Updates } from '../operations/updates.js';
+import type { Writer } from '../operations/writer.js';
+import type { ListView, View } from '../views/view.js';
+import type { Views } from '../views/views.js';
+import type { Edit } from './edit.js';
 import { FieldEditor } from './field-editor.js';
-import { newId } from './id.js';
-import { RESERVED_FIELDS, type Row } from './row.js';
-import { RowRestorer } from './row-restorer.js';
-import { EMPTY_ROW, edit, fromStored, merge, type RowState, toStored } from './row-state.js';
-import { type RowQuery, Rows } from './rows.js';
-import { type StandardSchema, validate } from './schema.js';
+import { type InsertOptions, idOf, newId } from './id.js';
+import { increment } from './operators.js';
+import type { RowQuery } from './query.js';
+import type { Row, RowChanges, RowConflict, RowFields } from './row.js';
+import type { RowCell } from './row-cell.js';
+import type { RowFormat } from './row-format.js';
+import { RowReads } from './row-reads.js';
+import { type RowWrite, RowWrites, type UpdateMethod } from './row-writes.js';
+import { type Change, TransactionCollection, toChange } from './transaction-collection.js';
 
-export interface CollectionOptions<T> {
-  /** The values of fields that a row lacks. */
-  defaults?: Partial<T> | undefined;
-  /**
-   * A schema of any library that implements Standard Schema, such as Zod, Valibot or ArkType. It
-   * checks writes. Rows of others that do not fit are kept, but left out of results and reported by
-   * an `error` event.
-   */
-  schema?: StandardSchema<T> | undefined;
+/** Which rows a view has. */
+export interface ViewQuery<T> extends RowQuery<T> {
+  /** Whether the view has a `total`. */
+  count?: boolean | undefined;
 }
 
-/** The store, as a collection uses it. */
+/** The live rows of a query. */
+export interface RowsView<T> extends ListView<readonly Row<T>[], Row<T>> {
+  /**
+   * With `count: true`, the number of rows without `limit`. It follows this tab's writes when they
+   * resolve, and may include rows that do not fit the schema.
+   */
+  readonly total: number | undefined;
+}
+
+/** The parts of a store that a collection uses. */
 export interface CollectionStore {
+  readonly me: string;
   readonly limits: Limits;
-  readonly liveRanges: LiveRanges;
-  /** The name under which this tab edits rows. */
-  readonly writer: string;
-  /** Writes keys in one transaction; `null` deletes one. It is not recorded. */
-  transact(keys: readonly string[], values: readonly (Uint8Array | null)[]): Promise<unknown>;
-  /** Runs a transaction that is not recorded. */
-  transaction<R>(callback: (tx: Transaction) => Promise<R>): Promise<R>;
-  /** Makes `close` and `synced` wait for an operation that writes later. */
-  addPendingWrite<R>(operation: Promise<R>): Promise<R>;
-  counter(key: string): Counter;
-  /** Records changes, so that they can be undone. */
-  readonly undo: UndoRecorder;
+  readonly queue: CallQueue;
+  readonly writer: Writer;
+  readonly updates: Updates;
+  readonly views: Views;
+  readonly pending: PendingWrites;
+  /** Returns whether the callback of a transaction is running. */
+  isInTransaction(): boolean;
   /** Reports an error that belongs to no call. */
   reportError(error: unknown): void;
 }
 
-/** Changes of a row: new values of some fields, or a function that returns them. */
-export type RowChanges<T> = Partial<T> | ((row: Row<T>) => Partial<T>);
-
 /**
- * Rows of the store under the keys `name/id`. Concurrent edits of different fields of a row
- * merge. Of concurrent edits of one field all values are kept: the row shows one of them, and
- * `row.conflicts` has all until somebody sets the field.
+ * Rows with fields. Concurrent changes of different fields all stay. Of concurrent values of one
+ * field the row shows one, and `row.conflicts` has all until somebody sets the field.
+ *
+ * Calls take effect in their order, with their arguments as they were at the call, also if they are
+ * not awaited. Writes resolve when they are durable on this device, and shown in all views.
  */
 export class Collection<T extends object = Record<string, unknown>> {
   readonly name: string;
   readonly #store: CollectionStore;
-  readonly #defaults: Partial<T>;
-  readonly #schema: StandardSchema<T> | undefined;
-  readonly #rows: Rows<T>;
-  readonly #restorer: RowRestorer<T>;
-  /** The ids of rows that were reported because they do not fit the schema. */
-  readonly #reportedIds = new Set<string>();
+  readonly #format: RowFormat;
+  readonly #reads: RowReads;
+  readonly #writes: RowWrites;
+  /** The field that the latest editor is bound to, until another call of this tab changes it. */
+  #edited: { readonly id: string; readonly name: string; isSuperseded: boolean } | undefined;
 
   /** @internal */
-  constructor(name: string, options: CollectionOptions<T> | undefined, store: CollectionStore) {
-    const { defaults = {}, schema } = checkOptions('collection', options, ['defaults', 'schema']);
-    if (name.includes('/')) throw invalidOptions('collection', 'the name has a slash; use another character');
+  constructor(name: string, format: RowFormat, store: CollectionStore) {
     this.name = name;
     this.#store = store;
-    this.#defaults = defaults;
-    this.#schema = schema;
-    this.#rows = store.liveRanges.reader(
-      `${name}/`,
-      'rows',
-      (range, subscribed) => new Rows<T>(range, subscribed, (row) => this.#completeRow(row)),
-    );
-    this.#restorer = new RowRestorer<T>({
-      get: (id) => this.get(id),
-      insert: (id, fields) => void this.#insert(id, fields),
-      change: (id, change) => this.#commit(id, (row) => this.#applyChanges(id, row, change)),
-      delete: (id) => this.#delete(id),
-    });
+    this.#format = format;
+    this.#reads = new RowReads(name, format, store.queue, store.views, (cell) => this.#writes.onRead(cell));
+    this.#writes = new RowWrites(name, format, this.#reads.table, store.me, store.limits);
   }
 
   /**
    * Inserts a row and returns its id, which sorts after those of earlier rows. Views show the row
    * at once. If it cannot be stored, the store reports that by an `error` event.
-   * @param id for a row that must have a certain id; text without a slash
+   *
+   * Does nothing if the row exists, and every update wins over these initial values. So each device
+   * may insert the same row at its start.
+   * @param options the id, for a row that must have a certain one
    */
-  insert(fields: Partial<T>, id: string = newId()): string {
-    if (typeof id !== 'string' || id === '' || id.includes('/')) {
-      throw invalidOptions('insert', 'an id is a text with at least one character and without a slash');
-    }
-    if (this.get(id)) throw invalidOptions('insert', `${this.name} has a row ${id} already; use update`);
-    const checked = this.#checkFields('insert', fields, fields) as Partial<T>;
-    const change = { restorer: this.#restorer, target: id, before: undefined, after: checked };
-    this.#store.undo.history.record(change, this.#insert(id, checked));
+  insert(fields: Partial<T>, options?: string | InsertOptions): string {
+    const id = this.#begin('insert', idOf(options));
+    this.#store.writer.write(this.#writes.insert('insert', id, fields).write).catch(this.#store.reportError);
     return id;
   }
 
   /**
-   * Changes some fields of a row; `undefined` removes one. Views show that at once. Values that
-   * others have written meanwhile, and that this tab did not show yet, become conflicts.
+   * Changes some fields of a row. `undefined` removes one; `increment`, `add`, `remove` and `assign`
+   * merge with concurrent changes. Only fields that differ are sent. Values that others have written
+   * meanwhile, and that this tab did not show yet, become conflicts.
    *
-   * A function gets the current row, and is called again if the row changes before it is written:
-   * for changes that depend on the old value. Resolves when the change is durable. Rejects with
-   * `NoSuchRow` if there is no such row.
+   * Views that hold the row show the change at once. A function gets the row, is called again if
+   * that changes before the commit, and is shown afterwards. Rejects with `NoSuchRow` if there is no
+   * such row.
    */
   async update(id: string, changes: RowChanges<T>): Promise<void> {
-    // Awaited only if necessary, so that views show the change when this call returns.
-    if (!this.#rows.range.isLoaded) {
-      return this.#store.addPendingWrite(this.#rows.range.loaded.then(() => this.update(id, changes)));
+    await this.#update('update', id, toChange(this.#writes, 'update', this.#begin('update', id), changes));
+  }
+
+  /** As `update`, but creates the row if it does not exist. */
+  async upsert(id: string, fields: RowFields<T>): Promise<void> {
+    await this.#update('upsert', id, toChange(this.#writes, 'upsert', this.#begin('upsert', id), fields));
+  }
+
+  /**
+   * Deletes a row, if it exists. A delete wins over concurrent updates, which `conflicts` then
+   * lists.
+   */
+  async delete(id: string): Promise<void> {
+    this.#supersedeEditor(this.#begin('delete', id));
+    await this.#store.writer.write(this.#writes.delete(id).write);
+  }
+
+  /**
+   * Inserts many rows, each given by its fields with an optional `id`, or as `[id, fields]`.
+   * Resolves with their ids. As `GossipStore.setMany`, it checks all first, is not atomic, and
+   * cannot be undone.
+   */
+  async insertMany(
+    rows: Iterable<(Partial<T> & { id?: string }) | readonly [id: string, fields: Partial<T>]>,
+    options?: BatchOptions,
+  ): Promise<string[]> {
+    const ids: string[] = [];
+    await this.#writeMany('insertMany', checkIterable('insertMany', 'rows', rows), options, (row, index) => {
+      const [id = newId(), fields] = Array.isArray(row)
+        ? checkEntry('insertMany', row as never, index)
+        : [(row as InsertOptions)?.id, row];
+      ids.push(this.#writes.checkId('insertMany', id));
+      return this.#writes.insert('insertMany', id, fields);
+    });
+    return ids;
+  }
+
+  /**
+   * Updates many rows, each given as `[id, changes]`; otherwise as `insertMany`. If a row is missing
+   * or refuses its change, the others are still updated, and the call rejects with the first error.
+   */
+  async updateMany(
+    entries: Iterable<readonly [id: string, changes: RowChanges<T>]>,
+    options?: BatchOptions,
+  ): Promise<void> {
+    const toUpdate = (entry: readonly [string, RowChanges<T>], index: number) => {
+      const [id, changes] = checkEntry('updateMany', entry, index);
+      return { id, change: toChange(this.#writes, 'update', id, changes) };
+    };
+    const all = [...checkIterable('updateMany', 'entries, each an array of an id and changes', entries)];
+    if (this.#format.hasSchema || this.#format.hasUpgrade || all.some((entry) => typeof entry?.[1] === 'function')) {
+      return this.#readAndUpdateMany(all.map(toUpdate), checkBatch('updateMany', options));
     }
-    if (typeof changes === 'function') {
-      let changed: Partial<T> = {};
-      const before = this.get(id);
-      const done = this.#commit(id, (row) =>
-        this.#applyChanges(id, row, (current) => {
-          changed = changes(current);
-          return changed;
-        }),
-      );
-      await done;
-      this.#record(id, before, changed, done);
-      return;
-    }
-    await this.#writeOptimistically(
-      id,
-      this.#applyChanges(id, this.#rows.state(id), () => changes),
-      changes,
-    );
+    await this.#writeMany('updateMany', all, options, (entry, index) => {
+      const { id, change } = toUpdate(entry, index);
+      this.#supersedeEditor(id, change);
+      return this.#writes.update('update', id, change as Edit[]);
+    });
+  }
+
+  /** Deletes many rows; otherwise as `insertMany`. */
+  async deleteMany(ids: Iterable<string>, options?: BatchOptions): Promise<void> {
+    await this.#writeMany('deleteMany', checkIterable('deleteMany', 'ids', ids), options, (id) => {
+      this.#supersedeEditor(this.#writes.checkId('deleteMany', id));
+      return this.#writes.delete(id);
+    });
+  }
+
+  /** Returns the row of this id, or `undefined`. */
+  async get(id: string): Promise<Row<T> | undefined> {
+    return this.#reads.get(this.#writes.checkId('get', id)) as Promise<Row<T> | undefined>;
+  }
+
+  /**
+   * Returns the rows of a query. The first query of some fields builds an index; later ones cost
+   * what they return. Rows are read in pages of up to 1,000, between which other members may write.
+   */
+  find(query?: RowQuery<T>): Promise<Row<T>[]> {
+    return this.#reads.find(query as RowQuery<never>) as Promise<Row<T>[]>;
+  }
+
+  /** Returns the number of rows of a query. With a `filter` or a schema, it reads all of them. */
+  count(query?: RowQuery<T>): Promise<number> {
+    return this.#reads.count(query as RowQuery<never>);
+  }
+
+  /** Returns the rows with concurrent values, and the updates of rows that were deleted meanwhile. */
+  conflicts(): Promise<RowConflict<T>[]> {
+    return this.#reads.conflicts();
+  }
+
+  /**
+   * Returns a live view of the rows of a query, for rendering. It holds its result and a few rows
+   * more. Equal queries share one view; a `filter` must be the same function for that.
+   */
+  view(query?: ViewQuery<T>): RowsView<T> {
+    return this.#reads.view(query as ViewQuery<never>) as RowsView<T>;
+  }
+
+  /** Returns a live view of one row. */
+  row(id: string): View<Row<T> | undefined> {
+    return this.#reads.row(this.#writes.checkId('row', id)) as View<Row<T> | undefined>;
   }
 
   /**
    * Begins to edit a field by typing, as `useField` does for an input. Changes replace only the
-   * value that `row` shows and the editor's own earlier ones. Concurrent edits by others become
-   * conflicts: they are neither overwritten nor put under the cursor.
+   * values that `row` shows and this device's own. Concurrent edits by others become conflicts: they
+   * are neither overwritten nor put under the cursor.
    */
-  edit<K extends keyof T & string>(row: Row<T>, field: K): FieldEditor<T[K]> {
-    const { id } = row;
-    return new FieldEditor<T[K]>(this.#rows.stateOf(row) ?? EMPTY_ROW, (base, value) => {
-      try {
-        const changed = this.#applyChanges(id, base, () => ({ [field]: value }) as object);
-        const done = this.#writeOptimistically(id, changed, { [field]: value } as unknown as Partial<T>);
-        done.catch((error) => this.#store.reportError(error));
-        return changed;
-      } catch (error) {
-        this.#store.reportError(error);
-        return base;
-      }
+  edit<K extends keyof T & string>(row: Row<T>, name: K): FieldEditor<T[K]> {
+    const id = this.#writes.checkId('edit', row?.id);
+    this.#format.storedName('edit', name);
+    const seen = this.#format.cellOf(row);
+    const { writer, reportError } = this.#store;
+    const { reversals } = writer;
+    const edited = { id, name, isSuperseded: false };
+    this.#edited = edited;
+    const write = async (value: T[K]) =>
+      this.#write('update', id, toChange(this.#writes, 'update', id, { [name]: value }), seen);
+    return new FieldEditor(
+      (value) => void write(value).catch(reportError),
+      () => edited.isSuperseded || writer.reversals !== reversals,
+    );
+  }
+
+  /** Returns an integer field as a counter. Its `increment(n)` is an update by `increment(n)`. */
+  counter(id: string, name: keyof T & string): Counter {
+    this.#format.storedName('counter', name);
+    return new Counter(`${this.name}/${this.#writes.checkId('counter', id)}/${name}`, {
+      add: (amount) => this.update(id, { [name]: increment(amount) } as RowFields<T>),
+      read: async () => {
+        const value = (await this.get(id))?.[name];
+        return value === undefined ? undefined : toBytes(value);
+      },
     });
   }
 
-  /** Deletes a row. If somebody edits it at the same time, the whole row comes back. */
-  async delete(id: string): Promise<void> {
-    const { history, counterRestorer } = this.#store.undo;
-    const amounts = this.#rows.counterKeys(id).map((key) => ({ key, amount: this.#rows.range.get(key) }));
-    const row = this.get(id);
-    const done = this.#delete(id);
-    // Undone in reverse order: the row is inserted first.
-    for (const { key, amount } of amounts) {
-      history.record({ restorer: counterRestorer, target: { key }, before: amount, after: 0 }, done);
-    }
-    const names = amounts.map(({ key }) => key.slice(key.lastIndexOf('/') + 1));
-    if (row) {
-      history.record({ restorer: this.#restorer, target: id, before: fieldsOf(row, names), after: undefined }, done);
-    }
-    await done;
-  }
-
-  /**
-   * Returns a field of a row as a counter: additions by several people at the same time add up. The
-   * row shows it as a number.
-   */
-  counter(id: string, field: keyof T & string): Counter {
-    return this.#store.counter(`${this.#key(id)}/${field}`);
-  }
-
-  /** Returns the row of this id, or `undefined` if there is none or it is not loaded yet. */
-  get(id: string): Row<T> | undefined {
-    return this.#rows.get(id);
-  }
-
-  /** Returns a live view of the rows of a query, for rendering. Equal queries share one view. */
-  view(query?: RowQuery<T>): View<readonly Row<T>[]> {
-    return this.#rows.view(checkOptions('view', query, ['where', 'orderBy', 'reverse', 'limit']));
+  /** The same as `tx.collection(this)`, which calls it. */
+  inTransaction(tx: Transaction): TransactionCollection<T> {
+    return tx.participant(this, () => new TransactionCollection(tx, this.name, this.#format, this.#writes));
   }
 
   /** Keeps Vue from wrapping this in a proxy, which could not reach private fields. */
@@ -194,94 +249,90 @@ export class Collection<T extends object = Record<string, unknown>> {
     return 'Collection';
   }
 
-  #insert(id: string, fields: Partial<T>): Promise<unknown> {
-    const state = edit(EMPTY_ROW, fields as Record<string, unknown>, this.#store.writer, Date.now());
-    const done = this.#store.transact([this.#key(id)], [toBytes(toStored(state))]);
-    done.catch((error) => this.#store.reportError(error));
-    return done;
+  /** Checks that a write may begin, and returns its id. */
+  #begin(method: string, id: unknown): string {
+    this.#checkOutsideTransaction(method);
+    return this.#writes.checkId(method, id);
   }
 
-  #delete(id: string): Promise<unknown> {
-    const keys = [this.#key(id), ...this.#rows.counterKeys(id)];
-    return this.#store.transact(
-      keys,
-      keys.map(() => null),
-    );
+  #checkOutsideTransaction(method: string): void {
+    if (!this.#store.isInTransaction()) return;
+    throw invalidOptions(method, 'this write would not be part of the running transaction; use `tx.collection(…)`');
   }
 
-  /** Records changes of a row that `done` writes. */
-  #record(id: string, before: Row<T> | undefined, changes: Partial<T>, done: Promise<unknown>): void {
-    const { history } = this.#store.undo;
-    for (const [field, value] of Object.entries(changes)) {
-      const previous = before?.[field as keyof Row<T>];
-      history.record({ restorer: this.#restorer, target: `${id}/${field}`, before: previous, after: value }, done);
+  #update(method: UpdateMethod, id: string, change: Change): Promise<void> {
+    this.#supersedeEditor(id, change);
+    return this.#write(method, id, change);
+  }
+
+  /** @param seen the row that the caller has seen, if it is not the one that views show */
+  #write(method: UpdateMethod, id: string, change: Change, seen?: RowCell): Promise<void> {
+    const edits = typeof change === 'function' ? undefined : this.#checkedNow(method, id, change);
+    if (edits) return this.#store.writer.write(this.#writes.update(method, id, edits, seen && (() => seen)).write);
+    return this.#store.pending.add(this.#readAndUpdate(method, id, change, true));
+  }
+
+  /** Returns the edits to write at once, or `undefined` if the row has to be read first. */
+  #checkedNow(method: UpdateMethod, id: string, edits: readonly Edit[]): readonly Edit[] | undefined {
+    if (!this.#writes.needsRow(edits)) return edits;
+    const cell = this.#reads.table.shown(id);
+    try {
+      return cell && this.#writes.checked(method, id, cell, edits);
+    } catch (error) {
+      // An earlier call that views do not show yet may make the change valid.
+      if (this.#store.queue.isBusy) return undefined;
+      throw error;
     }
   }
 
-  /** Shows a changed row at once, merges it with what is stored, and records the changes. */
-  #writeOptimistically(id: string, changed: RowState, changes: Partial<T>): Promise<unknown> {
-    const before = this.get(id);
-    const done = this.#commit(id, (stored) => (stored ? merge(stored, changed) : changed));
-    this.#store.liveRanges.writeOptimistically([[this.#key(id), toBytes(toStored(changed))]], done);
-    this.#record(id, before, changes, done);
-    return done;
+  #readAndUpdate(
+    method: UpdateMethod,
+    id: string,
+    change: Change,
+    isUndoable: boolean,
+    signal?: AbortSignal,
+  ): Promise<void> {
+    return this.#store.updates.add(async (tx) => {
+      signal?.throwIfAborted();
+      const edits = await tx.collection(this).readAndUpdate(method, id, change);
+      if (typeof change === 'function') this.#supersedeEditor(id, edits);
+    }, isUndoable);
   }
 
-  #commit(id: string, change: (stored: RowState | undefined) => RowState): Promise<unknown> {
-    const key = this.#key(id);
-    return this.#store.transaction(async (tx) => {
-      const { values, context } = await tx.getSiblings(key);
-      const [first, ...others] = values.flatMap(({ value }) => fromStored(value) ?? []);
-      tx.set(key, toStored(change(first && others.reduce(merge, first))), { context });
+  async #readAndUpdateMany(
+    updates: readonly { id: string; change: Change }[],
+    { signal, onProgress }: BatchOptions,
+  ): Promise<void> {
+    this.#checkOutsideTransaction('updateMany');
+    let done = 0;
+    const all = updates.map(async ({ id, change }) => {
+      this.#supersedeEditor(id, change);
+      await this.#readAndUpdate('update', id, change, false, signal);
+      onProgress?.(++done, updates.length);
     });
-  }
-
-  /**
-   * Applies changes to a row. Throws if there is none, or if the result does not fit the schema.
-   */
-  #applyChanges(id: string, state: RowState | undefined, changes: (row: Row<T>) => Partial<T>): RowState {
-    if (!state || state.fields.size === 0) {
-      throw new GossipStoreError('NoSuchRow', `${this.name} has no row ${id}; it was deleted, or never inserted`);
+    for (const result of await this.#store.pending.add(Promise.allSettled(all))) {
+      if (result.status === 'rejected') throw result.reason;
     }
-    const row = this.#rows.buildRow(id, state);
-    const changed = changes(row);
-    return edit(state, this.#checkFields('update', { ...row, ...changed }, changed), this.#store.writer, Date.now());
   }
 
-  /** Returns the fields to write. `row` has all fields as they will be. */
-  #checkFields(method: string, row: object, changed: object): Record<string, unknown> {
-    const reserved = Object.keys(changed).find((name) => RESERVED_FIELDS.includes(name) || name === '');
-    if (reserved !== undefined) throw invalidOptions(method, `every row has its own \`${reserved}\`; use another name`);
-    if (!this.#schema) return changed as Record<string, unknown>;
-    const result = validate(this.#schema, fieldsOf(row));
-    if ('problem' in result)
-      throw new GossipStoreError('InvalidRow', `${method}: the row does not fit the schema: ${result.problem}`);
-    const checked = result.value as Record<string, unknown>;
-    return row === changed ? checked : Object.fromEntries(Object.keys(changed).map((name) => [name, checked[name]]));
+  async #writeMany<Item>(
+    method: string,
+    items: Iterable<Item>,
+    options: BatchOptions | undefined,
+    encode: (item: Item, index: number) => RowWrite,
+  ): Promise<void> {
+    this.#checkOutsideTransaction(method);
+    const { writer, pending } = this.#store;
+    const failures: unknown[] = [];
+    const target = writer.rowBatches((error) => failures.length === 0 && failures.push(error));
+    await pending.add(writeBatch(items, new ListSplitter(encode), target, checkBatch(method, options)));
+    if (failures.length > 0) throw failures[0];
   }
 
-  /** Adds defaults to a row. Returns `undefined` if it does not fit the schema. */
-  #completeRow(row: Row<T>): Row<T> | undefined {
-    const complete = { ...this.#defaults, ...row };
-    if (!this.#schema) return complete;
-    const result = validate(this.#schema, fieldsOf(complete));
-    if ('value' in result) return { ...complete, ...result.value };
-    if (!this.#reportedIds.has(row.id)) {
-      this.#reportedIds.add(row.id);
-      const message = `a row of ${this.name} is not shown, because it does not fit the schema: ${row.id}: ${result.problem}`;
-      this.#store.reportError(new GossipStoreError('InvalidRow', message));
-    }
-    return undefined;
+  /** Notes a change of a row for the editor. Without `change`, all fields are affected. */
+  #supersedeEditor(id: string, change?: Change): void {
+    const edited = this.#edited;
+    if (edited?.id !== id || typeof change === 'function') return;
+    edited.isSuperseded ||= change?.some(({ name }) => name === edited.name) ?? true;
   }
-
-  #key(id: string): string {
-    return checkKey(`${this.name}/${id}`, this.#store.limits);
-  }
-}
-
-/** Returns the fields of a row without the reserved ones and without `excluded`. */
-function fieldsOf(row: object, excluded: readonly string[] = []): object {
-  return Object.fromEntries(
-    Object.entries(row).filter(([name]) => !RESERVED_FIELDS.includes(name) && !excluded.includes(name)),
-  );
 }

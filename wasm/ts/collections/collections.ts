@@ -1,22 +1,58 @@
 /** The collections of a store, by their names. */
-import { checkKey } from '../check.js';
-import { Collection, type CollectionOptions, type CollectionStore } from './collection.js';
+import { invalidOptions } from '../check.js';
+import type { RowQueryRequest } from '../gossipstore.js';
+import { Collection, type CollectionStore } from './collection.js';
+import { indexRequest } from './query.js';
+import { type CollectionOptions, isName, RowFormat } from './row-format.js';
+
+/** The longest name, in characters. It is part of the key of every field. */
+const NAME_LENGTH_MAX = 128;
+
+/** How many sets of options are remembered for one name. Hot reload makes a new one each time. */
+const FORMATS_MAX = 4;
 
 export class Collections {
   readonly #store: CollectionStore;
-  /** Held weakly: a collection that nobody uses costs nothing. */
-  readonly #byName = new Map<string, WeakRef<object>>();
+  /** For each name, the collections with different options, the latest first. */
+  readonly #byName = new Map<string, { readonly format: RowFormat; readonly collection: unknown }[]>();
+  /** The requests that build the declared indexes. */
+  readonly #indexes = new Map<string, RowQueryRequest>();
 
   constructor(store: CollectionStore) {
     this.#store = store;
   }
 
-  /** Returns the collection of this name. The options of the first call count. */
+  /** Returns the collection with this name and these options. Without any, the latest count. */
   get<T extends object>(name: string, options: CollectionOptions<T> | undefined): Collection<T> {
-    const existing = this.#byName.get(name)?.deref();
-    if (existing) return existing as Collection<T>;
-    const collection = new Collection<T>(checkKey(name, this.#store.limits), options, this.#store);
-    this.#byName.set(name, new WeakRef(collection));
+    if (!isName(name) || name.length > NAME_LENGTH_MAX) {
+      throw invalidOptions(
+        'collection',
+        `the name is a text of 1 to ${NAME_LENGTH_MAX} whole characters, without U+0000`,
+      );
+    }
+    const known = this.#byName.get(name) ?? [];
+    if (known[0] && options === undefined) return known[0].collection as Collection<T>;
+    const format = new RowFormat(name, options as CollectionOptions<never>, (error) =>
+      this.#store.views.reportError(error),
+    );
+    const existing = known.find((other) => other.format.equals(format));
+    if (existing) return existing.collection as Collection<T>;
+    for (const request of format.indexes.map((fields) => indexRequest(name, format, fields))) {
+      this.#indexes.set(JSON.stringify(request), request);
+      this.#build(request);
+    }
+    const collection = new Collection<T>(name, format, this.#store);
+    this.#byName.set(name, [{ format, collection }, ...known].slice(0, FORMATS_MAX));
     return collection;
+  }
+
+  /** Has a new leader build the declared indexes. */
+  onReopened(): void {
+    for (const request of this.#indexes.values()) this.#build(request);
+  }
+
+  #build(request: RowQueryRequest): void {
+    const { queue, views } = this.#store;
+    queue.callNow({ call: 'query', ...request }).catch((error) => views.reportError(error));
   }
 }

@@ -1,18 +1,22 @@
 /** Editing one field of a row by typing. */
-import type { RowState } from './row-state.js';
-
-/** Writes a value into a row as it was when it was last shown. Returns the changed row. */
-type Write<V> = (base: RowState, value: V) => RowState;
 
 /** The text of an input that is bound to a field; see `Collection.edit`. */
 export class FieldEditor<V> {
-  #base: RowState;
-  readonly #write: Write<V>;
+  readonly #write: (value: V) => void;
+  readonly #isSuperseded: () => boolean;
 
   /** @internal */
-  constructor(base: RowState, write: Write<V>) {
-    this.#base = base;
+  constructor(write: (value: V) => void, isSuperseded: () => boolean) {
     this.#write = write;
+    this.#isSuperseded = isSuperseded;
+  }
+
+  /**
+   * Whether this tab has changed the field in another way since the editor was made, or has called
+   * `undo` or `redo`. An input should then show the row again, and take a new editor.
+   */
+  get isSuperseded(): boolean {
+    return this.#isSuperseded();
   }
 
   /**
@@ -20,6 +24,11 @@ export class FieldEditor<V> {
    * the store reports that by an `error` event.
    */
   set(value: V): void {
-    this.#base = this.#write(this.#base, value);
+    this.#write(value);
+  }
+
+  /** Keeps Vue from wrapping this in a proxy, which could not reach private fields. */
+  get [Symbol.toStringTag](): string {
+    return 'FieldEditor';
   }
 }

@@ -1,5 +1,5 @@
 /** A row as the application sees it. */
-import type { Edit, RowState } from './row-state.js';
+import type { OperatorOf } from './operators.js';
 
 /** One of several concurrent values of a field. */
 export interface FieldSibling<T = unknown> {
@@ -24,7 +24,26 @@ export interface RowInfo<T> {
   readonly conflicts: { readonly [K in keyof T]?: readonly FieldSibling<T[K]>[] };
 }
 
+/** A row is frozen, with its arrays and plain objects. Change it by `update`. */
 export type Row<T> = Readonly<T> & RowInfo<T>;
+
+/** New values or operators for some fields. `undefined` removes a field. */
+export type RowFields<T> = { [K in keyof T]?: T[K] | OperatorOf<NonNullable<T[K]>> | undefined };
+
+/** Changes of a row: some fields, or a function of the row that returns them. */
+export type RowChanges<T> = RowFields<T> | ((row: Row<T>) => RowFields<T>);
+
+/** A row with concurrent values, or the updates of a row that was deleted at the same time. */
+export interface RowConflict<T> {
+  readonly id: string;
+  /**
+   * Whether the row is deleted. The updates in `fields` then apply if the delete is undone or the id
+   * is inserted again. Deleting the row once more discards them.
+   */
+  readonly deleted: boolean;
+  /** As `conflicts` of a row. Of a deleted row, the values of all its updated fields. */
+  readonly fields: RowInfo<T>['conflicts'];
+}
 
 /** The names that a field cannot have, because every row has these properties. */
 export const RESERVED_FIELDS: readonly string[] = [
@@ -33,47 +52,3 @@ export const RESERVED_FIELDS: readonly string[] = [
   'updatedBy',
   'conflicts',
 ] satisfies (keyof RowInfo<unknown>)[];
-
-/** The length of the replica id at the start of a writer's name. */
-const REPLICA_ID_LENGTH = 11;
-
-const replicaIdOf = ({ writer }: Edit) => writer.slice(0, REPLICA_ID_LENGTH);
-
-const NO_CONFLICTS = Object.freeze({});
-
-/** Makes a row from its state. `counters` are its fields that are counters. */
-export function toRow<T>(id: string, state: RowState, counters: ReadonlyMap<string, unknown>): Row<T> {
-  const fields: Record<string, unknown> = {};
-  const conflicts: Record<string, readonly FieldSibling[]> = {};
-  let lastEdit: Edit = { writer: '', time: 0 };
-  for (const [name, versions] of state.fields) {
-    const distinct = versions.filter(
-      ({ value }, i) => !versions.slice(0, i).some((earlier) => areEqual(earlier.value, value)),
-    );
-    fields[name] = distinct[0]?.value;
-    if (distinct.length > 1) {
-      conflicts[name] = distinct.map(({ value, edit }) => ({ value, by: replicaIdOf(edit), at: edit.time }));
-    }
-    for (const { edit } of versions) if (edit.time > lastEdit.time) lastEdit = edit;
-  }
-  for (const [name, sum] of counters) fields[name] = sum;
-  const hasConflicts = Object.keys(conflicts).length > 0;
-  return {
-    ...fields,
-    id,
-    updatedAt: lastEdit.time,
-    updatedBy: replicaIdOf(lastEdit),
-    conflicts: hasConflicts ? conflicts : NO_CONFLICTS,
-  } as Row<T>;
-}
-
-/** Whether two values look the same to a reader: plain values and lists are compared by content. */
-export function areEqual(a: unknown, b: unknown): boolean {
-  if (Object.is(a, b)) return true;
-  if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
-  const prototype = Object.getPrototypeOf(a);
-  if (prototype !== Object.getPrototypeOf(b)) return false;
-  if (prototype !== Object.prototype && prototype !== Array.prototype) return false;
-  const [ours, theirs] = [Object.entries(a), b as Record<string, unknown>];
-  return ours.length === Object.keys(b).length && ours.every(([name, value]) => areEqual(value, theirs[name]));
-}

@@ -1,4 +1,5 @@
 /** Optional validation of rows, by any library that implements Standard Schema. */
+import { isPlainObject } from '../built-in.js';
 import { invalidOptions } from '../check.js';
 
 /**
@@ -38,4 +39,20 @@ export function validate<T>(schema: StandardSchema<T>, fields: unknown): Validat
     return names.length > 0 ? `${names.join('.')}: ${message}` : message;
   });
   return { problem: problems.join('; ') };
+}
+
+/** Returns `value` with the properties that only `other` has, also inside objects and arrays. */
+export function withMissing(value: unknown, other: unknown): unknown {
+  if (value === other) return value;
+  if (Array.isArray(value) && Array.isArray(other) && value.length === other.length) {
+    const items = value.map((item, i) => withMissing(item, other[i]));
+    return items.every((item, i) => item === value[i]) ? value : items;
+  }
+  if (!isPlainObject(value) || !isPlainObject(other)) return value;
+  const filled = Object.entries(other).flatMap(([name, property]) => {
+    const present = Object.hasOwn(value, name) ? value[name] : undefined;
+    const result = present === undefined ? property : withMissing(present, property);
+    return Object.is(result, present) ? [] : [[name, result]];
+  });
+  return filled.length === 0 ? value : { ...value, ...Object.fromEntries(filled) };
 }

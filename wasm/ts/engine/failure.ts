@@ -28,6 +28,11 @@ export function toError({ code, message, cause }: Failure): GossipStoreError {
   return new GossipStoreError('Internal', engineChoice().debug ? message : `${message}. ${DEBUG_HINT}`, options);
 }
 
+/** Throws what the engine has thrown or rejected with as the application's error. */
+export function rethrow(error: unknown): never {
+  throw toError(toFailure(error));
+}
+
 function isFailure(error: unknown): error is Failure {
   return typeof error === 'object' && error !== null && typeof (error as { code?: ErrorCode }).code === 'string';
 }

@@ -17,10 +17,14 @@ import type {
   Limits,
   Page,
   PresenceEntry,
+  RowPage,
+  RowQueryRequest,
   ScanRequest,
   Status,
   StoreOptions,
   ValueBytes,
+  WriteOutcome,
+  WriteRequest,
 } from '../gossipstore.js';
 import type { Place } from '../storage/place.js';
 import type { SharedOptions } from '../tabs/settings.js';
@@ -63,6 +67,20 @@ export interface RequestId {
   readonly n: number;
 }
 
+/** The reply to `write`. */
+export type WriteReply = WriteOutcome & {
+  /**
+   * Whether `failures` and `undoRecord` are missing. They are reported by an `executed` event if
+   * the request has an id, because the leader may end between storing it and replying.
+   */
+  readonly isPartial?: boolean;
+};
+
+interface PageOptions {
+  /** Whether this is the first page of a view, which the next opening should show at once. */
+  readonly isFirstPage?: boolean;
+}
+
 /** All requests, each with its reply. */
 export interface Calls {
   /** The first request, made once. Fails if an option is invalid or the engine cannot be loaded. */
@@ -91,6 +109,8 @@ export interface Calls {
       limits: Limits;
       status: Status;
       size: number;
+      /** The revision of the last `changed` event. */
+      revision: number;
       presences: readonly PresenceEntry[];
     };
   };
@@ -109,6 +129,14 @@ export interface Calls {
     /** A revision that includes the writes. See `ChangedEvent`. */
     reply: number;
   };
+  /**
+   * Writes rows and keys, or undoes earlier writes; otherwise as `transact`. Requests of one turn
+   * that are not atomic are sent together if they have the same `undoStep`.
+   */
+  write: {
+    request: WriteRequest & { readonly undoStep?: number | undefined; readonly requestId?: RequestId | undefined };
+    reply: WriteReply;
+  };
   /** Deletes every key; replies as `transact` does. */
   clear: { request: { readonly requestId?: RequestId | undefined }; reply: number };
   /** The status after all earlier calls. */
@@ -125,7 +153,9 @@ export interface Calls {
     request: { prefix: string; snapshot?: Uint8Array; keys: readonly string[]; versions: readonly number[] };
     reply: CatchUp;
   };
-  scan: { request: ScanRequest; reply: Page };
+  scan: { request: ScanRequest & PageOptions; reply: Page };
+  /** Reads rows. `isExpected` as in `siblings`. */
+  query: { request: RowQueryRequest & PageOptions & { isExpected?: boolean }; reply: RowPage };
   /** Makes an invitation; `expires` is in seconds since 1970. */
   invite: { request: { expires?: number | undefined }; reply: string };
   /** Deletes the copies at the relays. */
@@ -148,9 +178,43 @@ export interface Calls {
   close: { request: object; reply: string | undefined };
 }
 
-/** Returns whether a request is one that never rejects, so that its caller need not wait. */
+/**
+ * What each call does. A `notice` never rejects, so that its caller need not wait. A `write` can
+ * carry a request id, and a `read` shows all earlier writes.
+ */
+export const CALL_KINDS = {
+  open: 'control',
+  configure: 'control',
+  transact: 'write',
+  write: 'write',
+  clear: 'write',
+  status: 'control',
+  get: 'read',
+  has: 'read',
+  siblings: 'read',
+  catchUp: 'read',
+  scan: 'read',
+  query: 'read',
+  invite: 'control',
+  eraseMailbox: 'control',
+  export: 'read',
+  import: 'control',
+  present: 'notice',
+  watch: 'notice',
+  close: 'control',
+} as const satisfies Record<Call, 'write' | 'read' | 'notice' | 'control'>;
+
+/** A request that may change data. */
+export type WriteCall = Extract<Request, { call: 'transact' | 'write' | 'clear' }>;
+
 export function isNotice({ call }: Request): boolean {
-  return call === 'watch' || call === 'present';
+  return CALL_KINDS[call] === 'notice';
+}
+
+/** Returns whether a request may change something. A transaction without writes only compares. */
+export function isWrite(request: Request): request is WriteCall {
+  if (request.call === 'transact') return request.keys.length > 0;
+  return request.call === 'write' ? request.operations.length > 0 : CALL_KINDS[request.call] === 'write';
 }
 
 export type Call = keyof Calls;
@@ -186,7 +250,9 @@ export type HostEvent =
   | ChangedEvent
   | { readonly event: 'size'; readonly size: number }
   /** Another tab leads now. Changes may have been missed, and revisions are counted anew. */
-  | { readonly event: 'reopened' }
+  | { readonly event: 'reopened'; readonly revision: number }
+  /** The outcome of a `write` with this request id. It may not be durable yet. */
+  | { readonly event: 'executed'; readonly requestId: RequestId; readonly outcome: WriteOutcome }
   | { readonly event: 'status'; readonly status: Status }
   | PresenceEvent
   | Extract<EngineEvent, { event: 'progress' }>

@@ -1,12 +1,14 @@
 /** Runs the engine in this thread, behind the `StoreHost` interface. */
 
-import type { EngineEvent, Status, ValueBytes, WasmStore } from '../gossipstore.js';
+import type { EngineEvent, Status, ValueBytes, WasmStore, WriteOutcome, WriteProgress } from '../gossipstore.js';
 import { openDirectory } from '../storage/directory.js';
 import { setRealTimeout } from './background.js';
+import { Barrier } from './barrier.js';
 import { onDefect, unlessDefect } from './defects.js';
 import { DurabilityGate } from './durability-gate.js';
 import { toError, toFailure } from './failure.js';
 import {
+  CALL_KINDS,
   type Calls,
   type Failure,
   type HostEvent,
@@ -14,6 +16,7 @@ import {
   type Reply,
   type Request,
   type StoreHost,
+  type WriteReply,
 } from './host.js';
 import { keepAlive } from './keep-alive.js';
 import { type Bindings, loadWasm } from './load.js';
@@ -21,6 +24,7 @@ import { post, UnloadUploader } from './mailbox.js';
 import { onNetworkChange } from './network-changes.js';
 import { offlineStatus } from './offline-status.js';
 import { preconnect } from './preconnect.js';
+import { Preview } from './preview.js';
 import { loadRecoveryInvitation, saveRecoveryInvitation } from './recovery-invitation.js';
 import { StorageQuota } from './storage-quota.js';
 import { StoreState } from './store-state.js';
@@ -49,6 +53,10 @@ export class LocalHost implements StoreHost {
   #queuedCalls: (() => void)[] | undefined;
   /** Whether one of those calls may write. Reads must not overtake it. */
   #isWriteQueued = false;
+  /** Holds calls back behind a write that waits for values, and a read that waits for writes. */
+  readonly #barrier = new Barrier();
+  /** `undefined` in memory. */
+  #preview: Preview | undefined;
   /** The store, for as long as another tab could take it over. */
   #sharedStore: WasmStore | undefined;
   readonly #gate = new DurabilityGate();
@@ -83,7 +91,11 @@ export class LocalHost implements StoreHost {
 
   call<R extends Request>(request: R): Promise<Reply<R>> {
     const mustWait = this.#queuedCalls && !canRunWhileLoading(request, this.#isWriteQueued);
-    if (mustWait) this.#isWriteQueued ||= !['get', 'has', 'siblings', 'scan', 'catchUp'].includes(request.call);
+    if (mustWait && !this.#isWriteQueued && (request.call === 'scan' || request.call === 'query')) {
+      const page = this.#preview?.find(request);
+      if (page) return Promise.resolve(page as Reply<R>);
+    }
+    if (mustWait) this.#isWriteQueued ||= CALL_KINDS[request.call] === 'write' || request.call === 'import';
     const reply = mustWait
       ? new Promise<unknown>((resolve) => this.#queuedCalls?.push(() => resolve(this.#call(request))))
       : this.#call(request);
@@ -95,11 +107,18 @@ export class LocalHost implements StoreHost {
     return () => this.#listeners.delete(listener);
   }
 
-  /** Executes a request. The reply rejects with a `Failure`, also if the engine stops first. */
   #call(request: Request): Promise<unknown> {
+    // A notice may overtake calls. The last presence of a closing tab must not wait.
+    return isNotice(request) ? this.#callNow(request) : this.#barrier.pass(() => this.#callNow(request));
+  }
+
+  /** Executes a request. The reply rejects with a `Failure`, also if the engine stops first. */
+  #callNow(request: Request): Promise<unknown> {
     let reply: unknown;
     try {
-      reply = this.#execute(request);
+      const executed = CALL_KINDS[request.call] === 'read' ? this.#store?.executed() : undefined;
+      reply = executed ? executed.then(() => this.#execute(request)) : this.#execute(request);
+      if (executed) this.#barrier.closeUntil(executed);
     } catch (error) {
       return Promise.reject(toFailure(error));
     }
@@ -138,6 +157,8 @@ export class LocalHost implements StoreHost {
         return undefined;
       case 'transact':
         return this.#awaitWrite(transact(store, request));
+      case 'write':
+        return this.#write(store, request);
       case 'clear':
         return this.#awaitWrite(store.clear(request.requestId?.caller, request.requestId?.n));
       case 'status': {
@@ -159,7 +180,11 @@ export class LocalHost implements StoreHost {
       case 'siblings':
         return request.isExpected ? store.siblings(request.key) : this.#whenDurable(store.siblings(request.key));
       case 'scan':
+        this.#preview?.remember(request);
         return this.#whenDurable(store.scan(request));
+      case 'query':
+        this.#preview?.remember(request);
+        return request.isExpected ? store.query(request) : this.#whenDurable(store.query(request));
       case 'catchUp': {
         const { prefix, snapshot, keys, versions } = request;
         return this.#whenDurable(store.catchUp(prefix, snapshot, keys, Float64Array.from(versions)));
@@ -205,6 +230,7 @@ export class LocalHost implements StoreHost {
       const records = await openDirectory(storage.folder);
       store = await unlessDefect(WasmStore.openRecords(options, records, onEvent));
     }
+    if (storage !== 'memory') this.#preview = await unlessDefect(Preview.open(store, this.#reportUnlessEnded));
     if (this.#openAbort.signal.aborted) {
       freeSuperseded(store);
       throw SUPERSEDED;
@@ -217,7 +243,7 @@ export class LocalHost implements StoreHost {
     if (usesIndexedDb) this.#quota = new StorageQuota(() => this.#emitStatus());
     const { id, me, size } = store;
     const status = this.#readStatus(store);
-    this.#state = new StoreState({ store: id, me, limits: limits(), status, size, presences: [] });
+    this.#state = new StoreState({ store: id, me, limits: limits(), status, size, revision: 0, presences: [] });
     if (status.relays.length > 0) this.#keepAlive();
     if (store.loaded) {
       this.#queuedCalls = [];
@@ -235,6 +261,24 @@ export class LocalHost implements StoreHost {
       this.#afterLoad(() => this.#startMailboxSync(request.referrals ?? []));
     }
     return this.opened();
+  }
+
+  #write(store: WasmStore, request: Calls['write']['request']): Promise<WriteReply> {
+    const { requestId } = request;
+    const report = (outcome: WriteOutcome | undefined) => {
+      if (outcome && requestId) this.#emit({ event: 'executed', requestId, outcome });
+      return outcome;
+    };
+    const finish = async ([executed, durable]: WriteProgress): Promise<WriteReply> => {
+      const reported = executed instanceof Promise ? executed.then(report) : report(executed);
+      const [outcome, revision] = await Promise.all([reported, this.#awaitWrite(durable)]);
+      if (outcome && !requestId) return outcome;
+      return { revision: outcome?.revision ?? revision, failures: [], isPartial: true };
+    };
+    const progress = store.write(request, requestId?.caller, requestId?.n);
+    if (!(progress instanceof Promise)) return finish(progress);
+    this.#barrier.closeUntil(progress);
+    return progress.then(finish);
   }
 
   /** Returns the result of a read when the state that it shows is durable. */
@@ -388,6 +432,7 @@ export class LocalHost implements StoreHost {
 
   async #close(store: WasmStore): Promise<string | undefined> {
     const uploader = this.#unloadUploader;
+    this.#preview?.close();
     this.#detach({ code: 'Closed', message: 'the store is closed; open it again' });
     try {
       if (uploader) await uploader.flush();
@@ -409,6 +454,7 @@ export class LocalHost implements StoreHost {
     else if (event.event === 'presenceChanged') this.#emitPresence();
     else if (event.event !== 'changed') this.#emit(event);
     else if (this.#failure !== SUPERSEDED) {
+      this.#preview?.invalidate();
       const shown = this.#gate.pass(this.#sharedStore?.durable(), () => {
         // The size may have been reported since, with the reply to a write.
         this.#emit({ ...event, size: this.#store?.size ?? event.size });
@@ -466,7 +512,9 @@ export class LocalHost implements StoreHost {
     this.#unloadUploader = undefined;
     for (const release of this.#keepAlives) release();
     this.#keepAlives.clear();
+    this.#preview?.end();
     this.#drainQueue();
+    this.#barrier.open();
   }
 
   /**

@@ -7,25 +7,17 @@ import { Presence } from '../operations/presence.js';
 import type { CheckedOptions } from '../options.js';
 import { type Place, placeOf } from '../storage/place.js';
 import { SharedHost } from '../tabs/shared-host.js';
-import {
-  type Calls,
-  type Failure,
-  type HostEvent,
-  isNotice,
-  type Reply,
-  type Request,
-  type StoreHost,
-} from './host.js';
+import { type Failure, type HostEvent, isNotice, type Reply, type Request, type StoreHost } from './host.js';
 import { loadWasm } from './load.js';
 import { LocalHost } from './local-host.js';
 import { offlineStatus } from './offline-status.js';
+import { shortestPrefixes } from './prefixes.js';
 import { ProblemLog } from './problem-log.js';
 import { type EngineHost, openStores } from './registry.js';
 import { isServer } from './server.js';
 import { StoreState } from './store-state.js';
 import { WriteBuffer } from './write-buffer.js';
 
-type OpenReply = Calls['open']['reply'];
 type OpenRequest = Extract<Request, { call: 'open' }>;
 
 const CLOSED: Failure = { code: 'Closed', message: 'the store is closed; open it again' };
@@ -34,7 +26,8 @@ const CLOSED: Failure = { code: 'Closed', message: 'the store is closed; open it
 export interface AcquiredStore {
   /** A host for this opening alone. It can be closed while other openings continue. */
   readonly host: StoreHost;
-  readonly opened: OpenReply;
+  /** Status, size and revision, as the host has last reported them. Shared by all openings. */
+  readonly state: StoreState;
   readonly place: Place;
   /** One object for all openings, because a page is present once. */
   readonly presence: Presence<unknown>;
@@ -152,13 +145,13 @@ class OpenStore {
     }
     const { relays, ice, cache, mailbox, referrals } = request;
     if (request !== this.#request) await this.host.call({ call: 'configure', relays, ice, cache, mailbox, referrals });
-    return { host: handle, opened: state.opened, place: request.storage, presence };
+    return { host: handle, state, place: request.storage, presence };
   }
 
   /** Asks the host for the values of changes under the prefixes of all openings. */
   watch(): Promise<undefined> {
-    const prefixes = new Set([...this.#handles].flatMap(({ watched }) => watched));
-    return this.host.call({ call: 'watch', prefixes: prefixes.has('') ? [''] : [...prefixes].sort() });
+    const prefixes = shortestPrefixes([...this.#handles].flatMap(({ watched }) => watched));
+    return this.host.call({ call: 'watch', prefixes });
   }
 
   /**

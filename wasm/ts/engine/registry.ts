@@ -10,7 +10,7 @@ import type { StoreState } from './store-state.js';
 const OPEN_STORES = Symbol.for(`@gossipstore/core open stores ${TABS_VERSION}`);
 
 export interface EngineHost extends StoreHost {
-  /** The host that runs the engine, if that is in this thread and for this page alone. */
+  /** The host that runs the engine, if that is in this thread. */
   readonly local?: LocalHost | undefined;
 }
 

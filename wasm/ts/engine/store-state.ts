@@ -10,6 +10,8 @@ export class StoreState {
   readonly presences = new PresenceTable();
   status: Status;
   size: number;
+  /** The revision of the last `changed` event. */
+  revision: number;
   /** The presence host id of the leader. */
   presenceHost: string | undefined;
 
@@ -18,15 +20,19 @@ export class StoreState {
     for (const [id, value] of opened.presences) this.presences.set(id, value);
     this.status = opened.status;
     this.size = opened.size;
+    this.revision = opened.revision;
     this.presenceHost = presenceHost;
   }
 
   /** The reply to `open`, with the current state. */
   get opened(): OpenReply {
-    return { ...this.#opened, status: this.status, size: this.size, presences: [...this.presences] };
+    const { status, size, revision } = this;
+    return { ...this.#opened, status, size, revision, presences: [...this.presences] };
   }
 
   apply(event: HostEvent): void {
+    if (event.event === 'reopened') this.revision = event.revision;
+    else if (event.event === 'changed') this.revision = Math.max(this.revision, event.revision);
     if (event.event === 'changed' || event.event === 'size') this.size = event.size;
     else if (event.event === 'status') this.status = event.status;
     else if (event.event === 'presence') {

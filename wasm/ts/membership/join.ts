@@ -70,7 +70,7 @@ async function residentOf(name: string, storage: StorageOption): Promise<Residen
     if (recovery !== undefined) return await decode(recovery, 0);
     const place = await placeOf(name, storage);
     if (!(await exists(name, place))) return undefined;
-    return await inspect(name, place, async ({ opened }) => ({ store: opened.store, relays: [] }));
+    return await inspect(name, place, async ({ state }) => ({ store: state.opened.store, relays: [] }));
   } catch (error) {
     const failure = toFailure(error);
     if (failure.code !== 'StorageUnreadable' && failure.code !== 'InvalidInvitation') throw toError(failure);

@@ -5,8 +5,10 @@
 
 import { checkFunction, checkOptions, checkSignal } from '../check.js';
 import { Packer } from '../codec/packed-values.js';
+import { snapshot } from '../codec/snapshot.js';
 import type { Writes } from '../engine/host.js';
 import type { Limits } from '../gossipstore.js';
+import { TimeSlice } from './time-slice.js';
 
 /**
  * The highest size of a batch's transactions. Gossip sends a transaction of up to 48 KiB to every
@@ -34,12 +36,6 @@ const TRANSACTIONS_IN_FLIGHT_MAX = 8;
  */
 const ITEMS_PER_CLOCK_CHECK = 16;
 
-/**
- * How long a batch may block the thread, in milliseconds, before it yields to input and rendering:
- * half a frame at 60 Hz.
- */
-const TIME_SLICE_MS = 8;
-
 export interface BatchOptions {
   /**
    * Aborting it stops the batch between two transactions. Transactions that were already written
@@ -64,30 +60,64 @@ export function checkBatch(method: string, options: BatchOptions | undefined): B
  */
 export type EncodeItem<T> = (item: T, index: number, values: Packer) => string;
 
+/** Checks and encodes items, and splits them into transactions of the type `B`. */
+export interface Splitter<T, B> {
+  /** The number of items so far. */
+  readonly count: number;
+  /** The number of transactions that are full. */
+  readonly fullCount: number;
+  add(item: T): void;
+  /** Returns the transactions, each with the number of its items. */
+  finish(): [transaction: B, count: number][];
+}
+
+/** How the transactions of a batch reach the engine. Each call resolves when it is durable. */
+export interface BatchTarget<B> {
+  /** Sends a transaction after all earlier calls, and shows it in views. */
+  send(transaction: B): Promise<unknown>;
+  /** Runs `write` after all earlier calls and before all later ones, with a function that sends. */
+  exclusive(write: (send: (transaction: B) => Promise<unknown>) => Promise<void>): Promise<void>;
+}
+
 /**
- * Writes all items, in order. Resolves when all are durable. If an item is invalid, its error is
- * thrown before anything is written. If a transaction fails, the following ones are not started.
- * @param transact sends one transaction to the engine and resolves when it is durable
+ * Writes all items, in order and as they are at the call. Resolves when all are durable. If an item
+ * is invalid, its error is thrown before anything is written. If a transaction fails, the following
+ * ones are not started.
  */
-export async function writeBatch<T>(
+export async function writeBatch<T, B>(
   items: Iterable<T>,
-  encodeItem: EncodeItem<T>,
-  limits: Limits,
-  transact: (writes: Writes) => Promise<unknown>,
-  { signal, onProgress }: BatchOptions,
+  splitter: Splitter<T, B>,
+  target: BatchTarget<B>,
+  options: BatchOptions,
 ): Promise<void> {
   const slice = new TimeSlice();
-  signal?.throwIfAborted();
-  const splitter = new BatchSplitter(limits);
+  const mustYield = () => splitter.count % ITEMS_PER_CLOCK_CHECK === 0 && slice.isExpired();
+  const isLong = () => splitter.fullCount >= TRANSACTIONS_IN_FLIGHT_MAX;
+  options.signal?.throwIfAborted();
+  // Encoding all items would block the thread, and the caller may change them after the call.
+  const rest: T[] = [];
   for (const item of items) {
-    splitter.add(item, encodeItem);
-    if (splitter.isLong && splitter.count % ITEMS_PER_CLOCK_CHECK === 0 && slice.isExpired()) {
-      await slice.yield();
-      signal?.throwIfAborted();
-    }
+    if (rest.length > 0 || (isLong() && mustYield())) rest.push(snapshot(item));
+    else splitter.add(item);
   }
+  if (!isLong()) return sendAll(splitter, (transaction) => target.send(transaction), options);
+  return target.exclusive(async (send) => {
+    for (rest.reverse(); rest.length > 0; splitter.add(rest.pop() as T)) {
+      if (!mustYield()) continue;
+      await slice.yield();
+      options.signal?.throwIfAborted();
+    }
+    await sendAll(splitter, send, options, slice);
+  });
+}
 
-  // Every item is valid. Nothing was written before this point.
+/** Without `slice`, up to `TRANSACTIONS_IN_FLIGHT_MAX` transactions are sent before it returns. */
+async function sendAll<B>(
+  splitter: Splitter<never, B>,
+  send: (transaction: B) => Promise<unknown>,
+  { signal, onProgress }: BatchOptions,
+  slice?: TimeSlice,
+): Promise<void> {
   const inFlight: { readonly count: number; readonly durable: Promise<unknown> }[] = [];
   let done = 0;
   const awaitOldest = async () => {
@@ -97,17 +127,16 @@ export async function writeBatch<T>(
     done += oldest.count;
     onProgress?.(done, splitter.count);
   };
-  const { isLong } = splitter;
   try {
-    for (const transaction of splitter.finish()) {
+    for (const [transaction, count] of splitter.finish()) {
       if (inFlight.length === TRANSACTIONS_IN_FLIGHT_MAX) await awaitOldest();
-      if (isLong && slice.isExpired()) await slice.yield();
+      if (slice?.isExpired()) await slice.yield();
       signal?.throwIfAborted();
-      const durable = transact(transaction);
+      const durable = send(transaction);
       // The promise is awaited later, by `awaitOldest`. Without this handler an earlier rejection
       // would be reported as unhandled.
       durable.catch(() => {});
-      inFlight.push({ count: transaction.keys.length, durable });
+      inFlight.push({ count, durable });
     }
     while (inFlight.length > 0) await awaitOldest();
   } finally {
@@ -115,33 +144,60 @@ export async function writeBatch<T>(
   }
 }
 
+/** Splits items, which `encode` turns into writes of a known size, into lists that fit into gossip. */
+export class ListSplitter<T, W extends { readonly size: number }> implements Splitter<T, W[]> {
+  readonly #encode: (item: T, index: number) => W;
+  readonly #lists: W[][] = [];
+  #bytes = Number.POSITIVE_INFINITY;
+  count = 0;
+
+  constructor(encode: (item: T, index: number) => W) {
+    this.#encode = encode;
+  }
+
+  get fullCount(): number {
+    return this.#lists.length - 1;
+  }
+
+  add(item: T): void {
+    const write = this.#encode(item, this.count++);
+    this.#bytes += write.size + WRITE_OVERHEAD_BYTES;
+    if (this.#bytes > TRANSACTION_BYTES_MAX) {
+      this.#lists.push([]);
+      this.#bytes = write.size + WRITE_OVERHEAD_BYTES;
+    }
+    this.#lists.at(-1)?.push(write);
+  }
+
+  finish(): [W[], number][] {
+    return this.#lists.splice(0).map((list) => [list, list.length]);
+  }
+}
+
 /**
  * Splits writes, in order, into as few transactions as possible that fit into gossip. A write that
  * is too long for that gets a transaction of its own.
  */
-export class BatchSplitter {
+export class KeySplitter<T> implements Splitter<T, Writes> {
   readonly #limits: Limits;
+  readonly #encodeItem: EncodeItem<T>;
   readonly #values = new Packer(TRANSACTION_BYTES_MAX);
   #keys: string[] = [];
   #bytes = 0;
-  #transactions: Writes[] = [];
-  /** The number of writes so far. */
+  readonly #transactions: Writes[] = [];
   count = 0;
 
-  constructor(limits: Limits) {
+  constructor(limits: Limits, encodeItem: EncodeItem<T>) {
     this.#limits = limits;
+    this.#encodeItem = encodeItem;
   }
 
-  /**
-   * Whether the writes need more transactions than may be in flight. Other batches never yield, so
-   * their writes are sent before the call returns.
-   */
-  get isLong(): boolean {
-    return this.#transactions.length >= TRANSACTIONS_IN_FLIGHT_MAX;
+  get fullCount(): number {
+    return this.#transactions.length;
   }
 
-  add<T>(item: T, encodeItem: EncodeItem<T>): void {
-    const key = encodeItem(item, this.count, this.#values);
+  add(item: T): void {
+    const key = this.#encodeItem(item, this.count, this.#values);
     this.count += 1;
     // Estimates the key's bytes of UTF-8 by its UTF-16 length. That is exact for ASCII, and the
     // reserve of `TRANSACTION_BYTES_MAX` covers most other keys.
@@ -152,12 +208,9 @@ export class BatchSplitter {
     this.#bytes += size;
   }
 
-  /** Returns the transactions. */
-  finish(): Writes[] {
+  finish(): [Writes, number][] {
     if (this.#keys.length > 0) this.#endTransaction(0);
-    const transactions = this.#transactions;
-    this.#transactions = [];
-    return transactions;
+    return this.#transactions.splice(0).map((writes) => [writes, writes.keys.length]);
   }
 
   /** Ends a transaction. The last `keepCount` values belong to the next one. */
@@ -165,21 +218,5 @@ export class BatchSplitter {
     this.#transactions.push({ keys: this.#keys, values: this.#values.take(keepCount) });
     this.#keys = [];
     this.#bytes = 0;
-  }
-}
-
-/** Measures how long a batch has blocked the thread. */
-class TimeSlice {
-  #startedAt = performance.now();
-
-  isExpired(): boolean {
-    return performance.now() - this.#startedAt > TIME_SLICE_MS;
-  }
-
-  /** Yields to the page's other tasks. */
-  async yield(): Promise<void> {
-    const { scheduler } = globalThis as { scheduler?: { yield?: () => Promise<void> } };
-    await (scheduler?.yield?.() ?? new Promise((resolve) => setTimeout(resolve, 0)));
-    this.#startedAt = performance.now();
   }
 }

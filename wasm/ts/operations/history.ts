@@ -1,113 +1,83 @@
 /**
- * Undo and redo of this tab's own changes. Later changes by others stay as they are.
+ * The steps that this tab can undo and redo. A step is a list of the engine's undo records, which
+ * alone knows what they mean.
  */
-
-/** One thing that was changed, such as a key or a field, and its value before and after. */
-export interface Reversal {
-  readonly target: unknown;
-  /** The value that is replaced. If it has changed meanwhile, the restorer leaves it alone. */
-  readonly from: unknown;
-  readonly to: unknown;
-}
-
-/** Puts earlier values back, without recording that. */
-export interface Restorer {
-  restore(reversals: readonly Reversal[]): Promise<void>;
-}
-
-/** One change of this tab, and the restorer that can undo it. */
-export interface OwnChange {
-  readonly restorer: Restorer;
-  readonly target: unknown;
-  readonly before: unknown;
-  readonly after: unknown;
-}
-
-type RecordedChange = OwnChange & { after: unknown };
+import type { WriteReply } from '../engine/host.js';
 
 /**
  * Changes that follow each other within this time are undone together, such as a word being typed.
  */
 const MERGE_WINDOW_MS = 500;
 
+/** The most steps and bytes that are kept. The latest step is kept whatever its size. */
 const STEPS_MAX = 100;
+const BYTES_MAX = 32 * 1024 * 1024;
+
+interface Step {
+  readonly number: number;
+  readonly records: Uint8Array[];
+  bytes: number;
+}
+
+export type Direction = 'undo' | 'redo';
+
+/** Steps are numbered in the whole page, because all openings of a store share one write buffer. */
+let lastStepNumber = 0;
 
 export class History {
-  /** Each item is one step: the changes that are undone or redone together. */
-  readonly #undoStack: RecordedChange[][] = [];
-  readonly #redoStack: RecordedChange[][] = [];
+  readonly #stacks: Record<Direction, Step[]> = { undo: [], redo: [] };
+  /** How many recorded writes are not in a step yet, and a promise that resolves when all are. */
+  #pendingCount = 0;
+  #recorded = Promise.resolve();
+  #stepNumber = 0;
   #lastChangeAt = Number.NEGATIVE_INFINITY;
-  /** Resolves when the last `undo` or `redo` is written. */
-  #restoring: Promise<void> = Promise.resolve();
 
-  get canUndo(): boolean {
-    return this.#undoStack.length > 0;
+  can(direction: Direction): boolean {
+    return this.#pendingCount > 0 ? direction === 'undo' : this.#stacks[direction].length > 0;
   }
 
-  get canRedo(): boolean {
-    return this.#redoStack.length > 0;
+  /** Returns the number of the step that a change at this time belongs to. */
+  stepAt(time: number): number {
+    if (Math.abs(time - this.#lastChangeAt) > MERGE_WINDOW_MS) this.#stepNumber = ++lastStepNumber;
+    this.#lastChangeAt = time;
+    return this.#stepNumber;
   }
 
-  /** Records a change. It is removed again if `done` rejects, because then nothing was changed. */
-  record(change: OwnChange, done: Promise<unknown>, now = Date.now()): void {
-    this.#redoStack.length = 0;
-    if (now - this.#lastChangeAt > MERGE_WINDOW_MS || this.#undoStack.length === 0) this.#undoStack.push([]);
-    if (this.#undoStack.length > STEPS_MAX) this.#undoStack.shift();
-    this.#lastChangeAt = now;
-    const step = this.#undoStack.at(-1) as RecordedChange[];
-    const last = step.at(-1);
-    if (last?.restorer === change.restorer && last.target === change.target) {
-      const previous = last.after;
-      last.after = change.after;
-      done.catch(() => {
-        last.after = previous;
-      });
-      return;
-    }
-    const recorded = { ...change };
-    step.push(recorded);
-    done.catch(() => {
-      step.splice(step.indexOf(recorded), 1);
-      if (step.length === 0 && this.#undoStack.includes(step)) this.#undoStack.splice(this.#undoStack.indexOf(step), 1);
+  /** Adds a write to a step, once the engine has said that it changed something. */
+  record(number: number, reply: Promise<WriteReply>): void {
+    this.#pendingCount += 1;
+    // In the order of the writes, which is not always that of their replies.
+    this.#recorded = Promise.allSettled([reply, this.#recorded]).then(([outcome]) => {
+      this.#pendingCount -= 1;
+      if (outcome.status === 'fulfilled' && this.#push('undo', number, outcome.value)) this.#stacks.redo.length = 0;
     });
   }
 
-  /** Undoes the last step. Does nothing if there is none. */
-  undo(): Promise<void> {
-    const step = this.#undoStack.pop();
-    if (step) this.#redoStack.push(step);
-    const changes = (step ?? []).map(({ restorer, target, before, after }) => ({
-      restorer,
-      target,
-      from: after,
-      to: before,
-    }));
-    return this.#restore(changes.reverse());
-  }
-
-  /** Repeats the last step that was undone. Does nothing if there is none. */
-  redo(): Promise<void> {
-    const step = this.#redoStack.pop();
-    if (step) this.#undoStack.push(step);
-    return this.#restore(
-      (step ?? []).map(({ restorer, target, before, after }) => ({ restorer, target, from: before, to: after })),
-    );
-  }
-
-  /** Restores changes in this order, those of one restorer that follow each other together. */
-  #restore(changes: readonly (Reversal & { restorer: Restorer })[]): Promise<void> {
-    // The next change begins a new step.
+  /**
+   * Undoes or redoes the last step, if there is one. No other write may be sent meanwhile.
+   * @param reverse makes the engine reverse these records
+   */
+  async reverse(direction: Direction, reverse: (records: Uint8Array[]) => Promise<WriteReply>): Promise<void> {
+    await this.#recorded;
     this.#lastChangeAt = Number.NEGATIVE_INFINITY;
-    const groups: { restorer: Restorer; reversals: Reversal[] }[] = [];
-    for (const { restorer, ...reversal } of changes) {
-      const last = groups.at(-1);
-      if (last?.restorer === restorer) last.reversals.push(reversal);
-      else groups.push({ restorer, reversals: [reversal] });
-    }
-    const restored = this.#restoring.then(async () => {
-      for (const { restorer, reversals } of groups) await restorer.restore(reversals);
-    });
-    this.#restoring = restored.catch(() => {});
-    return restored;
+    const step = this.#stacks[direction].pop();
+    if (step) this.#push(direction === 'undo' ? 'redo' : 'undo', ++lastStepNumber, await reverse(step.records));
+  }
+
+  /** Returns whether the reply has brought a record. */
+  #push(direction: Direction, number: number, { undoRecord, isPartial }: WriteReply): boolean {
+    const stack = this.#stacks[direction];
+    // The record was lost with a leader. Without it, the wrong step would be undone.
+    if (isPartial) for (const steps of Object.values(this.#stacks)) steps.length = 0;
+    if (!undoRecord) return false;
+    if (stack.at(-1)?.number !== number) stack.push({ number, records: [], bytes: 0 });
+    const step = stack.at(-1) as Step;
+    // Writes that were sent together share their record.
+    if (step.records.at(-1) === undoRecord) return true;
+    step.records.push(undoRecord);
+    step.bytes += undoRecord.length;
+    const isTooLarge = () => stack.reduce((sum, { bytes }) => sum + bytes, 0) > BYTES_MAX;
+    while (stack.length > STEPS_MAX || (stack.length > 1 && isTooLarge())) stack.shift();
+    return true;
   }
 }

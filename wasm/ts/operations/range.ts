@@ -1,5 +1,5 @@
 /** Reads a range of keys, page by page. */
-import { checkOptions, checkSignal, checkText, invalidOptions } from '../check.js';
+import { checkLimit, checkOptions, checkSignal, checkText } from '../check.js';
 import type { Page, ScanRequest, ValueBytes } from '../gossipstore.js';
 
 /** A range of keys and its order. Keys are ordered by their Unicode code points. */
@@ -42,13 +42,9 @@ export function checkRange(method: string, options: Range | undefined): CheckedR
     const text = checkText(method, bound, range[bound]);
     if (text !== undefined) scan[bound] = text;
   }
-  const { limit } = range;
+  const limit = checkLimit(method, range.limit);
   if (range.reverse) scan.reverse = true;
-  if (limit !== undefined) {
-    const isInteger = Number.isInteger(limit) || limit === Number.POSITIVE_INFINITY;
-    if (!isInteger || limit < 0) throw invalidOptions(method, '`limit` must be a whole number of keys');
-    if (limit <= LIMIT_MAX) scan.limit = limit;
-  }
+  if (limit <= LIMIT_MAX) scan.limit = limit;
   return { scan, signal: checkSignal(method, range.signal) };
 }
 

@@ -1,28 +1,20 @@
 /** Transactions with optimistic concurrency control. */
-import { checkKey } from '../check.js';
+import { classOf } from '../built-in.js';
+import { checkKey, invalidOptions } from '../check.js';
 import { fromBytes, toBytes } from '../codec/payload.js';
-import type { Context, ReadSet, Reply } from '../engine/host.js';
+import type { Context, Reply, Request } from '../engine/host.js';
 import { GossipStoreError } from '../errors.js';
-import type { Limits } from '../gossipstore.js';
+import type { EncodedRow, EncodedSiblings, Limits, RowQueryRequest } from '../gossipstore.js';
 import { checkContext, decodeSiblings, type Siblings, type WriteOptions } from './siblings.js';
+import type { Commit, Write } from './writer.js';
 
-type EncodedSiblings = Reply<{ call: 'siblings'; key: string }>;
-type Read = (key: string) => Promise<EncodedSiblings>;
+/** Reads from the engine. */
+type Read = <R extends Extract<Request, { call: 'siblings' | 'query' }>>(request: R) => Promise<Reply<R>>;
 
-interface Write {
+interface KeyWrite {
   readonly value: Uint8Array | null;
   readonly context: Context | undefined;
 }
-
-/** The result of a callback: the writes to commit, and the reads on which they depend. */
-export interface CommitRequest {
-  readonly keys: readonly string[];
-  readonly values: readonly (Uint8Array | null)[];
-  readonly contexts?: readonly (Context | undefined)[];
-  readonly expected?: ReadSet;
-}
-
-type Commit = (request: CommitRequest) => Promise<void>;
 
 /**
  * How often a callback is run before its transaction fails. Tabs that all increment a number under
@@ -51,8 +43,14 @@ const TURN_TIMEOUT_MS = 100;
 export class Transaction<V = unknown> {
   readonly #limits: Limits;
   readonly #read: Read;
-  readonly #writes = new Map<string, Write>();
+  readonly #writes = new Map<string, KeyWrite>();
   readonly #readSet = new Map<string, Context>();
+  readonly #rowWrites: Write[] = [];
+  readonly #expectedRows: [collection: string, id: string, version: string][] = [];
+  readonly #participants = new Map<object, unknown>();
+  /** For each key or row, the last step that waits for a read. */
+  readonly #steps = new Map<string, Promise<unknown>>();
+  #failure: { readonly error: unknown } | undefined;
   #hasEnded = false;
 
   /** @internal */
@@ -98,23 +96,87 @@ export class Transaction<V = unknown> {
     return decodeSiblings(await this.#readSiblings(key));
   }
 
+  /** Returns a collection whose reads and writes are part of this transaction. */
+  collection<Rows>(collection: { inTransaction(tx: Transaction): Rows }): Rows {
+    if (classOf(collection) === 'Collection') return collection.inTransaction(this);
+    throw invalidOptions('collection', 'pass the result of `store.collection`');
+  }
+
+  /** @internal Returns the state that `owner` has in this transaction. */
+  participant<State>(owner: object, create: () => State): State {
+    this.checkOpen();
+    if (!this.#participants.has(owner)) this.#participants.set(owner, create());
+    return this.#participants.get(owner) as State;
+  }
+
+  /** @internal Runs a step after the earlier ones with the same target, and at once without any. */
+  sequence<R>(target: string, step: () => R | Promise<R>): R | Promise<R> {
+    const earlier = this.#steps.get(target);
+    const result = earlier ? earlier.then(step) : step();
+    if (!(result instanceof Promise)) return result;
+    const onSettled = () => this.#steps.get(target) === settled && this.#steps.delete(target);
+    const settled: Promise<unknown> = result.then(onSettled, onSettled);
+    this.#steps.set(target, settled);
+    return result;
+  }
+
+  /** @internal Makes the transaction fail if a step does, which the callback may not await. */
+  require<R>(step: R): R {
+    if (step instanceof Promise) step.catch((error) => (this.#failure ??= { error }));
+    return step;
+  }
+
+  /** @internal Waits for the steps that the callback has not awaited, and throws if one failed. */
+  async finishSteps(): Promise<void> {
+    while (this.#steps.size > 0) await Promise.all(this.#steps.values());
+    if (this.#failure) throw this.#failure.error;
+  }
+
+  /** @internal Whether `finishSteps` has anything to do. */
+  get hasSteps(): boolean {
+    return this.#steps.size > 0 || this.#failure !== undefined;
+  }
+
+  /** @internal Reads a row. If it changes before the commit, the callback is run again. */
+  async readRow(request: RowQueryRequest, id: string): Promise<EncodedRow | undefined> {
+    const [row] = (await this.#read({ call: 'query', ...request, isExpected: true })).rows;
+    if (!row || 'version' in row) this.#expectedRows.push([request.collection, id, row?.version ?? '']);
+    return row;
+  }
+
+  /** @internal */
+  writeRow(write: Write): void {
+    this.#rowWrites.push(write);
+  }
+
+  /** @internal */
+  checkOpen(): void {
+    if (!this.#hasEnded) return;
+    const remedy = 'await everything that belongs to it inside the callback';
+    throw new GossipStoreError('TransactionEnded', `this transaction has ended; ${remedy}`);
+  }
+
   /**
    * Ends the transaction. @internal
    * @returns the writes and the reads to check, or `undefined` if there are none. Reads alone are
    * checked too, because they may have shown a state that never becomes durable
    */
-  end(shouldCommit: boolean): CommitRequest | undefined {
+  end(shouldCommit: boolean): Commit | undefined {
     this.#hasEnded = true;
     if (!shouldCommit) this.#writes.clear();
-    if (this.#writes.size === 0 && this.#readSet.size === 0) return undefined;
+    const rows = shouldCommit ? this.#rowWrites : [];
+    const hasRead = this.#readSet.size + this.#expectedRows.length > 0;
+    if (this.#writes.size + rows.length === 0 && !hasRead) return undefined;
     const written = [...this.#writes.values()];
     const writes = {
       keys: [...this.#writes.keys()],
       values: written.map(({ value }) => value),
       ...(written.some(({ context }) => context) && { contexts: written.map(({ context }) => context) }),
+      ...(rows.length > 0 && { rows }),
     };
-    if (this.#readSet.size === 0) return writes;
-    return { ...writes, expected: { keys: [...this.#readSet.keys()], contexts: [...this.#readSet.values()] } };
+    if (!hasRead) return writes;
+    const expected = { keys: [...this.#readSet.keys()], contexts: [...this.#readSet.values()] };
+    return { ...writes, expected, ...(this.#expectedRows.length > 0 && { expectedRows: this.#expectedRows }) };
   }
 
   /** Keeps Vue from wrapping this in a proxy, which could not reach private fields. */
@@ -127,13 +189,13 @@ export class Transaction<V = unknown> {
     this.#writes.set(key, { value, context });
   }
 
-  #bufferedWrite(key: string): Write | undefined {
+  #bufferedWrite(key: string): KeyWrite | undefined {
     this.#check(key);
     return this.#writes.get(key);
   }
 
   async #readSiblings(key: string): Promise<EncodedSiblings> {
-    const siblings = await this.#read(key);
+    const siblings = await this.#read({ call: 'siblings', key, isExpected: true });
     // Keep the context of the first read. If a second read returns another one, the key has changed
     // and the commit must fail.
     if (!this.#readSet.has(key)) this.#readSet.set(key, siblings.context);
@@ -141,10 +203,7 @@ export class Transaction<V = unknown> {
   }
 
   #check(key: string): void {
-    if (this.#hasEnded) {
-      const remedy = 'await everything that belongs to it inside the callback';
-      throw new GossipStoreError('TransactionEnded', `this transaction has ended; ${remedy}`);
-    }
+    this.checkOpen();
     checkKey(key, this.#limits);
   }
 }
@@ -157,11 +216,13 @@ export class Transaction<V = unknown> {
 export class Transactions<V> {
   readonly #limits: Limits;
   readonly #read: Read;
-  readonly #commit: Commit;
+  readonly #commit: (commit: Commit) => Promise<void>;
+  /** Whether a callback is running and has not reached its first `await`. */
+  isInCallback = false;
   /** Resolves when the last callback in the queue of repeated ones has had its turn. */
   #lastTurn: Promise<void> = Promise.resolve();
 
-  constructor(limits: Limits, read: Read, commit: Commit) {
+  constructor(limits: Limits, read: Read, commit: (commit: Commit) => Promise<void>) {
     this.#limits = limits;
     this.#read = read;
     this.#commit = commit;
@@ -177,8 +238,9 @@ export class Transactions<V> {
       const tx = new Transaction<V>(this.#limits, this.#read);
       let outcome: { result: T } | { error: unknown };
       try {
-        const pending = callback(tx);
+        const pending = this.#call(callback, tx);
         outcome = { result: isPromiseLike(pending) ? await pending : pending };
+        if (tx.hasSteps) await tx.finishSteps();
       } catch (error) {
         outcome = { error };
       }
@@ -203,6 +265,16 @@ export class Transactions<V> {
     const remedy =
       'use `counter` for counting, do slow work before the transaction, and inside the callback write through `tx` and not through the store';
     throw new GossipStoreError('TransactionConflict', `the transaction wrote nothing: ${reason}; ${remedy}`);
+  }
+
+  #call<T>(callback: (tx: Transaction<V>) => T, tx: Transaction<V>): T {
+    const wasInCallback = this.isInCallback;
+    this.isInCallback = true;
+    try {
+      return callback(tx);
+    } finally {
+      this.isInCallback = wasInCallback;
+    }
   }
 
   /**

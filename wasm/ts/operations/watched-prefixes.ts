@@ -1,3 +1,5 @@
+import { covers, shortestPrefixes } from '../engine/prefixes.js';
+
 /**
  * The prefixes under which a store needs the values of changes. The engine reports other changes
  * without values, because a first sync may change 100,000 keys that nobody is watching.
@@ -29,9 +31,10 @@ export class WatchedPrefixes {
     const count = (this.#counts.get(prefix) ?? 0) + delta;
     if (count === 0) this.#counts.delete(prefix);
     else this.#counts.set(prefix, count);
-    const prefixes = this.#counts.has('') ? [''] : [...this.#counts.keys()].sort();
-    if (prefixes.length === this.#watched.length && prefixes.every((prefix, i) => prefix === this.#watched[i])) return;
-    this.#watched = prefixes;
-    this.#watch(prefixes);
+    const isUnchanged =
+      count === 0 ? !this.#watched.includes(prefix) : this.#watched.some((other) => covers(other, prefix));
+    if (isUnchanged) return;
+    this.#watched = shortestPrefixes(this.#counts.keys());
+    this.#watch(this.#watched);
   }
 }

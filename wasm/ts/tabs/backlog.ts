@@ -1,14 +1,15 @@
 import { type BufferedChange, ChangeBuffer } from '../engine/change-buffer.js';
 import type { HostEvent, PresenceEvent } from '../engine/host.js';
 import { PresenceTable } from '../engine/presence-table.js';
-import type { Status, ValueBytes } from '../gossipstore.js';
+import type { Status } from '../gossipstore.js';
 import { prefixMatcher } from './prefix-filter.js';
 
 /** A backlog of coalesced events for a follower that receives nothing at present. */
 export class Backlog {
   readonly #changes = new ChangeBuffer();
   readonly #conflicts = new Set<string>();
-  readonly #siblings = new Map<string, readonly ValueBytes[]>();
+  /** The collections that have changed. The follower queries them again. */
+  readonly #collections = new Set<string>();
   #size: number | undefined;
   #revision = 0;
   #hasDeferred = false;
@@ -26,11 +27,9 @@ export class Backlog {
       this.#size = event.size;
       this.#revision = event.revision;
       this.#hasDeferred ||= event.hasDeferred;
-      const isWanted = prefixMatcher(watched);
-      this.#changes.push(event, isWanted);
+      this.#changes.push(event, prefixMatcher(watched));
       for (const key of event.conflicts) this.#conflicts.add(key);
-      for (const key of event.keys) this.#siblings.delete(key);
-      for (const [key, values] of event.siblings) if (isWanted(key)) this.#siblings.set(key, values);
+      for (const { collection } of event.collections) this.#collections.add(collection);
     }
   }
 
@@ -59,7 +58,12 @@ export class Backlog {
         versions: changes.map(([, { version }]) => version),
         hasDeferred: this.#hasDeferred,
         conflicts: [...this.#conflicts],
-        siblings: [...this.#siblings],
+        collections: Array.from(this.#collections, (collection) => ({
+          collection,
+          rows: [],
+          removed: [],
+          isIncomplete: true,
+        })),
         size,
       };
     }

@@ -20,7 +20,7 @@ const FOLLOWER_JOIN_TIMEOUT_MS = 3_000;
  */
 export class Leader {
   readonly #tab: Tab;
-  readonly #host = new LocalHost();
+  readonly host = new LocalHost();
   readonly #term = randomNumber();
   /** The options with which the store is opened. */
   readonly #settings: Settings;
@@ -52,25 +52,25 @@ export class Leader {
     const { resumeFrom } = tab;
     tab.resumeFrom = undefined;
     try {
-      await this.#host.call({ ...tab.request, ...this.#settings, call: 'open', takesOver, resumeFrom });
+      await this.host.call({ ...tab.request, ...this.#settings, call: 'open', takesOver, resumeFrom });
     } catch (error) {
       await this.#fail(error as Failure);
       return;
     }
     if (this.#hasEnded) return;
-    if (tab.state) this.#host.restorePresences(tab.state);
-    this.#host.subscribe((event) => {
+    if (tab.state) this.host.restorePresences(tab.state);
+    this.host.subscribe((event) => {
       if (event.event === 'error' && isFatal(event.failure)) void this.#fail(event.failure);
       else if (!this.#hasEnded) tab.events.onEvent(event);
     });
     const { leadership, tabChannel, watched } = tab;
-    const server = new TabServer(this.#host, tabChannel, leadership, this.#term, watched, (followers) => {
+    const server = new TabServer(this.host, tabChannel, leadership, this.#term, watched, (followers) => {
       tab.outbox.hasOtherTabs = followers > 0;
       this.#scheduleHandover();
     });
     this.#server = server;
     this.publishPresence();
-    tab.events.onOpened(this.#host.opened());
+    tab.events.onOpened(this.host.opened());
     this.#announce();
     this.#scheduleHandover();
     tab.outbox.route((call) => this.#execute(call));
@@ -111,7 +111,7 @@ export class Leader {
 
   publishPresence(): void {
     const { presence } = this.#tab;
-    if (presence) void this.#host.call(presence);
+    if (presence) void this.host.call(presence);
   }
 
   /**
@@ -121,7 +121,7 @@ export class Leader {
   close(): Promise<string | undefined> {
     this.#tab.outbox.route(undefined);
     this.#server?.close();
-    return this.#host.call({ call: 'close' }).catch((failure: Failure) => {
+    return this.host.call({ call: 'close' }).catch((failure: Failure) => {
       const hadEnded = failure.code === 'Closed' || failure.code === 'Superseded' || this.#hasEnded;
       if (!hadEnded) this.#tab.events.onEvent({ event: 'error', failure });
       return undefined;
@@ -135,7 +135,7 @@ export class Leader {
     globalThis.document?.removeEventListener('visibilitychange', this.#scheduleHandover);
     globalThis.document?.removeEventListener('freeze', this.#onFreeze);
     this.#server?.end();
-    this.#host.supersede();
+    this.host.supersede();
   }
 
   /** Announces this tab to all others. */
@@ -159,7 +159,7 @@ export class Leader {
   /** Executes a call of this tab. */
   #execute({ id, request }: OutgoingCall): void {
     const { outbox } = this.#tab;
-    this.#host.call(request).then(
+    this.host.call(request).then(
       (reply) => outbox.resolve(id, reply),
       (failure: Failure) => {
         if (failure.code === 'Superseded') this.#onSuperseded();

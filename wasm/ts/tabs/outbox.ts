@@ -4,7 +4,8 @@
  *
  * A write that may be sent twice has a request id, so that the engine does not execute it twice.
  */
-import type { Failure, Reply, Request } from '../engine/host.js';
+import { type Failure, isWrite, type Reply, type RequestId, type WriteReply } from '../engine/host.js';
+import type { WriteOutcome } from '../gossipstore.js';
 import type { ForwardedRequest } from './messages.js';
 import type { TabId } from './names.js';
 
@@ -24,6 +25,8 @@ export interface OutgoingCall {
 interface PendingCall {
   readonly id: number;
   request: ForwardedRequest;
+  /** Of a `write`: what its last execution has done. */
+  outcome?: WriteOutcome;
   readonly resolve: (reply: unknown) => void;
   readonly reject: (failure: Failure) => void;
 }
@@ -44,8 +47,8 @@ export class Outbox {
   #queue: PendingCall[] = [];
   /** Calls that are sent and not answered, in order. */
   readonly #sent = new Map<number, PendingCall>();
-  /** The numbers of the sent writes that have a request id. */
-  readonly #writesInFlight = new Set<number>();
+  /** The sent writes that have a request id, by their numbers. */
+  readonly #writesInFlight = new Map<number, PendingCall>();
   #nextId = 1;
   #nextWriteNumber = 1;
   #send: ((call: OutgoingCall) => void) | undefined;
@@ -94,8 +97,15 @@ export class Outbox {
     this.#notifyDrained();
   }
 
+  /** Keeps the outcome of a write for its reply, which may come from another leader. */
+  onExecuted({ caller, n }: RequestId, outcome: WriteOutcome): void {
+    const call = caller === this.#caller ? this.#writesInFlight.get(n) : undefined;
+    if (call) call.outcome = outcome;
+  }
+
   resolve(id: number, reply: unknown): void {
-    this.#take(id)?.resolve(reply);
+    const call = this.#take(id);
+    call?.resolve(call.outcome ? { ...call.outcome, revision: (reply as WriteReply).revision } : reply);
     this.#flush();
   }
 
@@ -140,22 +150,17 @@ export class Outbox {
       // A write keeps its request id when it is sent again, which makes it idempotent.
       if (isWrite(next.request) && (next.request.requestId || this.hasOtherTabs)) {
         const n = next.request.requestId?.n ?? this.#nextWriteNumber;
-        const [oldest = n] = this.#writesInFlight;
+        const [oldest = n] = this.#writesInFlight.keys();
         if (n - oldest >= WRITES_IN_FLIGHT_MAX) return;
         if (!next.request.requestId) {
           this.#nextWriteNumber += 1;
           next.request = { ...next.request, requestId: { caller: this.#caller, n } };
         }
-        this.#writesInFlight.add(n);
+        this.#writesInFlight.set(n, next);
       }
       this.#queue.shift();
       this.#sent.set(next.id, next);
       send({ id: next.id, request: next.request });
     }
   }
-}
-
-/** Returns whether a request may change something. A transaction without writes only compares. */
-function isWrite(request: Request): request is Extract<Request, { call: 'transact' | 'clear' }> {
-  return (request.call === 'transact' && request.keys.length > 0) || request.call === 'clear';
 }

@@ -1,10 +1,12 @@
 /** The changes that a tab needs: those of keys under the prefixes that it watches. */
 import type { ChangedEvent } from '../engine/host.js';
+import { collectionPrefix, covers } from '../engine/prefixes.js';
 
 /** Returns the part of an event that a tab needs that watches these prefixes. */
 export function filterByPrefixes(event: ChangedEvent, prefixes: readonly string[]): ChangedEvent {
-  if (prefixes.includes('')) return event;
   const isWanted = prefixMatcher(prefixes);
+  const collections = event.collections.filter(({ collection }) => isWanted(collectionPrefix(collection)));
+  if (prefixes.includes('')) return { ...event, collections };
   const indexes: number[] = [];
   for (const [i, key] of event.keys.entries()) if (isWanted(key)) indexes.push(i);
   const pick = <T>(column: readonly T[]) => indexes.map((i) => column[i] as T);
@@ -17,10 +19,10 @@ export function filterByPrefixes(event: ChangedEvent, prefixes: readonly string[
     by: pick(event.by),
     at: pick(event.at),
     versions: pick(event.versions),
-    siblings: event.siblings.filter(([key]) => isWanted(key)),
+    collections,
   };
 }
 
 export function prefixMatcher(prefixes: readonly string[]): (key: string) => boolean {
-  return (key) => prefixes.some((prefix) => key.startsWith(prefix));
+  return (key) => prefixes.some((prefix) => covers(prefix, key));
 }

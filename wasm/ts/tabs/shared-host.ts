@@ -19,6 +19,7 @@ import {
   type Request,
   type StoreHost,
 } from '../engine/host.js';
+import type { LocalHost } from '../engine/local-host.js';
 import { offlineStatus } from '../engine/offline-status.js';
 import { deleteRecoveryInvitation } from '../engine/recovery-invitation.js';
 import { StoreState } from '../engine/store-state.js';
@@ -69,6 +70,11 @@ export class SharedHost implements StoreHost {
 
   get hasEnded(): boolean {
     return !this.#role && this.#tab?.state !== undefined;
+  }
+
+  /** See `EngineHost`. */
+  get local(): LocalHost | undefined {
+    return this.#role instanceof Leader && this.#role.isReady ? this.#role.host : undefined;
   }
 
   subscribe(listener: (event: HostEvent) => void): () => void {
@@ -137,7 +143,10 @@ export class SharedHost implements StoreHost {
       onAnnouncement: (message) => this.#onAnnouncement(tab, message),
       onMessage: (message) => this.#role?.receive(message),
       onOpened: (opened) => this.#onOpened(tab, opened),
-      onEvent: (event) => this.#emit(event),
+      onEvent: (event) => {
+        if (event.event === 'executed') tab.outbox.onExecuted(event.requestId, event.outcome);
+        else this.#emit(event);
+      },
       onClosed: () => this.#lead(tab, false),
       onSuperseded: () => this.#onSuperseded(tab),
       onHandedOver: () => this.#onHandedOver(tab),
@@ -259,7 +268,7 @@ export class SharedHost implements StoreHost {
       pendingOpen.resolve({ ...opened, status });
       return;
     }
-    this.#emit({ event: 'reopened' });
+    this.#emit({ event: 'reopened', revision: opened.revision });
     this.#emit({ event: 'size', size: opened.size });
     this.#emit({ event: 'status', status });
     const present = opened.presences.map(([id]) => id);

@@ -1,6 +1,7 @@
 /** Serves the store to the other tabs, in the tab that leads. */
 import type { Failure, HostEvent } from '../engine/host.js';
 import type { LocalHost } from '../engine/local-host.js';
+import { shortestPrefixes } from '../engine/prefixes.js';
 import { Backlog } from './backlog.js';
 import type { Leadership } from './leadership.js';
 import type { ForwardedRequest, LeaderMessage, TabChannel, ToLeader } from './messages.js';
@@ -220,13 +221,16 @@ export class TabServer {
   }
 
   #syncWatched(): void {
-    const all = new Set(this.#watched);
-    for (const { watched } of this.#followers.values()) for (const prefix of watched) all.add(prefix);
-    const prefixes = all.has('') ? [''] : [...all].sort();
+    const ofFollowers = [...this.#followers.values()].flatMap(({ watched }) => watched);
+    const prefixes = shortestPrefixes([...this.#watched, ...ofFollowers]);
     void this.#host.call({ call: 'watch', prefixes });
   }
 
   #broadcast(event: HostEvent): void {
+    if (event.event === 'executed') {
+      this.#followers.get(event.requestId.caller)?.channel.send({ type: 'event', event });
+      return;
+    }
     for (const follower of this.#followers.values()) {
       if (!follower.backlog && follower.channel.unacknowledged >= UNACKNOWLEDGED_MAX) follower.backlog = new Backlog();
       if (follower.backlog) follower.backlog.push(event, follower.watched);

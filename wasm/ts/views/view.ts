@@ -1,6 +1,6 @@
 /** Live data that is read synchronously, for rendering. */
-import type { LiveRange } from './live-range.js';
 import { Signal } from './signal.js';
+import type { Placed, Window } from './window.js';
 
 /**
  * A live result. `current` includes this tab's own writes as soon as the call returns, and is the
@@ -29,36 +29,94 @@ export interface View<T> {
   readonly subscribe: (listener: (current: T) => void) => () => void;
 }
 
-/** The views that have subscribers. They are listed here so that they are not garbage-collected. */
-export type SubscribedViews = Set<View<unknown>>;
+/** What has changed in a view since a subscriber was last called. The first call has all items. */
+export interface ViewChanges<Item> {
+  /** The items that are new in the view or different, in its order. */
+  readonly changed: readonly Item[];
+  /** The ids or keys of the items that have left the view, also by its `where` or `limit`. */
+  readonly removed: readonly string[];
+}
 
-/** A view that is computed from a live range. */
-export abstract class RangeView<T> implements View<T> {
-  readonly #range: LiveRange<unknown>;
-  readonly #subscribed: SubscribedViews;
+/** A view of several rows or entries. */
+export interface ListView<T, Item> extends View<T> {
+  /** Whether there are more items beyond `limit`. */
+  readonly hasMore: boolean;
+  /** As in `View`. Listeners are also called when `loaded`, `hasMore` or `total` changes. */
+  readonly subscribe: (listener: (current: T, changes: ViewChanges<Item>) => void) => () => void;
+}
+
+/** Turns the items of a window into what the application gets. */
+export interface Projection<T, Item> {
+  /** Returns the result. */
+  all(entries: readonly Placed[]): T;
+  /** Returns an item of `ViewChanges`. */
+  one(entry: Placed): Item;
+}
+
+/** The parts of a window that a view reads. */
+type Source = Pick<Window<unknown>, 'isLoaded' | 'loaded' | 'hasMore' | 'total' | 'onChange'> & {
+  readonly visible: readonly Placed[];
+  readonly selection: Pick<Window<unknown>['selection'], 'compare' | 'count' | 'id'>;
+};
+
+/** The view of a window. */
+export class LiveView<T, Item> implements ListView<T, Item> {
+  readonly #window: Source;
+  readonly #projection: Projection<T, Item>;
+  readonly #subscribed: Set<object>;
   readonly #signal = new Signal();
+  readonly initial: T;
+  #current: T;
+  /** The entries that `#current` was made of. */
+  #projected: readonly Placed[] | undefined;
 
-  constructor(range: LiveRange<unknown>, subscribed: SubscribedViews) {
-    this.#range = range;
+  /** @param subscribed holds the view while it has subscribers */
+  constructor(window: Source, projection: Projection<T, Item>, subscribed: Set<object>) {
+    this.#window = window;
+    this.#projection = projection;
     this.#subscribed = subscribed;
+    this.initial = projection.all([]);
+    this.#current = this.initial;
+    this.#projected = window.visible;
+    window.onChange = notifier(this.#signal);
   }
 
-  abstract readonly initial: T;
-
-  abstract get current(): T;
+  get current(): T {
+    const { visible } = this.#window;
+    if (visible !== this.#projected) this.#current = this.#projection.all(visible);
+    this.#projected = visible;
+    return this.#current;
+  }
 
   get loaded(): boolean {
-    return this.#range.isLoaded;
+    return this.#window.isLoaded;
   }
 
   get ready(): Promise<T> {
-    return this.#range.loaded.then(() => this.current);
+    return this.#window.loaded.then(() => this.current);
   }
 
-  readonly subscribe = (listener: (current: T) => void): (() => void) => {
-    const unsubscribe = this.#signal.subscribe(() => listener(this.current));
+  get hasMore(): boolean {
+    return this.#window.hasMore;
+  }
+
+  get total(): number | undefined {
+    return this.#window.selection.count && this.#window.total;
+  }
+
+  readonly subscribe = (listener: (current: T, changes: ViewChanges<Item>) => void): (() => void) => {
+    let entries: readonly Placed[] = [];
+    let state: string | undefined;
+    const call = () => {
+      const before = entries;
+      const stateBefore = state;
+      entries = this.#window.visible;
+      state = `${this.loaded} ${this.hasMore} ${this.total}`;
+      if (entries !== before || state !== stateBefore) listener(this.current, this.#changes(before, entries));
+    };
+    const unsubscribe = this.#signal.subscribe(call);
     this.#subscribed.add(this);
-    listener(this.current);
+    call();
     return () => {
       unsubscribe();
       if (!this.#signal.hasListeners) this.#subscribed.delete(this);
@@ -70,52 +128,26 @@ export abstract class RangeView<T> implements View<T> {
     return 'View';
   }
 
-  /** Notifies the subscribers that `current` has changed. */
-  protected notify(): void {
-    this.#signal.notify();
+  /** Compares two sorted lists in one pass. */
+  #changes(before: readonly Placed[], after: readonly Placed[]): ViewChanges<Item> {
+    const changed: Placed[] = [];
+    const left = new Set<string>();
+    let i = 0;
+    for (const entry of after) {
+      for (let old = before[i]; old && old.item !== entry.item; old = before[++i]) {
+        if (this.#window.selection.compare(old.position, entry.position) > 0) break;
+        left.add(old.slot.id);
+      }
+      if (before[i]?.item === entry.item) i += 1;
+      else changed.push(entry);
+    }
+    for (const { slot } of before.slice(i)) left.add(slot.id);
+    for (const { slot } of changed) left.delete(slot.id);
+    return { changed: changed.map(this.#projection.one), removed: [...left] };
   }
 }
 
-/** All entries of a range, as a map in key order. */
-export class EntriesView<V> extends RangeView<ReadonlyMap<string, V>> {
-  readonly initial: ReadonlyMap<string, V> = new Map();
-  readonly #range: LiveRange<V>;
-
-  constructor(range: LiveRange<V>, subscribed: SubscribedViews) {
-    super(range, subscribed);
-    this.#range = range;
-  }
-
-  get current(): ReadonlyMap<string, V> {
-    return this.#range.snapshot;
-  }
-
-  onChange(_: ReadonlySet<string>, visible: ReadonlySet<string>): void {
-    if (visible.size > 0) this.notify();
-  }
-}
-
-/** The value of one key. */
-export class ValueView<V> extends RangeView<V | undefined> {
-  readonly initial = undefined;
-  readonly #key: string;
-  readonly #range: LiveRange<V>;
-  #lastNotified: V | undefined;
-
-  constructor(key: string, range: LiveRange<V>, subscribed: SubscribedViews) {
-    super(range, subscribed);
-    this.#key = key;
-    this.#range = range;
-    this.#lastNotified = this.current;
-  }
-
-  get current(): V | undefined {
-    return this.#range.get(this.#key);
-  }
-
-  onChange(_: ReadonlySet<string>, visible: ReadonlySet<string>): void {
-    if (!visible.has(this.#key) || this.#lastNotified === this.current) return;
-    this.#lastNotified = this.current;
-    this.notify();
-  }
+/** The window gets the signal and not the view, which must be free to be garbage-collected. */
+function notifier(signal: Signal): () => void {
+  return () => signal.hasListeners && signal.notify();
 }

@@ -1,0 +1,64 @@
+/** A collection of cards on members that meet, for the tests of rows. */
+import type { Collection, CollectionOptions, GossipStore, Row } from '@gossipstore/core';
+import { onTestFinished, vi } from 'vitest';
+import type { LocalHost } from '../ts/engine/local-host.js';
+import { openStores } from '../ts/engine/registry.js';
+import { meet, member } from './store.js';
+
+export interface Card {
+  title: string;
+  notes: string;
+  done: boolean;
+  likes: number;
+  tags: Set<string | number>;
+  style: Record<string, unknown>;
+  any: unknown;
+}
+
+export interface Member {
+  readonly store: GossipStore;
+  readonly cards: Collection<Card>;
+}
+
+export async function person(options?: CollectionOptions<Card>): Promise<Member> {
+  const store = await member();
+  return { store, cards: store.collection<Card>('cards', options) };
+}
+
+/** Returns two members who both have the card `r`, and a function that lets them meet. */
+export async function two(fields: Partial<Card> = { title: 'milk' }, options?: CollectionOptions<Card>) {
+  const [ada, ben] = [await person(options), await person(options)];
+  const sync = () => meet(ada.store, ben.store);
+  await ada.cards.insertMany([['r', fields]]);
+  await sync();
+  return { ada, ben, sync };
+}
+
+/** Returns the fields of a row, without the properties that every row has. */
+export function fieldsOf<T>(row: Row<T> | undefined): object | undefined {
+  if (!row) return undefined;
+  const { id: _id, updatedAt: _at, updatedBy: _by, conflicts: _conflicts, ...fields } = row;
+  return fields;
+}
+
+/** Returns the fields of the card `r`. */
+export const card = async ({ cards }: Member) => fieldsOf(await cards.get('r'));
+
+/** Returns the concurrent values of a field of the card `r`, sorted. */
+export async function siblings({ cards }: Member, field: keyof Card): Promise<unknown[] | undefined> {
+  return (await cards.get('r'))?.conflicts[field]?.map(({ value }) => value).sort();
+}
+
+/** Returns the host that passes the calls of a store to its engine. */
+export function engineOf({ me }: GossipStore): LocalHost {
+  return [...openStores().values()].find(({ state }) => state?.opened.me === me)?.host.local as LocalHost;
+}
+
+/** Moves the clock for the rest of the test. By default, so far that a new undo step begins. */
+export async function skipTime(milliseconds = 1_000): Promise<void> {
+  if (!vi.isMockFunction(Date.now)) onTestFinished(() => void vi.restoreAllMocks());
+  const now = Date.now() + milliseconds;
+  vi.spyOn(Date, 'now').mockReturnValue(now);
+  // All calls of a turn have one time.
+  await undefined;
+}

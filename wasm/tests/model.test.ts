@@ -1,0 +1,67 @@
+/**
+ * The public API against plain objects: random calls by two tabs and three members in Chromium, with
+ * schemas, undo, limited views and failover. `model/` runs in the page. A seed repeats the calls, but
+ * not their timing.
+ */
+import { readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { build } from 'esbuild';
+import type { Page } from 'playwright-core';
+import { beforeAll, expect, it } from 'vitest';
+import type { Counts } from './model/schedule.js';
+import { seeds } from './random.js';
+import { emptyTab } from './tabs.js';
+
+const SCHEDULES = Number(
+  process.env.GOSSIPSTORE_SCHEDULES ?? (process.env.GOSSIPSTORE_TESTS === 'long' ? 20_000 : 100),
+);
+
+/** How many schedules share their members. */
+const SCHEDULES_PER_SEED = 25;
+
+/** Deliberate bugs in the tab's code. Those of the engine are in `core/src/mutation.rs`. */
+const BUGS: [name: string, code: RegExp, replacement: string][] = [
+  ['a row beyond the window enters it', /end !== void 0 && selection\.compare\(position, end\) > 0/, 'false'],
+  [
+    'an own increment is shown twice',
+    /else\s+values\.set\(field, value\)/,
+    "else values.set(field, field === 'likes' && cell.version !== version ? value + 1 : value)",
+  ],
+  ['a call overtakes an update by a function', /this\.#barrier\.closeUntil\(new Promise/, '(new Promise'],
+  ['views are not loaded again after a failover', /table\.onReopened\(\)/, ''],
+];
+
+let script: string;
+
+beforeAll(async () => {
+  const entryPoints = [fileURLToPath(new URL('model/schedule.ts', import.meta.url))];
+  const { outputFiles } = await build({ entryPoints, bundle: true, globalName: 'model', write: false });
+  script = outputFiles.map(({ text }) => text).join('');
+});
+
+async function run(page: Page, seed: number): Promise<Counts> {
+  await page.reload();
+  await page.addScriptTag({ content: script });
+  return page.evaluate<Counts>(
+    `import('/adapters/testing.js').then((testing) => model.runSchedules(testing, ${seed}, ${SCHEDULES_PER_SEED}))`,
+  );
+}
+
+it.each(seeds(SCHEDULES / SCHEDULES_PER_SEED))('gives the results of the model (GOSSIPSTORE_SEED=%i)', async (seed) => {
+  const counts = await run(await emptyTab(), seed);
+  if (SCHEDULES > 100) console.log(JSON.stringify(counts));
+  expect(counts.schedules).toBe(SCHEDULES_PER_SEED);
+});
+
+it.each(BUGS)('finds the bug that %s', { timeout: 300_000 }, async (_, code, replacement) => {
+  const source = readFileSync(new URL('../dist/replicated-store.js', import.meta.url), 'utf8');
+  expect(source).toMatch(code);
+  const page = await emptyTab();
+  await page.route('**/replicated-store.js', (route) =>
+    route.fulfill({ contentType: 'text/javascript', body: source.replace(code, replacement) }),
+  );
+  const search = async () => {
+    for (let seed = 0; seed < 20; seed += 1) await run(page, seed);
+  };
+  await expect(search()).rejects.toThrow(/schedule s\d+: .*/);
+});

@@ -1,0 +1,154 @@
+/** The collection and the views of one tab in one schedule, and the checks of what they show. */
+import type { Collection, GossipStore, ListView, RowsView } from '@gossipstore/core';
+import { z } from 'zod';
+import type { Dice } from '../../../scripts/random.mjs';
+import {
+  DEFAULTS,
+  describe,
+  encoded,
+  expectEqual,
+  type Fields,
+  type Model,
+  type ModelQuery,
+  orderOf,
+} from './model.js';
+import { FIELDS, type Plan } from './plan.js';
+import { queryOf } from './values.js';
+import type { Tab } from './world.js';
+
+/** The schema of an older app, which knows only some fields. */
+const SCHEMA = z.object({ title: z.string().trim().optional(), likes: z.number(), style: z.object({}).optional() });
+
+/** What the clients of a schedule share. */
+export interface Scene {
+  /** Names the collection, and is the prefix of the keys. */
+  readonly name: string;
+  readonly model: Model;
+  /** Takes the errors of subscribers and of calls that are not awaited. */
+  readonly errors: unknown[];
+  /** The plan of the round in progress. */
+  plan: Plan | undefined;
+}
+
+const describeAll = (rows: readonly Fields[]) => rows.map((row) => describe(row, FIELDS));
+
+export class Client {
+  readonly core: Tab['core'];
+  readonly store: GossipStore;
+  readonly hasSchema: boolean;
+  readonly rows: Collection<Fields>;
+  readonly keys: ListView<ReadonlyMap<string, unknown>, unknown>;
+  readonly #scene: Scene;
+  readonly #views: { readonly query: ModelQuery; readonly view: RowsView<Fields> }[] = [];
+  readonly #subscriptions: (() => void)[] = [];
+
+  constructor({ core, store }: Tab, scene: Scene, dice: Dice) {
+    this.core = core;
+    this.store = store;
+    this.#scene = scene;
+    this.hasSchema = dice.chance(0.3);
+    this.rows = store.collection<Fields>(scene.name, {
+      defaults: DEFAULTS,
+      schema: this.hasSchema ? SCHEMA : undefined,
+    });
+    this.keys = store.view({ prefix: `${scene.name}/k`, limit: 2 });
+    for (let count = dice.below(3); count > 0; count -= 1) this.addView(dice);
+    this.#watchTransfers();
+  }
+
+  addView(dice: Dice): void {
+    const query = queryOf(dice);
+    const view = this.rows.view({ ...query.options, count: !query.options.filter });
+    const copy = new Map<string, Fields>();
+    const likes = new Map<object, number>();
+    this.#views.push({ query, view });
+    const onChanged: Parameters<typeof view.subscribe>[0] = (rows, { changed, removed }) => {
+      for (const id of removed) copy.delete(id);
+      for (const row of changed) copy.set(row.id, row);
+      const expected = [...copy.values()].filter(query.matches).sort(orderOf(query)).slice(0, query.options.limit);
+      if (rows.length !== copy.size || rows.some((row, i) => row !== expected[i])) {
+        throw new Error(`a view has ${describeAll(rows)}, and its changes give ${describeAll(expected)}`);
+      }
+      for (const row of changed) this.#checkCounter(row, likes);
+    };
+    this.#subscriptions.push(view.subscribe(this.#guarded(onChanged)));
+  }
+
+  /** Returns whether a view shows this row. */
+  shows(id: string): boolean {
+    return this.#views.some(({ view }) => view.current.some((row) => row.id === id));
+  }
+
+  /** Checks these fields of a row, wherever a view shows it. */
+  checkShown(id: string, fields: readonly string[]): void {
+    for (const { view } of this.#views) {
+      const row = view.current.find((row) => row.id === id);
+      if (row) expectEqual(describe(row, fields), describe(this.#scene.model.get(id), fields), 'a row in a view');
+    }
+  }
+
+  /** Checks all views and a query, when all members are in sync. */
+  async checkAll(query: ModelQuery): Promise<void> {
+    const { model, name } = this.#scene;
+    for (const { query, view } of this.#views) {
+      await view.ready;
+      const all = model.find(query);
+      const { limit = all.length, filter } = query.options;
+      const what = `the view ${JSON.stringify(query.options, (_, value) => (typeof value === 'bigint' ? `${value}n` : value))}`;
+      expectEqual(describeAll(view.current), describeAll(all.slice(0, limit)), what);
+      if (!filter) expectEqual(view.total, all.length, `the total of ${what}`);
+      expectEqual(view.hasMore, all.length > limit, `\`hasMore\` of ${what}`);
+    }
+    const keys = [...model.keys]
+      .filter(([, value]) => value !== undefined)
+      .map(([key, value]) => [`${name}/${key}`, encoded(value)]);
+    expectEqual(
+      Array.from(await this.keys.ready, ([key, value]) => [key, encoded(value)]),
+      keys.sort().slice(0, 2),
+      'the view of keys',
+    );
+    const all = model.find(query);
+    const [page, count] = await Promise.all([
+      this.rows.find(query.options),
+      this.rows.count({ ...query.options, limit: undefined }),
+    ]);
+    const rest =
+      page.length > 0 ? await this.rows.find({ ...query.options, limit: undefined, after: page.at(-1) }) : [];
+    expectEqual([describeAll([...page, ...rest]), count], [describeAll(all), all.length], 'the result of a query');
+  }
+
+  close(): void {
+    for (const unsubscribe of this.#subscriptions) unsubscribe();
+  }
+
+  /** A counter that all tabs increment neither goes back nor exceeds the sum of their calls. */
+  #checkCounter(row: Fields, shown: Map<object, number>): void {
+    const shared = this.#scene.plan?.sharedRows.find(({ id }) => id === row.id);
+    if (!shared) return;
+    const likes = row.likes as number;
+    const [least = likes, most] = [shown.get(shared), this.#scene.model.get(shared.id)?.likes as number];
+    if (likes < least || likes > most)
+      throw new Error(`a view shows ${likes} likes of ${row.id}, and not ${least} to ${most}`);
+    shown.set(shared, likes);
+  }
+
+  /** Transactions write one number into a key and a row, so their views never differ. */
+  #watchTransfers(): void {
+    const { name } = this.#scene;
+    const key = this.store.view(`${name}/transfer`);
+    const row = this.store.collection(`${name} transfers`).row('last');
+    const check = () =>
+      key.loaded && row.loaded && expectEqual(key.current, row.current?.n, 'the key of a transaction');
+    for (const view of [key, row]) this.#subscriptions.push(view.subscribe(this.#guarded(check)));
+  }
+
+  #guarded<A extends unknown[]>(listener: (...args: A) => unknown): (...args: A) => void {
+    return (...args) => {
+      try {
+        listener(...args);
+      } catch (error) {
+        this.#scene.errors.push(error);
+      }
+    };
+  }
+}

@@ -1,0 +1,202 @@
+/** One schedule: rounds of calls by all tabs on a new collection, each compared with the model. */
+import type * as Testing from '@gossipstore/core/testing';
+import { Dice } from '../../../scripts/random.mjs';
+import { Caller } from './caller.js';
+import { Client, type Scene } from './client.js';
+import { expectEqual, Model } from './model.js';
+import { IDS, Plan, TABS } from './plan.js';
+import { fieldsOf, queryOf } from './values.js';
+import { FRAME, PAGE, skipTime, type Tab, World } from './world.js';
+
+/** What the schedules of a run have done. */
+export interface Counts {
+  schedules: number;
+  calls: number;
+  undoSteps: number;
+  failovers: number;
+}
+
+/** Runs schedules on one set of members. Rejects at the first difference from the model. */
+export async function runSchedules(testing: typeof Testing, seed: number, count: number): Promise<Counts> {
+  const dice = new Dice(seed);
+  const world = new World(testing, `model ${seed}`, dice.pick([10, 100_000]));
+  const counts = { schedules: 0, calls: 0, undoSteps: 0, failovers: 0 };
+  await world.open();
+  for (; counts.schedules < count; counts.schedules += 1) {
+    await new Schedule(world, `s${counts.schedules}`, fork(dice), counts).run();
+  }
+  await world.close();
+  return counts;
+}
+
+/** Returns dice of their own, for a part whose number of throws depends on timing. */
+function fork(dice: Dice): Dice {
+  return new Dice(dice.below(2 ** 32));
+}
+
+class Schedule {
+  readonly #world: World;
+  readonly #scene: Scene;
+  readonly #dice: Dice;
+  readonly #counts: Counts;
+  readonly #clients: Client[];
+  readonly #logs: [title: string, calls: string[]][] = [];
+  #barriers = 0;
+
+  constructor(world: World, name: string, dice: Dice, counts: Counts) {
+    this.#world = world;
+    this.#scene = { name, model: new Model(), errors: world.errors, plan: undefined };
+    this.#dice = dice;
+    this.#counts = counts;
+    this.#clients = TABS.map((tab) => this.#newClient(tab));
+  }
+
+  async run(): Promise<void> {
+    try {
+      await this.#fill();
+      for (let rounds = 1 + this.#dice.below(2); rounds > 0; rounds -= 1) await this.#round();
+    } catch (error) {
+      const calls = this.#logs.map(([title, log]) =>
+        [title, ...log.map((call, i) => `  ${i + 1}. ${call.slice(0, 200)}`)].join('\n'),
+      );
+      throw new Error(
+        `schedule ${this.#scene.name}: ${(this.#scene.errors[0] ?? error) as Error}\n${calls.join('\n')}`,
+      );
+    }
+    for (const client of this.#clients) client.close();
+  }
+
+  async #fill(): Promise<void> {
+    const dice = this.#dice;
+    const entries = IDS.slice(0, dice.pick([0, 6, 24, 48])).map((id) => [id, fieldsOf(dice)] as const);
+    for (const [id, fields] of entries) this.#scene.model.insert(id, fields);
+    if (entries.length === 0) return;
+    await this.#client(dice.pick(TABS)).store.collection(this.#scene.name, {}).insertMany(entries);
+    await this.#synchronise();
+  }
+
+  async #round(): Promise<void> {
+    const dice = this.#dice;
+    const hasFailover = dice.chance(0.04);
+    const areApart = hasFailover || dice.chance(0.4);
+    if (areApart) this.#world.separate();
+    else await this.#world.connect();
+    const plan = new Plan(dice, this.#scene.model, areApart);
+    this.#scene.plan = plan;
+    const conflicts = await this.#makeConflicts(plan);
+    await (hasFailover ? this.#callWithFailovers() : Promise.all(TABS.map((tab) => this.#call(tab))));
+    await skipTime();
+    const isUndoing = TABS.map(() => dice.chance(0.25));
+    this.#counts.undoSteps += isUndoing.filter(Boolean).length;
+    await Promise.all(TABS.map((tab) => (isUndoing[tab] ? this.#caller(tab).undo() : this.#call(tab, 2))));
+    await skipTime();
+    await this.#synchronise();
+    this.#scene.plan = undefined;
+    await this.#resolveConflicts(plan, conflicts);
+    await Promise.all(this.#clients.map((client) => client.checkAll(queryOf(dice))));
+    if (this.#scene.errors.length > 0) throw this.#scene.errors[0];
+  }
+
+  /** The page closes while the frame calls, and then the frame crashes while the page calls. */
+  async #callWithFailovers(): Promise<void> {
+    const world = this.#world;
+    const page = this.#client(PAGE);
+    const others = [2, 3].map((tab) => this.#call(tab));
+    const frameCalls = this.#call(FRAME, 20);
+    await this.#call(PAGE, 2);
+    page.close();
+    await page.store.close();
+    await frameCalls;
+    await this.#client(FRAME).store.has('leads');
+    await world.openPage();
+    this.#clients[PAGE] = this.#newClient(PAGE);
+    const pageCalls = this.#call(PAGE, 20);
+    for (let reads = this.#dice.below(4); reads > 0; reads -= 1) await this.#client(PAGE).store.has('wait');
+    world.crashFrame();
+    await Promise.all([pageCalls, ...others]);
+    await this.#client(PAGE).store.has('leads');
+    await world.openFrame();
+    this.#clients[FRAME] = this.#newClient(FRAME);
+    this.#counts.failovers += 2;
+  }
+
+  /** Returns what `conflicts` must list when the members have met. */
+  async #makeConflicts(plan: Plan): Promise<unknown[]> {
+    const { contestedRow, doomedRow } = plan;
+    const tabs = TABS.filter((tab) => plan.isContestant(tab));
+    const deleter = this.#dice.pick(tabs);
+    const title = (tab: number) => `${tab} in ${this.#barriers}`;
+    for (const tab of tabs) {
+      const { rows } = this.#client(tab);
+      if (contestedRow) await rows.update(contestedRow, { title: title(tab) });
+      if (doomedRow) await (tab === deleter ? rows.delete(doomedRow) : rows.update(doomedRow, { title: title(tab) }));
+    }
+    const expected = [
+      contestedRow && [contestedRow, false, tabs.map(title)],
+      doomedRow && [doomedRow, true, tabs.filter((tab) => tab !== deleter).map(title)],
+    ];
+    return expected.filter(Boolean).sort();
+  }
+
+  async #resolveConflicts({ contestedRow, doomedRow }: Plan, expected: unknown[]): Promise<void> {
+    const { model } = this.#scene;
+    const { rows } = this.#client(this.#dice.pick(TABS));
+    const found = (await rows.conflicts()).map(({ id, deleted, fields }) => [
+      id,
+      deleted,
+      fields.title?.map(({ value }) => value).sort(),
+    ]);
+    expectEqual(found.sort(), expected, 'the list of conflicts');
+    if (contestedRow) model.upsert(contestedRow, [['title', 'set', 'resolved']]);
+    if (doomedRow) model.rows.delete(doomedRow);
+    await Promise.all([
+      contestedRow && rows.update(contestedRow, { title: 'resolved' }),
+      doomedRow && rows.delete(doomedRow),
+    ]);
+    if (expected.length > 0) await this.#synchronise();
+  }
+
+  /**
+   * Waits until every tab shows a last write of each. Writes arrive in causal order, so it then
+   * shows all. This is much faster than `synced`, which waits for the status.
+   */
+  async #synchronise(): Promise<void> {
+    await this.#world.connect();
+    const barrier = `${this.#scene.name} ${++this.#barriers}`;
+    const arrivals = this.#clients.map(async ({ store }, tab) => {
+      const view = store.view({ prefix: 'barrier/' });
+      await store.setMany([[`barrier/${tab}`, barrier]]);
+      let unsubscribe = () => {};
+      await new Promise<void>((resolve) => {
+        unsubscribe = view.subscribe((all) => TABS.every((tab) => all.get(`barrier/${tab}`) === barrier) && resolve());
+      });
+      unsubscribe();
+      // A write resolves when all views are complete.
+      await store.collection('barrier').delete('none');
+    });
+    await Promise.all(arrivals);
+  }
+
+  #call(tab: number, countMax = 12): Promise<void> {
+    const count = 1 + this.#dice.below(countMax);
+    this.#counts.calls += count;
+    return this.#caller(tab).run(count);
+  }
+
+  #caller(tab: number): Caller {
+    const caller = new Caller(tab, this.#client(tab), this.#scene, fork(this.#dice));
+    this.#logs.push([
+      `tab ${tab}${this.#client(tab).hasSchema ? ', with a schema' : ''}, after ${this.#barriers} meetings:`,
+      caller.log,
+    ]);
+    return caller;
+  }
+
+  #client(tab: number): Client {
+    return this.#clients[tab] as Client;
+  }
+
+  #newClient(tab: number): Client {
+    return new Client(this.#world.tabs[tab] as Tab, this.#scene, fork(this.#dice));
+  }
+}

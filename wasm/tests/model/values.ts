@@ -1,0 +1,98 @@
+/** Random rows, changes and queries. */
+import type { Dice } from '../../../scripts/random.mjs';
+import { randomValue } from '../random-value.js';
+import { type Change, compare, encoded, type Fields, type ModelQuery } from './model.js';
+import { FIELDS } from './plan.js';
+
+const ELEMENTS = ['a', 'b', '', 1, 2.5];
+
+/** Values with many ties, of all ranks of the order. */
+const RANKS = [
+  null,
+  false,
+  true,
+  -1,
+  0,
+  1,
+  2,
+  Number.NaN,
+  2n,
+  new Date(0),
+  new Date(1),
+  '',
+  'a',
+  'é',
+  '🙂',
+  [1],
+  { a: 1 },
+];
+
+/** Returns a value of any type. Only its first kilobyte would count for the order. */
+function anyValue(dice: Dice): unknown {
+  const value = randomValue(dice.fraction, { buffers: true, proto: true, wide: true });
+  return encoded(value).length < 2_000 ? value : 'x'.repeat(300);
+}
+
+export function fieldValue(dice: Dice, field: string): unknown {
+  if (dice.chance(0.1)) return undefined;
+  switch (field) {
+    case 'title':
+      return dice.pick(['', ' ']) + dice.pick(['milk', 'bread', 'long '.repeat(60)]);
+    case 'group':
+      return dice.below(2);
+    case 'rank':
+      return dice.chance(0.8) ? dice.pick(RANKS) : anyValue(dice);
+    case 'likes':
+      return dice.below(5);
+    case 'tags':
+      return new Set(ELEMENTS.filter(() => dice.chance(0.4)));
+    case 'style':
+      return dice.chance(0.5) ? { x: 1 } : { x: [2], y: 'y' };
+    default:
+      return anyValue(dice);
+  }
+}
+
+export function fieldsOf(dice: Dice): Fields {
+  return Object.fromEntries(FIELDS.filter(() => dice.chance(0.6)).map((field) => [field, fieldValue(dice, field)]));
+}
+
+/** Returns changes of some of these fields. */
+export function changesOf(dice: Dice, fields: readonly string[]): Change[] {
+  return [...new Set([dice.pick(fields), dice.pick(fields)])].map((field): Change => {
+    if (dice.chance(0.3)) return [field, 'set', fieldValue(dice, field)];
+    if (field === 'likes') return [field, 'increment', dice.below(7) - 3];
+    if (field === 'tags') return [field, dice.pick(['add', 'remove'] as const), dice.pick(ELEMENTS)];
+    if (field === 'style') return [field, 'assign', { [dice.pick(['x', 'y'])]: fieldValue(dice, 'rank') }];
+    return [field, 'set', fieldValue(dice, field)];
+  });
+}
+
+/** Returns a change that commutes with those of the other tabs. */
+export function mergingChangeOf(dice: Dice, tab: number): Change {
+  return dice.pick<Change>([
+    ['likes', 'increment', 1 + dice.below(3)],
+    ['tags', dice.pick(['add', 'remove'] as const), ELEMENTS[tab]],
+    ['style', 'assign', { ['xyzw'.charAt(tab)]: fieldValue(dice, 'rank') }],
+  ]);
+}
+
+export function queryOf(dice: Dice): ModelQuery {
+  const orderBy = dice.pick(['id', 'rank', 'rank', 'likes', 'title']);
+  const where: Fields = {};
+  const tests: ((row: Fields) => boolean)[] = [];
+  if (dice.chance(0.4)) {
+    where.group = dice.below(2);
+    tests.push(({ group }) => group === where.group);
+  }
+  if (orderBy !== 'id' && dice.chance(0.3)) {
+    const [bound, signs] = dice.pick(Object.entries({ gt: [1], gte: [0, 1], lt: [-1], lte: [-1, 0] }));
+    const value = dice.pick(RANKS);
+    where[orderBy] = { [bound]: value };
+    tests.push((row) => signs.includes(Math.sign(compare(row[orderBy], value))));
+  }
+  const filter = dice.chance(0.2) ? ({ likes }: Fields) => (likes as number) % 2 === 0 : undefined;
+  if (filter) tests.push(filter);
+  const options = { where, orderBy, reverse: dice.chance(0.5), limit: dice.pick([1, 2, 5, undefined]), filter };
+  return { options, matches: (row) => tests.every((test) => test(row)) };
+}

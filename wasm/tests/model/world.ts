@@ -1,0 +1,97 @@
+/**
+ * Three members in one page. The first is stored in IndexedDB and has two tabs: this page, which
+ * leads, and a frame. The others are in memory.
+ */
+import type * as Core from '@gossipstore/core';
+import type { GossipStore } from '@gossipstore/core';
+import type * as Testing from '@gossipstore/core/testing';
+
+export interface Tab {
+  readonly core: typeof Core;
+  readonly store: GossipStore;
+}
+
+export const PAGE = 0;
+export const FRAME = 1;
+
+const OPTIONS = { secret: new Uint8Array(32).fill(7), relays: [] };
+
+/** The clock of all tabs. It moves only by `skipTime`, so that undo steps are known. */
+let now = Date.now();
+
+export async function skipTime(): Promise<void> {
+  now += 1_000;
+  // All calls of a turn have one time.
+  await undefined;
+}
+
+export class World {
+  /** The page, the frame, and the two other members. */
+  readonly tabs: Tab[] = [];
+  /** The errors that belong to no call. */
+  readonly errors: unknown[] = [];
+  readonly #testing: typeof Testing;
+  readonly #name: string;
+  readonly #cacheItems: number;
+  #frame: HTMLIFrameElement | undefined;
+  #links: (() => void)[] = [];
+
+  /** @param cacheItems how many values the first member keeps in memory */
+  constructor(testing: typeof Testing, name: string, cacheItems: number) {
+    this.#testing = testing;
+    this.#name = name;
+    this.#cacheItems = cacheItems;
+  }
+
+  async open(): Promise<void> {
+    await this.openPage();
+    await this.openFrame();
+    for (const n of [2, 3]) this.tabs.push(await this.#open(window, `${this.#name} ${n}`, { storage: 'memory' }));
+  }
+
+  async openPage(): Promise<void> {
+    this.tabs[PAGE] = await this.#open(window, this.#name, { cache: { maxItems: this.#cacheItems } });
+  }
+
+  async openFrame(): Promise<void> {
+    const frame = document.body.appendChild(Object.assign(document.createElement('iframe'), { src: '/tab' }));
+    await new Promise((resolve) => frame.addEventListener('load', resolve));
+    this.#frame = frame;
+    this.tabs[FRAME] = await this.#open(frame.contentWindow as Window, this.#name, {
+      cache: { maxItems: this.#cacheItems },
+    });
+  }
+
+  /** Ends the frame at once, without closing its store. */
+  crashFrame(): void {
+    this.#frame?.remove();
+  }
+
+  /** Links all members. The page must lead. */
+  async connect(): Promise<void> {
+    if (this.#links.length > 0) return;
+    const [ada, , ben, cy] = this.tabs.map(({ store }) => store) as [GossipStore, unknown, GossipStore, GossipStore];
+    const { connect } = this.#testing;
+    this.#links = await Promise.all([connect(ada, ben), connect(ben, cy), connect(cy, ada)]);
+  }
+
+  separate(): void {
+    for (const separate of this.#links.splice(0)) separate();
+  }
+
+  async close(): Promise<void> {
+    this.crashFrame();
+    await Promise.all(this.tabs.map(({ store }, n) => n !== FRAME && store.forget({ discard: true })));
+  }
+
+  async #open(realm: Window, name: string, options: Core.OpenOptions): Promise<Tab> {
+    const { core, Date: clock } = realm as unknown as typeof globalThis;
+    clock.now = () => now;
+    const store = await core.GossipStore.open(name, { ...OPTIONS, ...options });
+    store.addEventListener('error', ({ error }) => this.errors.push(error));
+    for (const type of ['error', 'unhandledrejection'] as const) {
+      realm[`on${type}`] = (event: unknown) => void this.errors.push((event as PromiseRejectionEvent).reason ?? event);
+    }
+    return { core, store };
+  }
+}

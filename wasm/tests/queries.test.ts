@@ -1,0 +1,241 @@
+/** Queries and views of rows: their order, their ranges, and what they hold and report. */
+import { readFileSync } from 'node:fs';
+import { increment, type RowQuery } from '@gossipstore/core';
+import { describe, expect, it } from 'vitest';
+import { decodeValue } from '../ts/codec/codec.js';
+import { sortKey } from '../ts/collections/sort-key.js';
+import { type Card, engineOf, person, two } from './cards.js';
+import { fromHex } from './codec.js';
+import { errorsOf, failure, meet, member, temporaryFolder } from './store.js';
+
+const ids = (rows: readonly { readonly id: string }[]) => rows.map(({ id }) => id).join('');
+
+/** Returns cards with the ids `a`, `b`, … and these values. */
+const lettered = (values: readonly unknown[]) => values.map((any, i) => ({ id: String.fromCharCode(97 + i), any }));
+
+it('has the sort keys of the engine', () => {
+  const vectors = JSON.parse(readFileSync(new URL('../../core/tests/vectors/sort-keys.json', import.meta.url), 'utf8'));
+  const keyOf = (value: string) => Buffer.from(sortKey(decodeValue(fromHex(value))), 'latin1').toString('hex');
+  expect(Object.keys(vectors).map(keyOf)).toEqual(Object.values(vectors));
+});
+
+it('sorts all values in one order, in a view that places them and in the engine, with ties by id', async () => {
+  const { cards } = await person();
+  const dates = [new Date(1), new Date(1), new Date(Number.NaN)];
+  const values = [undefined, null, undefined, false, true, -1, 0, -0, 2.5, Number.NaN, -(2n ** 70n), 1n, ...dates];
+  const rows = lettered([...values, '', 'Z', 'a', '\uffff', '🙂', [1], { valueOf: 0, toString: 0 }]);
+  const view = cards.view({ orderBy: 'any' });
+  await view.ready;
+  for (const { id, any } of rows.toReversed()) cards.insert({ any }, id);
+  expect([ids(view.current), ids(await cards.find({ orderBy: 'any' }))]).toEqual([ids(rows), ids(rows)]);
+  expect(ids(await cards.find({ orderBy: 'any', reverse: true }))).toEqual(ids(rows.toReversed()));
+});
+
+it.each<[RowQuery<Card>['where'], string]>([
+  [{ any: 5n }, 'a'],
+  [{ any: 5 }, 'b'],
+  [{ any: new Set(['x']) }, 'c'],
+  [{ any: { aa: 1, b: 2 } }, 'e'],
+  [{ any: new Date(7) }, 'f'],
+  [{ any: null }, 'gh'],
+  [{ any: undefined, done: false }, 'gh'],
+  [{ done: true }, ''],
+  [{ id: { gt: 'b', lte: 'd' } }, 'cd'],
+])('selects by %o', async (where, expected) => {
+  const { cards } = await person({ defaults: { done: false } });
+  const view = cards.view({ where });
+  await view.ready;
+  await cards.insertMany(
+    lettered([5n, 5, new Set(['x']), new Set(['y']), { b: 2, aa: 1 }, new Date(7), null, undefined]),
+  );
+  expect([ids(view.current), ids(await cards.find({ where })), await cards.count({ where })]).toEqual([
+    expected,
+    expected,
+    expected.length,
+  ]);
+});
+
+it('pages through a range, also after a row that has been deleted', async () => {
+  const { cards } = await person();
+  await cards.insertMany(lettered([1, 2, 2, 2, 3, 4]));
+  const query = { where: { any: { gt: 1, lt: 4 } }, orderBy: 'any', limit: 2 } as const;
+  const page = await cards.find(query);
+  await cards.delete('c');
+  const next = await cards.find({ ...query, after: page.at(-1) });
+  const back = await cards.find({ ...query, after: next.at(-1), reverse: true, filter: ({ id }) => id !== 'd' });
+  expect([page, next, back].map(ids)).toEqual(['bc', 'de', 'b']);
+});
+
+it.each([
+  { where: () => true },
+  { where: { likes: { $gt: 2 } } },
+  { where: { likes: { gt: 2 } } },
+  { where: { likes: { gt: 2, ne: 3 } }, orderBy: 'likes' },
+  { where: { notes: 'x'.repeat(2_000) } },
+  { orderBy: ['likes'] },
+  { order: 'likes' },
+  { limit: -1 },
+  { limit: Number.NaN },
+  { reverse: 'yes' },
+  { after: 'r' },
+  { filter: {} },
+])('refuses the query %#', async (query) => {
+  const { cards } = await person();
+  for (const method of ['view', 'find', 'count'] as const)
+    await failure('InvalidOptions', () => cards[method](query as never));
+});
+
+describe('a view', () => {
+  it('shows own writes when the call returns, and the same objects until they change', async () => {
+    const { cards } = await person({ defaults: { done: false } });
+    const [open, done] = [
+      cards.view({ where: { done: false }, orderBy: 'title' }),
+      cards.view({ where: { done: true } }),
+    ];
+    await Promise.all([open.ready, done.ready]);
+    for (const title of 'bac') cards.insert({ title }, title);
+    const before = open.current;
+    const changed = cards.update('b', { title: 'd', likes: increment(1) });
+    const after = open.current;
+    expect([ids(before), ids(after), after[2]?.likes]).toEqual(['abc', 'acb', 1]);
+    expect(after[0]).toBe(before[0]);
+    await changed;
+    expect(open.current[0]).toBe(before[0]);
+    const calls = [cards.update('a', { done: true }), cards.delete('c')];
+    expect([ids(open.current), ids(done.current), open.current[0]?.likes]).toEqual(['b', 'a', 1]);
+    expect(() => Object.assign(done.current[0] as object, { done: false })).toThrow(TypeError);
+    await Promise.all(calls);
+  });
+
+  it('tells subscribers what has changed, and nothing about rows beyond its limit', async () => {
+    const { cards } = await person();
+    await cards.insertMany(Array.from({ length: 100 }, (_, likes) => [`${likes},`, { likes }] as const));
+    const view = cards.view({ orderBy: 'likes', limit: 2, count: true });
+    await view.ready;
+    const calls: unknown[] = [];
+    view.subscribe((_, { changed, removed }) => calls.push([ids(changed), removed.join(''), view.total]));
+    for (const id of ['3,', '50,', '1,']) await cards.update(id, { title: 'changed' });
+    await cards.update('50,', { likes: -1 });
+    expect(calls).toEqual([
+      ['0,1,', '', 100],
+      ['1,', '', 100],
+      ['50,', '1,', 100],
+    ]);
+    await cards.deleteMany(Array.from({ length: 98 }, (_, n) => `${n},`));
+    expect([ids(view.current), view.hasMore, view.total]).toEqual(['98,99,', false, 2]);
+  });
+
+  it('decodes little more than its result', async () => {
+    const seen = new Set<string>();
+    const upgrade = ({ id }: { id: string }) => seen.add(id) && {};
+    const { cards } = await person({ upgrade });
+    await cards.insertMany(Array.from({ length: 3_000 }, (_, likes) => ({ likes })));
+    const view = cards.view({ orderBy: 'likes', reverse: true, limit: 10 });
+    expect([(await view.ready)[0]?.likes, view.hasMore, seen.size]).toEqual([2_999, true, 10 + 16]);
+  });
+
+  it('follows rows whose values the cache has evicted', async () => {
+    const ada = await person();
+    const ben = await member({ storage: { directory: temporaryFolder() }, cache: { maxItems: 10 } });
+    const ids = await ada.cards.insertMany(
+      Array.from({ length: 500 }, (_, likes) => ({ likes, notes: 'x'.repeat(200) })),
+    );
+    await meet(ada.store, ben);
+    const view = ben.collection<Card>('cards').view({ orderBy: 'likes', limit: 2 });
+    await view.ready;
+    await ada.cards.update(ids[400] as string, { likes: increment(-500) });
+    await meet(ada.store, ben);
+    expect(view.current).toMatchObject([{ likes: -100, notes: 'x'.repeat(200) }, { likes: 0 }]);
+  });
+
+  it('never goes back when several changes arrive at once', async () => {
+    const { ada, ben, sync } = await two({ likes: 0 });
+    const cy = await person();
+    const shown: unknown[] = [];
+    await ben.cards.update('r', { likes: 1 });
+    await meet(ben.store, cy.store);
+    const view = cy.cards.row('r');
+    await view.ready;
+    view.subscribe((row) => shown.push(row?.likes));
+    await ada.cards.update('r', { done: true });
+    await ben.cards.update('r', { likes: 2 });
+    await sync();
+    await meet(ada.store, cy.store);
+    expect(shown).toEqual([1, 2]);
+  });
+
+  it('leaves out only the row for which a filter or `upgrade` throws', async () => {
+    const { store, cards } = await person({
+      upgrade: ({ any }) => ({ notes: any === 1 ? JSON.parse('{') : '' }),
+    });
+    const errors = errorsOf(store);
+    await cards.insertMany(lettered([1, { valueOf: 0, toString: 0 }, 'text']));
+    expect(ids(await cards.view({ filter: ({ any }) => `${any}` }).ready)).toBe('c');
+    expect(new Set(errors.map(({ code }) => code))).toEqual(new Set(['InvalidRow', 'InvalidOptions']));
+  });
+
+  it.each([
+    ['an unknown tag', 'd9ffff00'],
+    ['invalid UTF-8', '62c328'],
+    ['100,000 levels of arrays', `${'81'.repeat(100_000)}00`],
+    ['a map with a repeated key', 'a2616100616101'],
+    ['a date that is a text', 'c16161'],
+    ['a set that is a number', 'd9010201'],
+  ])('shows the other rows beside one with %s', async (_, value) => {
+    const { store, cards } = await person();
+    const errors = errorsOf(store);
+    const views = [cards.view(), cards.view({ orderBy: 'any', limit: 2 })];
+    await Promise.all(views.map(({ ready }) => ready));
+    await cards.insertMany(lettered([new Float64Array(1), new Map()]));
+    // As a member with another program could write it.
+    const operations = [{ insert: ['cards', 'hostile', fromHex(`a163616e79${value}`)] }] as never;
+    await engineOf(store).call({ call: 'write', operations, isAtomic: true, isUndoable: false, time: 0 });
+    const found = [await cards.find(), await cards.find({ orderBy: 'any', limit: 2 })];
+    for (const rows of [...found, ...views.map(({ current }) => current)]) expect(ids(rows)).toBe('ab');
+    expect(errors).toMatchObject([{ code: 'InvalidRow', message: expect.stringContaining('hostile') }]);
+    await cards.update('hostile', { any: 'mended' });
+    expect(ids(await cards.find())).toBe('abhostile');
+  });
+
+  it('of plain keys has a limit, too', async () => {
+    const { store } = await person();
+    await store.setMany(Array.from({ length: 100 }, (_, n) => [`k${100 + n}`, n]));
+    const view = store.view({ prefix: 'k', reverse: true, limit: 2 });
+    await view.ready;
+    await store.deleteMany(Array.from({ length: 50 }, (_, n) => `k${150 + n}`));
+    expect([[...view.current.values()], view.hasMore]).toEqual([[49, 48], true]);
+  });
+});
+
+describe('the first page of a known query', () => {
+  const query = { orderBy: 'likes', reverse: true, limit: 5 } as const;
+
+  /** Fills a store, shows the query, and opens the store again. */
+  async function reopened(beforeClosing?: (store: Awaited<ReturnType<typeof member>>) => Promise<unknown>) {
+    const options = { storage: { directory: temporaryFolder() } };
+    const store = await member(options, 'large');
+    await store
+      .collection('cards')
+      .insertMany(Array.from({ length: 30_000 }, (_, likes) => ({ likes, notes: 'x'.repeat(50) })));
+    await store.collection<Card>('cards').view(query).ready;
+    await store.close();
+    if (beforeClosing) {
+      await using again = await member(options, 'large');
+      await beforeClosing(again);
+    }
+    return (await member(options, 'large')).collection<Card>('cards');
+  }
+
+  it('is shown before the store is loaded', async () => {
+    const cards = await reopened();
+    const view = cards.view(query);
+    expect(await Promise.race([cards.count(), view.ready.then(([first]) => first?.likes)])).toBe(29_999);
+    await cards.upsert('top', { likes: 1e6 });
+    expect(view.current.slice(0, 2)).toMatchObject([{ id: 'top' }, { likes: 29_999 }]);
+  });
+
+  it('is not used after a later write', async () => {
+    const cards = await reopened((store) => store.collection('cards').upsert('top', { likes: 1e6 }));
+    expect((await cards.view(query).ready)[0]?.id).toBe('top');
+  });
+});

@@ -1,0 +1,112 @@
+/** The options of a collection: defaults, schemas, renamed and computed fields. */
+import { add, increment } from '@gossipstore/core';
+import { expect, it } from 'vitest';
+import { z } from 'zod';
+import { fieldsOf, skipTime } from './cards.js';
+import { errorsOf, failure, member } from './store.js';
+
+it('gives defaults to functions, operators, queries and schemas', async () => {
+  const store = await member();
+  store.collection('rows').insert({}, 'old');
+  const schema = z.object({
+    visits: z.number(),
+    likes: z.number(),
+    list: z.array(z.string()),
+    tags: z.set(z.string()),
+  });
+  const rows = store.collection('rows', { schema, defaults: { visits: 0, likes: 5, list: [], tags: new Set(['a']) } });
+  expect(await rows.count({ where: { likes: 5 } })).toBe(1);
+  await rows.update('old', ({ visits, list }) => ({ visits: visits + 1, list: [...list, 'x'] }));
+  await rows.update('old', { likes: increment(1), tags: add('b') });
+  expect(fieldsOf(await rows.get('old'))).toEqual({ visits: 1, likes: 6, list: ['x'], tags: new Set(['a', 'b']) });
+  const fresh = await rows.get(rows.insert({}));
+  expect(() => fresh?.list.push('y')).toThrow(TypeError);
+  fresh?.tags.add('z');
+  expect((await rows.get(rows.insert({})))?.tags).toEqual(new Set(['a']));
+});
+
+it.each([
+  ['multiplies', z.number().transform((n) => n * 100), 5],
+  ['changes the type', z.string().transform((text) => new Date(text)), '2026-01-01'],
+])('refuses a write whose schema %s', async (_, type, value) => {
+  const rows = (await member()).collection('rows', { schema: z.object({ value: type }) });
+  await failure('InvalidRow', () => rows.insert({ value } as never));
+  await failure('InvalidRow', () => rows.upsert('r', { value } as never));
+  expect(await rows.count()).toBe(0);
+});
+
+it('stores the output of a schema, and undoes that', async () => {
+  const store = await member();
+  const rows = store.collection('rows', {
+    schema: z.object({ text: z.string().trim(), at: z.coerce.date().optional() }),
+  });
+  await rows.upsert('r', { text: ' a' });
+  await skipTime();
+  await rows.update('r', { text: 'b ', at: 0 as never });
+  expect(fieldsOf(await rows.get('r'))).toEqual({ text: 'b', at: new Date(0) });
+  await store.undo();
+  expect(fieldsOf(await rows.get('r'))).toEqual({ text: 'a' });
+});
+
+it('keeps the fields and properties that an older schema does not know', async () => {
+  const store = await member();
+  const newer = store.collection('rows', {});
+  const stored = { name: 'a', snooze: 1, style: { color: 'red', font: 'serif' } };
+  await newer.insertMany([['r', stored]]);
+  const older = store.collection('rows', {
+    schema: z.object({ name: z.string(), style: z.object({ color: z.string() }) }),
+  });
+  await older.update('r', (row) => ({ ...row, name: 'b', style: { ...row.style, color: 'blue' }, title: 'new' }));
+  await skipTime();
+  await older.delete('r');
+  await store.undo();
+  expect(fieldsOf(await newer.get('r'))).toEqual({
+    name: 'b',
+    snooze: 1,
+    style: { color: 'blue', font: 'serif' },
+    title: 'new',
+  });
+});
+
+it('leaves out and reports a row that does not fit, until an update repairs it', async () => {
+  const store = await member();
+  const errors = errorsOf(store);
+  await store.collection('rows').insertMany([
+    ['bad', { title: 1 }],
+    ['good', { title: 'milk' }],
+  ]);
+  const rows = store.collection('rows', { schema: z.object({ title: z.string(), done: z.boolean().default(false) }) });
+  const view = rows.view({ limit: 1 });
+  expect([(await view.ready).map(fieldsOf), await rows.count()]).toEqual([[{ title: 'milk', done: false }], 1]);
+  expect(errors).toMatchObject([{ code: 'InvalidRow', message: expect.stringContaining('title') }]);
+  await failure('InvalidRow', () => rows.update('good', { title: undefined }));
+  await rows.update('bad', { title: 'mended' });
+  expect(view.current).toMatchObject([{ id: 'bad' }]);
+});
+
+it('lets an old and a new version of an app share rows with a renamed and a computed field', async () => {
+  const store = await member();
+  const older = store.collection<{ text: string; name: string }>('rows', {});
+  const newer = store.collection<{ title: string; names: string[] }>('rows', {
+    storedAs: { title: 'text' },
+    upgrade: (row) => ({ names: row.names ?? [row.name] }),
+  });
+  older.insert({ text: 'old', name: 'Ada' }, 'r');
+  expect(await newer.find({ where: { title: 'old' } })).toMatchObject([{ title: 'old', names: ['Ada'] }]);
+  await newer.update('r', { title: 'new' });
+  expect(fieldsOf(await older.get('r'))).toEqual({ text: 'new', name: 'Ada' });
+  await failure('InvalidOptions', () => newer.update('r', { text: 'x' } as never));
+});
+
+it.each([
+  { default: {} },
+  { schema: {} },
+  { indexes: ['done'] },
+  { upgrade: {} },
+  { storedAs: { a: 'c', b: 'c' } },
+  { defaults: { id: 1 } },
+])('refuses the options %j, also for a collection that is in use', async (options) => {
+  const store = await member();
+  store.collection('rows');
+  await failure('InvalidOptions', () => store.collection('rows', options as never));
+});

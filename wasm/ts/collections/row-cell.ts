@@ -1,0 +1,134 @@
+/** A row as it is stored, or as it will be after this tab's own writes. */
+import { isPlainObject } from '../built-in.js';
+import { decodeValue } from '../codec/codec.js';
+import { areEqual } from '../codec/equal.js';
+import { fromBytes } from '../codec/payload.js';
+import type { EncodedRow } from '../gossipstore.js';
+import type { FieldSibling } from './row.js';
+
+/** Fields by their stored names. Read them with `own`, because any name is allowed. */
+export type Fields<V = unknown> = Readonly<Record<string, V>>;
+
+export interface RowCell {
+  readonly id: string;
+  readonly values: Fields;
+  readonly conflicts: Fields<readonly FieldSibling[]>;
+  /** The time and the writer of the last change. */
+  readonly at: number;
+  readonly by: string;
+  /** The engine's version of the row. `undefined` if it has not reported the row yet. */
+  readonly version: string | undefined;
+  /**
+   * For fields with own writes over them: the version that was last shown there. A later write must
+   * not replace what the engine has reported since, because nobody has seen it.
+   */
+  readonly fieldVersions?: Fields<string | undefined>;
+  /** Why the row cannot be read, if it cannot. */
+  readonly problem?: string;
+  /** A cache of the row for the application, or of the reason why it is left out. */
+  row?: object | string | undefined;
+  /** A cache of the last position, and the name of its index. */
+  position?: string;
+  index?: string;
+}
+
+export const NO_FIELDS: Fields<never> = Object.freeze({});
+
+/** Returns an own property. */
+export function own<V>(fields: Fields<V>, name: string): V | undefined {
+  return Object.hasOwn(fields, name) ? fields[name] : undefined;
+}
+
+/** Decodes a row of the engine. Never throws. */
+export function toCell(row: EncodedRow): RowCell {
+  if ('problem' in row) return { ...newCell(row.id, NO_FIELDS, 0, ''), problem: row.problem };
+  const { id, at, by, version } = row;
+  const conflicts = new Map<string, FieldSibling[]>();
+  for (const { field, value, ...writer } of row.conflicts ?? []) {
+    const siblings = conflicts.get(field) ?? [];
+    siblings.push({ value: fromBytes(value), ...writer });
+    conflicts.set(field, siblings);
+  }
+  try {
+    const values = freeze(decodeValue(row.fields) as Fields);
+    return {
+      id,
+      values,
+      conflicts: conflicts.size > 0 ? freeze(Object.fromEntries(conflicts)) : NO_FIELDS,
+      at,
+      by,
+      version,
+    };
+  } catch (error) {
+    return { ...newCell(id, NO_FIELDS, at, by), version, problem: (error as Error).message };
+  }
+}
+
+/** Returns a row that this tab inserts. */
+export function newCell(id: string, values: Fields, at: number, by: string): RowCell {
+  return { id, values: freeze(values), conflicts: NO_FIELDS, at, by, version: undefined };
+}
+
+/** Returns the version whose entries a write of this field replaces. */
+export function versionOf({ fieldVersions, version }: RowCell, field: string): string | undefined {
+  return fieldVersions && Object.hasOwn(fieldVersions, field) ? fieldVersions[field] : version;
+}
+
+/** The resulting value of a field, and the version that its write replaces. */
+export interface Result {
+  readonly field: string;
+  readonly value: unknown;
+  readonly version: string | undefined;
+  readonly resolvesConflict: boolean;
+}
+
+/** Returns a cell with other values of some fields. */
+export function withResults(cell: RowCell, results: readonly Result[], at: number, by: string): RowCell {
+  const values = new Map(Object.entries(cell.values));
+  const conflicts = new Map(Object.entries(cell.conflicts));
+  for (const { field, value, resolvesConflict } of results) {
+    if (value === undefined) values.delete(field);
+    else values.set(field, value);
+    if (resolvesConflict) conflicts.delete(field);
+  }
+  return {
+    ...newCell(cell.id, Object.fromEntries(values), Math.max(at, cell.at), by),
+    conflicts: conflicts.size > 0 ? Object.fromEntries(conflicts) : NO_FIELDS,
+    version: cell.version,
+    fieldVersions: {
+      ...cell.fieldVersions,
+      ...Object.fromEntries(results.map(({ field, version }) => [field, version])),
+    },
+    ...(cell.problem !== undefined && { problem: cell.problem }),
+  };
+}
+
+/** Returns `after` with the values of `before` that are equal, and with its row if all are. */
+export function reuse(before: RowCell, after: RowCell): RowCell {
+  if (before === after || before.problem !== undefined || after.problem !== undefined) return after;
+  let isSame = Object.keys(before.values).length === Object.keys(after.values).length;
+  const values = Object.entries(after.values).map(([field, value]) => {
+    const old = own(before.values, field);
+    const isEqual = areEqual(old, value);
+    isSame &&= isEqual;
+    return [field, isEqual ? old : value];
+  });
+  isSame &&= before.at === after.at && before.by === after.by && areConflictsEqual(before, after);
+  return { ...after, values: Object.fromEntries(values), row: isSame ? before.row : undefined };
+}
+
+function areConflictsEqual(a: RowCell, b: RowCell): boolean {
+  const [ours = [], theirs = []] = [a, b].map(({ conflicts }) =>
+    Object.entries(conflicts).flatMap(([field, siblings]) =>
+      siblings.flatMap(({ value, by, at }) => [field, value, by, at]),
+    ),
+  );
+  return ours.length === theirs.length && ours.every((value, i) => areEqual(value, theirs[i]));
+}
+
+/** Freezes the arrays and plain objects in a value. Other objects cannot be frozen. */
+export function freeze<T>(value: T): T {
+  if (!(Array.isArray(value) || isPlainObject(value)) || Object.isFrozen(value)) return value;
+  for (const item of Object.values(value)) if (typeof item === 'object') freeze(item);
+  return Object.freeze(value);
+}

@@ -1,0 +1,210 @@
+/** Reads the rows of a collection: once, or as live views. */
+import { checkFlag, checkOptions, invalidOptions } from '../check.js';
+import { collectionPrefix } from '../engine/prefixes.js';
+import type { RowQueryRequest } from '../gossipstore.js';
+import type { CallQueue } from '../operations/call-queue.js';
+import { TimeSlice } from '../operations/time-slice.js';
+import { type CellType, Table } from '../views/table.js';
+import type { Projection } from '../views/view.js';
+import type { Views } from '../views/views.js';
+import type { Selection } from '../views/window.js';
+import { QUERY_OPTIONS, Query, type RowQuery, rowRequest } from './query.js';
+import type { RowConflict } from './row.js';
+import { freeze, type RowCell, reuse, toCell } from './row-cell.js';
+import type { RowFormat } from './row-format.js';
+import { compareBytes } from './sort-key.js';
+
+/** The most rows that are requested at once, and the fewest if some may be left out. */
+const PAGE_ROWS_MAX = 1_000;
+const PAGE_ROWS_MIN = 64;
+
+const LIST: Projection<readonly unknown[], unknown> = {
+  all: (entries) => Object.freeze(entries.map(({ item }) => item)),
+  one: ({ item }) => item,
+};
+
+const SINGLE: Projection<unknown, unknown> = { all: ([entry]) => entry?.item, one: LIST.one };
+
+/** Numbers collections and filters, which tell views apart by their identity. */
+const numbers = new WeakMap<object, number>();
+let lastNumber = 0;
+
+function numberOf(object: object | undefined): number | undefined {
+  if (object && !numbers.has(object)) numbers.set(object, ++lastNumber);
+  return object && numbers.get(object);
+}
+
+export class RowReads {
+  readonly #collection: string;
+  readonly #format: RowFormat;
+  readonly #queue: CallQueue;
+  readonly #views: Views;
+  readonly #onRead: (cell: RowCell) => void;
+  readonly table: Table<RowCell>;
+
+  /** @param onRead takes the rows that a single read returns */
+  constructor(collection: string, format: RowFormat, queue: CallQueue, views: Views, onRead: (cell: RowCell) => void) {
+    this.#collection = collection;
+    this.#format = format;
+    this.#queue = queue;
+    this.#views = views;
+    this.#onRead = onRead;
+    this.table = new Table(rowCells(collection), views);
+  }
+
+  async get(id: string): Promise<object | undefined> {
+    const [row] = await this.#read(
+      () => rowRequest(this.#collection, id),
+      1,
+      (cell) => this.#rowOf(cell),
+    );
+    return row;
+  }
+
+  async find(options: RowQuery<never> | undefined): Promise<object[]> {
+    const query = this.#query('find', checkOptions('find', options, QUERY_OPTIONS));
+    return this.#read(
+      (size, after) => query.request('rows', size, after),
+      query.limit,
+      (cell) => this.#rowOf(cell, query),
+    );
+  }
+
+  async count(options: RowQuery<never> | undefined): Promise<number> {
+    const query = this.#query('count', checkOptions('count', options, QUERY_OPTIONS));
+    if (query.filter || this.#format.hasSchema) {
+      const isSelected = (cell: RowCell) => (this.#rowOf(cell, query) ? true : undefined);
+      return (await this.#read((size, after) => query.request('rows', size, after), query.limit, isSelected)).length;
+    }
+    const { count } = await this.#queue.read(() =>
+      this.#queue.callNow({ call: 'query', ...query.request('count', 0) }),
+    );
+    return Math.min(count, query.limit);
+  }
+
+  conflicts(): Promise<RowConflict<never>[]> {
+    const all = this.#query('conflicts', {});
+    return this.#read(
+      (size, after) => all.request('conflicts', size, after),
+      all.limit,
+      (cell, deleted) => {
+        if (cell.problem !== undefined) return void this.#format.rowOf(cell);
+        this.#onRead(cell);
+        return freeze({ id: cell.id, deleted, fields: this.#format.renamed(cell.conflicts) }) as RowConflict<never>;
+      },
+    );
+  }
+
+  view(options: (RowQuery<never> & { count?: boolean | undefined }) | undefined) {
+    const checked = checkOptions('view', options, [...QUERY_OPTIONS, 'count']);
+    const query = this.#query('view', checked);
+    const hasTotal = checkFlag('view', 'count', checked.count);
+    if (hasTotal && query.filter) throw invalidOptions('view', 'a total cannot have a `filter`; call `count` for it');
+    const selection: Selection<RowCell> = {
+      ...this.#selection((size, after) => query.request('rows', size, after)),
+      limit: query.limit,
+      positionOf: (cell) => query.positionOf(cell),
+      compare: query.reverse ? (a, b) => compareBytes(b, a) : compareBytes,
+      itemOf: (cell) => this.#itemOf(cell, query),
+      count: hasTotal
+        ? (isFirstPage) => this.#queue.callNow({ call: 'query', ...query.request('count', 0), isFirstPage })
+        : undefined,
+    };
+    return this.#views.view(
+      `rows ${numberOf(this)} ${numberOf(query.filter)} ${hasTotal} ${query.key}`,
+      this.table,
+      selection,
+      LIST,
+    );
+  }
+
+  row(id: string) {
+    const selection: Selection<RowCell> = {
+      ...this.#selection(() => rowRequest(this.#collection, id)),
+      id,
+      limit: 1,
+      positionOf: (cell) => (cell.id === id ? id : undefined),
+      compare: compareBytes,
+      itemOf: (cell) => this.#format.rowOf(cell),
+    };
+    return this.#views.view(`row ${numberOf(this)} ${id}`, this.table, selection, SINGLE);
+  }
+
+  #query(method: string, query: RowQuery<never>): Query {
+    return new Query(method, this.#collection, this.#format, query);
+  }
+
+  #selection(
+    requestOf: (size: number, after?: string) => RowQueryRequest,
+  ): Pick<Selection<RowCell>, 'prefix' | 'read'> {
+    return {
+      prefix: collectionPrefix(this.#collection),
+      read: async (after, size, isFirstPage) => {
+        const request = { call: 'query', ...requestOf(size, after), isFirstPage } as const;
+        const { rows, last, revision } = await (isFirstPage ? this.#queue.call(request) : this.#queue.callNow(request));
+        return { cells: rows.map(toCell), last, revision };
+      },
+    };
+  }
+
+  #rowOf(cell: RowCell, query?: Query): object | undefined {
+    const row = this.#format.rowOf(cell);
+    if (!row || (query?.filter && !query.filter(row as never))) return undefined;
+    this.#onRead(cell);
+    return row;
+  }
+
+  /** Returns the row of a view. A filter that throws leaves out this row and no other. */
+  #itemOf(cell: RowCell, { filter }: Query): object | undefined {
+    const row = this.#format.rowOf(cell);
+    try {
+      return row && (!filter || filter(row as never)) ? row : undefined;
+    } catch (cause) {
+      this.#views.reportError(
+        invalidOptions('view', `the filter has thrown for the row ${cell.id}: ${cause}`, { cause }),
+      );
+      return undefined;
+    }
+  }
+
+  /** Reads pages until `select` has returned `limit` items, or there are no more rows. */
+  async #read<Item>(
+    requestOf: (size: number, after?: string) => RowQueryRequest,
+    limit: number,
+    select: (cell: RowCell, isDeleted: boolean) => Item | undefined,
+  ): Promise<Item[]> {
+    // A row that another member moves between two pages is returned once.
+    const items = new Map<string, Item>();
+    await this.#queue.read(async () => {
+      const slice = new TimeSlice();
+      let after: string | undefined;
+      for (let size = limit; items.size < limit; size = Math.max(2 * size, PAGE_ROWS_MIN)) {
+        const page = await this.#queue.callNow({ call: 'query', ...requestOf(Math.min(size, PAGE_ROWS_MAX), after) });
+        this.#views.expect(page.revision);
+        for (const row of page.rows) {
+          const item = items.size < limit ? select(toCell(row), 'isDeleted' in row) : undefined;
+          if (item !== undefined) items.set(row.id, item);
+        }
+        after = page.last;
+        if (after === undefined) return;
+        if (slice.isExpired()) await slice.yield();
+      }
+    });
+    // An update replaces what the views show, so they must not be older than this result.
+    if (this.table.hasWindows) await this.#views.settled();
+    return [...items.values()];
+  }
+}
+
+function rowCells(collection: string): CellType<RowCell> {
+  return {
+    changesIn({ collections }) {
+      const changes = collections.find((changes) => changes.collection === collection);
+      if (changes?.isIncomplete) return undefined;
+      const cells = new Map<string, RowCell | undefined>(changes?.removed.map((id) => [id, undefined]));
+      for (const row of changes?.rows ?? []) cells.set(row.id, toCell(row));
+      return cells;
+    },
+    reuse,
+  };
+}

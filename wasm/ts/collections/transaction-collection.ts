@@ -1,0 +1,139 @@
+/** The rows of a collection inside a transaction. */
+import type { Transaction } from '../operations/transaction.js';
+import type { Edit } from './edit.js';
+import { type InsertOptions, idOf } from './id.js';
+import { rowRequest } from './query.js';
+import type { Row, RowChanges, RowFields } from './row.js';
+import { type RowCell, toCell } from './row-cell.js';
+import type { RowFormat } from './row-format.js';
+import type { RowWrite, RowWrites, UpdateMethod } from './row-writes.js';
+
+/** Encoded changes, or a function that returns them for a row. */
+export type Change = readonly Edit[] | ((row: never) => unknown);
+
+/** A row that the transaction has touched. */
+interface Draft {
+  /** Set once the row is read: as it was, and as it is after the transaction's writes. */
+  read?: { readonly stored: RowCell | undefined; current: RowCell | undefined };
+  /** The writes before that. */
+  readonly writes: RowWrite[];
+}
+
+/**
+ * The result of `tx.collection`. Its methods are those of `Collection`, and take effect when the
+ * transaction is committed. They need not be awaited. If one fails, the whole transaction does.
+ */
+export class TransactionCollection<T extends object> {
+  readonly #tx: Transaction;
+  readonly #collection: string;
+  readonly #format: RowFormat;
+  readonly #writes: RowWrites;
+  readonly #drafts = new Map<string, Draft>();
+
+  /** @internal */
+  constructor(tx: Transaction, collection: string, format: RowFormat, writes: RowWrites) {
+    this.#tx = tx;
+    this.#collection = collection;
+    this.#format = format;
+    this.#writes = writes;
+  }
+
+  /** Returns a row. If it changes before the commit, the callback is run again. */
+  async get(id: string): Promise<Row<T> | undefined> {
+    const cell = await this.#step('get', id, async () => (await this.#read(id)).current);
+    return cell && (this.#format.rowOf(cell) as Row<T> | undefined);
+  }
+
+  /** Inserts a row, unless it exists, and returns its id. */
+  insert(fields: Partial<T>, options?: string | InsertOptions): string {
+    const id = this.#writes.checkId('insert', idOf(options));
+    const write = this.#writes.insert('insert', id, fields);
+    void this.#step('insert', id, () => this.#write(id, write));
+    return id;
+  }
+
+  /** Changes a row. With a function or a schema, this counts as a read. */
+  update(id: string, changes: RowChanges<T>): Promise<void> {
+    return this.#update('update', id, changes);
+  }
+
+  /** Changes a row, or creates it. */
+  upsert(id: string, fields: RowFields<T>): Promise<void> {
+    return this.#update('upsert', id, fields);
+  }
+
+  /** Deletes a row. */
+  delete(id: string): void {
+    void this.#step('delete', id, () => this.#write(id, this.#writes.delete(id)));
+  }
+
+  /** @internal Reads a row and changes it. If that fails, nothing else does. */
+  async readAndUpdate(method: UpdateMethod, id: string, change: Change): Promise<readonly Edit[]> {
+    return this.#tx.sequence(`\0${this.#collection}\0${id}`, () => this.#readAndUpdate(method, id, change));
+  }
+
+  /** Keeps Vue from wrapping this in a proxy, which could not reach private fields. */
+  get [Symbol.toStringTag](): string {
+    return 'TransactionCollection';
+  }
+
+  #update(method: UpdateMethod, id: string, changes: unknown): Promise<void> {
+    const change = toChange(this.#writes, method, id, changes);
+    const done = this.#step(method, id, () => {
+      const needsRow = typeof change === 'function' || this.#writes.needsRow(change) || this.#draftOf(id).read;
+      if (needsRow) return this.#readAndUpdate(method, id, change);
+      return this.#write(id, this.#writes.update(method, id, change));
+    });
+    return this.#tx.require(Promise.resolve(done).then(() => {}));
+  }
+
+  async #readAndUpdate(method: UpdateMethod, id: string, change: Change): Promise<readonly Edit[]> {
+    const { stored, current } = await this.#read(id);
+    if (!current && method === 'update') throw this.#writes.noSuchRow(id);
+    const row = () => this.#format.looseRowOf(current as RowCell) as never;
+    const given = typeof change === 'function' ? this.#writes.edits(method, id, change(row())) : change;
+    const edits = this.#writes.checked(method, id, current, given);
+    // The commit fails if the row has changed, so the write replaces all that was read.
+    const seen = current && { ...current, version: stored?.version, fieldVersions: {} };
+    this.#write(
+      id,
+      this.#writes.update(method, id, edits, () => seen),
+    );
+    return edits;
+  }
+
+  /** Runs a step after the earlier ones of its row. */
+  #step<R>(method: string, id: string, step: () => R | Promise<R>): R | Promise<R> {
+    this.#tx.checkOpen();
+    this.#writes.checkId(method, id);
+    return this.#tx.require(this.#tx.sequence(`\0${this.#collection}\0${id}`, step));
+  }
+
+  async #read(id: string): Promise<NonNullable<Draft['read']>> {
+    const draft = this.#draftOf(id);
+    if (draft.read) return draft.read;
+    const row = await this.#tx.readRow(rowRequest(this.#collection, id), id);
+    const stored = row && toCell(row);
+    draft.read = { stored, current: draft.writes.reduce((cell, { apply }) => apply(cell), stored) };
+    return draft.read;
+  }
+
+  #write(id: string, write: RowWrite): undefined {
+    const { read, writes } = this.#draftOf(id);
+    if (read) read.current = write.apply(read.current);
+    else writes.push(write);
+    this.#tx.writeRow(write.write);
+  }
+
+  #draftOf(id: string): Draft {
+    const draft = this.#drafts.get(id) ?? { writes: [] };
+    this.#drafts.set(id, draft);
+    return draft;
+  }
+}
+
+/** Encodes the argument of an update as it is now, unless it is a function. */
+export function toChange(writes: RowWrites, method: UpdateMethod, id: string, changes: unknown): Change {
+  writes.checkId(method, id);
+  return typeof changes === 'function' && method === 'update' ? (changes as Change) : writes.edits(method, id, changes);
+}

@@ -1,0 +1,245 @@
+/**
+ * Sends the writes of one opening to the engine, in the order of the calls. Views show them at once,
+ * the status counts them, and the history records them.
+ */
+import { unpack } from '../codec/packed-values.js';
+import { rethrow, toError } from '../engine/failure.js';
+import type { ReadSet, StoreHost, WriteReply, Writes } from '../engine/host.js';
+import type { StatusTracker } from '../engine/status-tracker.js';
+import type { WriteOperation, WriteRequest } from '../gossipstore.js';
+import type { KeyViews } from '../views/key-views.js';
+import type { Show, Views } from '../views/views.js';
+import type { BatchTarget } from './batch.js';
+import type { CallQueue } from './call-queue.js';
+import { type Direction, History } from './history.js';
+
+/**
+ * A write whose arguments are checked and encoded. It returns its operation when it is sent.
+ * @param show takes its effect on views; `undefined` if they show it only after the commit
+ * @param time when the call was made, in milliseconds since 1970
+ */
+export type Write = (show: Show | undefined, time: number) => WriteOperation;
+
+/** The writes of a transaction, and the reads on which they depend. */
+export interface Commit extends Writes {
+  readonly rows?: readonly Write[];
+  readonly expected?: ReadSet;
+  readonly expectedRows?: WriteRequest['expectedRows'];
+}
+
+type Options = Omit<WriteRequest, 'operations' | 'time'>;
+
+const ALONE: Options = { isAtomic: false, isUndoable: true };
+const IN_BATCH: Options = { isAtomic: false, isUndoable: false };
+
+export class Writer {
+  readonly #host: StoreHost;
+  readonly #queue: CallQueue;
+  readonly #views: Views;
+  readonly #keyViews: KeyViews;
+  readonly #status: StatusTracker;
+  readonly history = new History();
+  /** How often `undo` or `redo` was called. */
+  reversals = 0;
+  /** The last reply to a plain write, and the promise that the writers of that turn have got. */
+  #lastReply: Promise<number> | undefined;
+  #written: Promise<void> = Promise.resolve();
+
+  constructor(host: StoreHost, queue: CallQueue, views: Views, keyViews: KeyViews, status: StatusTracker) {
+    this.#host = host;
+    this.#queue = queue;
+    this.#views = views;
+    this.#keyViews = keyViews;
+    this.#status = status;
+  }
+
+  /** Writes one row. Resolves when that is durable, and shown in all views. */
+  write(write: Write): Promise<void> {
+    return this.#show([write], ALONE);
+  }
+
+  /** Writes one key. If a view covers it, the write can be undone. */
+  writeKey(key: string, value: Uint8Array | number | null, context?: Uint8Array): Promise<void> {
+    const writes = context ? { keys: [key], values: [value], contexts: [context] } : { keys: [key], values: [value] };
+    if (!this.#keyViews.covers(key)) return this.#transact(writes);
+    // A damaged context fails the whole request, which no other call may share then.
+    return this.#show(this.#toWrites(writes), { ...ALONE, isAtomic: context !== undefined });
+  }
+
+  /** Commits a transaction. One that has read may be repeated, so views show it only afterwards. */
+  commit(commit: Commit): Promise<void> {
+    if (commit.expected) return this.#queue.write(() => this.commitNow(commit)).then(() => this.#views.settled());
+    if (!this.#isUndoable(commit)) return this.#transact(commit);
+    return this.#show(this.#toWrites(commit), { isAtomic: true, isUndoable: true });
+  }
+
+  /** Commits a transaction that has read and has its turn. Views may show it a little later. */
+  async commitNow(commit: Commit, time = turnTime(), mayBeUndone = true): Promise<void> {
+    const { expected, expectedRows = [] } = commit;
+    const isUndoable = mayBeUndone && this.#isUndoable(commit);
+    if (!this.#isUndoable(commit) && expectedRows.length === 0) {
+      const reply = this.#queue.callNow({ call: 'transact', ...toTransact(commit) });
+      if (commit.keys.length > 0) this.#status.track(reply);
+      await reply;
+      return;
+    }
+    const operations = this.#toWrites(commit).map((write) => write(undefined, time));
+    const expectedKeys =
+      expected?.keys.map((key, i): [string, Uint8Array] => [key, expected.contexts[i] as Uint8Array]) ?? [];
+    const reply = this.#send({ operations, expectedKeys, expectedRows, isAtomic: true, isUndoable, time });
+    if (operations.length > 0) this.#status.track(reply);
+    await reply;
+  }
+
+  /** Deletes every key and row. */
+  clear(): Promise<void> {
+    return this.#showPlain(
+      (show) => this.#views.clear(show),
+      () => this.#host.call({ call: 'clear' }),
+    );
+  }
+
+  /** Undoes or redoes the last step of the history. */
+  async reverse(direction: Direction): Promise<void> {
+    this.reversals += 1;
+    const reverse = (undo: Uint8Array[]) =>
+      this.#send({ operations: [{ undo }], isAtomic: true, isUndoable: true, time: Date.now() }, false);
+    await this.#queue.exclusive(() => this.history.reverse(direction, reverse));
+    await this.#views.settled();
+  }
+
+  /** The way of `setMany` and `deleteMany`. */
+  readonly keyBatches: BatchTarget<Writes> = {
+    send: (writes) => this.#transact(writes),
+    exclusive: (write) =>
+      this.#exclusive(write, async (writes) => {
+        this.#views.expect(await this.#queue.callNow({ call: 'transact', ...writes }));
+      }),
+  };
+
+  /** The way of the batches of rows. `onFailure` takes the errors of single rows. */
+  rowBatches(onFailure: (error: unknown) => void): BatchTarget<readonly { readonly write: Write }[]> {
+    const report = ({ failures }: WriteReply) => {
+      for (const [, failure] of failures) onFailure(toError(failure));
+    };
+    return {
+      send: (rows) =>
+        this.#show(
+          rows.map(({ write }) => write),
+          IN_BATCH,
+          report,
+        ),
+      exclusive: (write) =>
+        this.#exclusive(write, (rows) => {
+          const time = Date.now();
+          return this.#send({ operations: rows.map(({ write }) => write(undefined, time)), ...IN_BATCH, time }).then(
+            report,
+          );
+        }),
+    };
+  }
+
+  async #exclusive<B>(
+    write: (send: (batch: B) => Promise<unknown>) => Promise<void>,
+    send: (batch: B) => Promise<unknown>,
+  ): Promise<void> {
+    try {
+      await this.#queue.exclusive(() => write(send));
+    } finally {
+      await this.#views.settled();
+    }
+  }
+
+  #isUndoable({ keys, rows }: Commit): boolean {
+    return (rows !== undefined && rows.length > 0) || keys.some((key) => this.#keyViews.covers(key));
+  }
+
+  #toWrites({ keys, values, contexts, rows = [] }: Commit): Write[] {
+    const unpacked = 'bytes' in values ? unpack(values) : values;
+    const writes = keys.map((key, i): Write => {
+      const value = unpacked[i] ?? null;
+      const context = contexts?.[i];
+      return (show) => {
+        // Other siblings may remain after a deletion with a context. The engine reports which.
+        if (show && (value !== null || !context)) this.#keyViews.show(key, value, show);
+        return typeof value === 'number' ? { add: [key, value] } : { put: [key, value ?? undefined, context] };
+      };
+    });
+    return [...writes, ...rows];
+  }
+
+  /** Shows writes in the views and sends them. Throws, and changes nothing, if the first does. */
+  #show(writes: readonly Write[], options: Options, onReply = throwFirstFailure): Promise<void> {
+    const time = turnTime();
+    const reply = this.#views.show((show) => {
+      const operations = writes.map((write) => write(show, time));
+      return this.#queue.write(() => this.#send({ operations, ...options, time }));
+    });
+    this.#status.track(reply);
+    return reply.then(onReply).then(() => this.#views.settled());
+  }
+
+  /** Passes a request to the host at once. */
+  #send(request: WriteRequest, isRecorded = request.isUndoable): Promise<WriteReply> {
+    const undoStep = isRecorded ? this.history.stepAt(request.time) : undefined;
+    const reply = this.#host.call({ call: 'write', ...request, undoStep }).then((outcome) => {
+      this.#views.expect(outcome.revision);
+      return outcome;
+    }, rethrow);
+    if (undoStep !== undefined) this.history.record(undoStep, reply);
+    return reply;
+  }
+
+  /** Sends plain writes that cannot be undone. This is the fast way for many of them. */
+  #transact(writes: Writes): Promise<void> {
+    const send = () => this.#host.call({ call: 'transact', ...toTransact(writes) });
+    if (!writes.keys.some((key) => this.#keyViews.covers(key))) return this.#share(this.#queue.write(send));
+    return this.#showPlain((show) => this.#toWrites(writes).map((write) => write(show, 0)), send);
+  }
+
+  async #showPlain(showAll: (show: Show) => unknown, send: () => Promise<number>): Promise<void> {
+    const reply = this.#views.show((show) => {
+      showAll(show);
+      return this.#queue.write(send).then((revision) => ({ revision }), rethrow);
+    });
+    this.#status.track(reply);
+    this.#views.expect((await reply).revision);
+    await this.#views.settled();
+  }
+
+  /** Writes of one turn share one promise, because thousands would take longer than the writes. */
+  #share(reply: Promise<number>): Promise<void> {
+    if (reply !== this.#lastReply) {
+      this.#lastReply = reply;
+      this.#written = reply.then(ignore, rethrow);
+      this.#status.track(reply);
+    }
+    return this.#written;
+  }
+}
+
+function toTransact({
+  rows: _rows,
+  expectedRows: _expectedRows,
+  ...writes
+}: Commit): Writes & Pick<Commit, 'expected'> {
+  return writes;
+}
+
+function throwFirstFailure({ failures: [first] }: WriteReply): void {
+  if (first) throw toError(first[1]);
+}
+
+function ignore(): void {}
+
+let timeOfTurn: number | undefined;
+
+/**
+ * Returns the time, the same for all calls of a turn. They become one transaction with this
+ * timestamp, so a row that is shown at once has the `updatedAt` that it will be stored with.
+ */
+export function turnTime(): number {
+  if (timeOfTurn === undefined) void Promise.resolve().then(() => (timeOfTurn = undefined));
+  timeOfTurn ??= Date.now();
+  return timeOfTurn;
+}

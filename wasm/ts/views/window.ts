@@ -1,0 +1,210 @@
+/**
+ * A window: all items of a selection up to a last position, sorted. It has some more than the view
+ * shows, so that most removals need no query.
+ */
+
+/** An immutable state of a row or a key. */
+export interface Cell {
+  readonly id: string;
+}
+
+/** What a tab knows about a row or a key. It is kept while a window or a patch needs it. */
+export interface Slot<C> {
+  readonly id: string;
+  /** The state that the engine has reported. `undefined` if there is none, or it is not known. */
+  stored: C | undefined;
+  /** The tab's own writes that `stored` may lack, in order. */
+  patches: readonly ((cell: C | undefined) => C | undefined)[];
+  /** `stored` after the patches. */
+  shown: C | undefined;
+  /** The number of windows that have it. */
+  holders: number;
+}
+
+/** Cells in the order of a selection, all read at one moment. */
+export interface CellPage<C> {
+  readonly cells: readonly C[];
+  /** The last position that the page covers. `undefined` if it reaches the end. */
+  readonly last: string | undefined;
+  readonly revision: number;
+}
+
+/** The number of all selected cells at a revision. */
+export interface Counted {
+  readonly count: number;
+  readonly revision: number;
+}
+
+/** Which cells a view has, and in which order. */
+export interface Selection<C> {
+  /** The only id that it can have, if it is the view of one row or key. */
+  readonly id?: string | undefined;
+  /** The prefix of the keys whose changes it needs. */
+  readonly prefix: string;
+  readonly limit: number;
+  /** Returns the position of a cell, or `undefined` if it is not selected. */
+  positionOf(cell: C): string | undefined;
+  /** Returns a negative number if position `a` is shown before `b`, and 0 if they are equal. */
+  compare(a: string, b: string): number;
+  /**
+   * Returns what the view shows of a cell: the same object until that changes. `undefined` leaves
+   * the cell out.
+   */
+  itemOf(cell: C): unknown;
+  /** @param isFirst whether this is the view's first read, which must show all earlier calls */
+  read(after: string | undefined, limit: number, isFirst: boolean): Promise<CellPage<C>>;
+  /** Set if the view has a total. */
+  readonly count?: ((isFirst: boolean) => Promise<Counted>) | undefined;
+}
+
+/** An item at its position. */
+export interface Placed {
+  readonly position: string;
+  readonly item: unknown;
+  readonly slot: { readonly id: string };
+}
+
+interface Entry<C> extends Placed {
+  readonly slot: Slot<C>;
+}
+
+/** How many items a window has beyond its limit. It is refilled at half, and cut at twice that. */
+export const SPARE_ITEMS = 16;
+
+/** With more changes than this, sorting all entries is faster than moving each. */
+const SINGLE_MOVES_MAX = 32;
+
+export class Window<C> {
+  readonly selection: Selection<C>;
+  #entries: Entry<C>[] = [];
+  #visible: readonly Entry<C>[] = [];
+  /** Whether entries have moved since `#visible` was made. */
+  #hasMoved = false;
+  readonly #byId = new Map<string, Entry<C>>();
+  /** The last position that the window covers. `undefined` if it covers all. */
+  end: string | undefined;
+  isLoaded = false;
+  counted: Counted | undefined;
+  /** Called when something that the view shows may have changed. */
+  onChange = () => {};
+  /** Resolves when the window is loaded for the first time. Rejects if it cannot be. */
+  readonly loaded: Promise<void>;
+  resolveLoaded = () => {};
+  rejectLoaded = (_: unknown) => {};
+
+  constructor(selection: Selection<C>) {
+    this.selection = selection;
+    this.loaded = new Promise((resolve, reject) => {
+      this.resolveLoaded = resolve;
+      this.rejectLoaded = reject;
+    });
+    // Nobody has to wait for it. The store reports the error as well.
+    this.loaded.catch(() => {});
+  }
+
+  get size(): number {
+    return this.#entries.length;
+  }
+
+  get slots(): Slot<C>[] {
+    return this.#entries.map(({ slot }) => slot);
+  }
+
+  /** The entries that the view shows. The same array until one of the items changes. */
+  get visible(): readonly Entry<C>[] {
+    if (!this.#hasMoved) return this.#visible;
+    this.#hasMoved = false;
+    const entries = this.#entries.slice(0, this.selection.limit);
+    const isSame =
+      entries.length === this.#visible.length && entries.every(({ item }, i) => item === this.#visible[i]?.item);
+    if (!isSame) this.#visible = entries;
+    return this.#visible;
+  }
+
+  get hasMore(): boolean {
+    return this.size > this.selection.limit || this.end !== undefined;
+  }
+
+  /** The number of all selected items, as far as it is known. */
+  get total(): number {
+    return this.end === undefined ? this.size : Math.max(this.size, this.counted?.count ?? 0);
+  }
+
+  /** Whether there are more items, and the window has fewer than its limit plus `spare`. */
+  isShort(spare: number): boolean {
+    return this.end !== undefined && this.size < this.selection.limit + spare;
+  }
+
+  /**
+   * Moves slots to the positions of their shown cells, into the window or out of it. Returns
+   * whether any has moved.
+   * @param released takes the slots that the window no longer holds
+   */
+  place(slots: ReadonlySet<Slot<C>>, released: Set<Slot<C>>): boolean {
+    const { compare } = this.selection;
+    const moves: (readonly [before: Entry<C> | undefined, after: Entry<C> | undefined])[] = [];
+    for (const slot of slots) {
+      const before = this.#byId.get(slot.id);
+      // Until it is loaded, the window shows only the tab's own writes.
+      const after = this.isLoaded || before || slot.patches.length > 0 ? this.#entryOf(slot) : undefined;
+      if (before?.item === after?.item && before?.position === after?.position) continue;
+      moves.push([before, after]);
+      if (after) this.#hold(after, before);
+      else if (before) this.#release(before, released);
+    }
+    if (moves.length === 0) return false;
+    this.#hasMoved = true;
+    if (moves.length > SINGLE_MOVES_MAX) {
+      const kept = this.#entries.filter((entry) => this.#byId.get(entry.slot.id) === entry);
+      this.#entries = kept.concat(moves.flatMap(([, after]) => after ?? []));
+      this.#entries.sort((a, b) => compare(a.position, b.position));
+    } else {
+      for (const [before] of moves) if (before) this.#entries.splice(this.#indexOf(before.position), 1);
+      for (const [, after] of moves) if (after) this.#entries.splice(this.#indexOf(after.position), 0, after);
+    }
+    return true;
+  }
+
+  /** Releases the last items, if the window has far more than it needs. */
+  cut(released: Set<Slot<C>>): void {
+    const { limit } = this.selection;
+    if (!this.isLoaded || this.size <= limit + 2 * SPARE_ITEMS) return;
+    for (const entry of this.#entries.splice(limit + SPARE_ITEMS)) this.#release(entry, released);
+    this.end = this.#entries.at(-1)?.position;
+  }
+
+  /** Releases all slots. */
+  close(released: Set<Slot<C>>): void {
+    for (const entry of this.#entries.splice(0)) this.#release(entry, released);
+  }
+
+  #entryOf(slot: Slot<C>): Entry<C> | undefined {
+    const { selection, end } = this;
+    const position = slot.shown && selection.positionOf(slot.shown);
+    if (position === undefined || (end !== undefined && selection.compare(position, end) > 0)) return undefined;
+    const item = selection.itemOf(slot.shown as C);
+    return item === undefined ? undefined : { position, item, slot };
+  }
+
+  #hold(entry: Entry<C>, before: Entry<C> | undefined): void {
+    this.#byId.set(entry.slot.id, entry);
+    if (!before) entry.slot.holders += 1;
+  }
+
+  #release({ slot }: Entry<C>, released: Set<Slot<C>>): void {
+    this.#byId.delete(slot.id);
+    slot.holders -= 1;
+    released.add(slot);
+  }
+
+  /** Returns the index of the first entry that is not before a position. */
+  #indexOf(position: string): number {
+    let low = 0;
+    for (let high = this.size; low < high; ) {
+      const middle = (low + high) >>> 1;
+      if (this.selection.compare((this.#entries[middle] as Entry<C>).position, position) < 0) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+}
