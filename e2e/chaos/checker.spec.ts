@@ -9,7 +9,20 @@ import { Workload } from './workload.mjs';
 const history: Entry[] = [];
 const states: State[] = [];
 
-const OPERATIONS: OperationKind[] = ['append', 'remove', 'add', 'transact', 'reply', 'push', 'overwrite', 'type'];
+const OPERATIONS: OperationKind[] = [
+  'append',
+  'remove',
+  'add',
+  'transact',
+  'reply',
+  'push',
+  'overwrite',
+  'type',
+  'edit',
+  'like',
+  'insert',
+  'discard',
+];
 
 /** Returns an operation whose effect no other one has removed. */
 function operationOf(kind: OperationKind): Required<Invocation> | undefined {
@@ -29,6 +42,11 @@ const ERRORS: [violation: string, operation: OperationKind, plant: Plant][] = [
   ['write-lost', 'push', ({ stored }, { key }) => (stored[key] = [])],
   ['write-lost', 'overwrite', ({ stored }, { id }) => (stored[`order/${id}`] = 'first')],
   ['write-lost', 'type', ({ tokens }, { id }) => tokens.splice(tokens.indexOf(id), 1)],
+  ['write-lost', 'edit', ({ rows }, { key, id }) => delete rows[key]?.[id]],
+  ['write-lost', 'insert', ({ rows }, { id }) => (rows[`inserted/${id}`] = { n: 1 })],
+  ['applied-twice', 'like', ({ rows }, { key, digit }) => (rows[key] = { sum: 2 * 4 ** digit })],
+  ['delete-undone', 'discard', ({ rows }, { key }) => (rows[key] = {})],
+  ['view-differs', 'edit', ({ latestRows }) => latestRows.shown.reverse()],
   ['applied-twice', 'add', (state, { key, digit }) => add(state, key, 4 ** digit)],
   ['applied-twice', 'push', ({ stored }, { key, id }) => (stored[key] as string[]).push(id)],
   ['applied-twice', 'type', ({ tokens }, { id }) => tokens.push(id)],

@@ -25,7 +25,7 @@ export function check(history: readonly Entry[], states: readonly State[]): Viol
 
 /** Returns the violations that one state shows in itself or beside another. */
 export function* checkAgreement(state: State, other: State): Generator<Violation> {
-  const { actor, stored, size, views, mirror, tokens } = state;
+  const { actor, stored, size, views, mirror, rows, latestRows, tokens } = state;
   const compare = (kind: string, contents: Contents, prefix = '') => {
     const keys = Object.keys({ ...stored, ...contents }).filter((key) => key.startsWith(prefix));
     const differing = keys.filter((key) => !isDeepStrictEqual(stored[key], contents[key]));
@@ -35,6 +35,8 @@ export function* checkAgreement(state: State, other: State): Generator<Violation
   yield* compare('change-missed', mirror);
   for (const [prefix, view] of Object.entries(views)) yield* compare('view-differs', view, prefix);
   if (size !== Object.keys(stored).length) yield { kind: 'size-differs', about: actor };
+  if (!isDeepStrictEqual(rows, other.rows)) yield { kind: 'members-differ', about: `${actor}: rows` };
+  if (!isDeepStrictEqual(latestRows.shown, latestRows.sorted)) yield { kind: 'view-differs', about: `${actor}: rows` };
   if (!isDeepStrictEqual(tokens, other.tokens)) yield { kind: 'documents-differ', about: actor };
 }
 
@@ -56,23 +58,30 @@ function* checkLog(history: readonly Entry[]): Generator<Violation> {
 }
 
 /** Each operation has its effect at most once, and exactly once if it was acknowledged. */
-function* checkEffects(operations: readonly Operation[], { stored, tokens }: State): Generator<Violation> {
+function* checkEffects(operations: readonly Operation[], { stored, rows, tokens }: State): Generator<Violation> {
   const removed = new Set(operations.filter(({ kind }) => kind === 'remove').map(({ key }) => key));
   const occurrences = (list: unknown, id: string) => ((list ?? []) as string[]).filter((it) => it === id).length;
-  const countEffects: Record<Exclude<OperationKind, 'remove'>, (operation: Operation) => number> = {
+  const countEffects: Record<Exclude<OperationKind, 'remove' | 'discard'>, (operation: Operation) => number> = {
     append: ({ id }) => Number(`append/${id}` in stored || removed.has(`append/${id}`)),
-    add: (operation) => digitOf(operation, stored),
+    add: ({ key = '', digit }) => digitOf(stored[key], digit),
     transact: ({ id }) => [0, 1, 2].filter((part) => `part/${id}/${part}` in stored).length / 3,
     reply: ({ id }) => Number(`thread/${id}` in stored),
     push: ({ id, key = '' }) => occurrences(stored[key], id),
     overwrite: ({ id }) => Number(stored[`order/${id}`] === 'second'),
     type: ({ id }) => occurrences(tokens, id),
+    edit: ({ id, key = '' }) => {
+      const { [id]: field, tags, style = {} } = rows[key] ?? {};
+      return Number(field === true && occurrences(tags, id) === 1 && id in (style as object));
+    },
+    like: ({ key = '', digit }) => digitOf(rows[key]?.sum, digit),
+    insert: ({ id }) => Number(rows[`inserted/${id}`]?.n ?? 1) - 1,
   };
   for (const operation of operations) {
     const { kind, id, key = '', isAcknowledged } = operation;
     const about = `${kind} ${id}`;
-    if (kind === 'remove') {
-      if (isAcknowledged && key in stored) yield { kind: 'delete-undone', about: `${about} of ${key}` };
+    if (kind === 'remove' || kind === 'discard') {
+      if (isAcknowledged && (key in stored || key in rows))
+        yield { kind: 'delete-undone', about: `${about} of ${key}` };
       continue;
     }
     const effects = countEffects[kind](operation);
@@ -89,7 +98,7 @@ function* checkOrigins(operations: readonly Operation[], { stored, tokens }: Sta
   const sums = new Map<string, number>();
   for (const operation of operations.filter(({ kind }) => kind === 'add')) {
     const { key = '', digit = 0 } = operation;
-    sums.set(key, (sums.get(key) ?? 0) + digitOf(operation, stored) * 4 ** digit);
+    sums.set(key, (sums.get(key) ?? 0) + digitOf(stored[key], digit) * 4 ** digit);
   }
   for (const [key, value] of Object.entries(stored)) {
     const [prefix = '', id = ''] = key.split('/');
@@ -106,6 +115,6 @@ function* checkOrigins(operations: readonly Operation[], { stored, tokens }: Sta
 }
 
 /** Returns how often an addition counts. */
-function digitOf({ key = '', digit = 0 }: Invocation, stored: Contents): number {
-  return Math.floor(Number(stored[key] ?? 0) / 4 ** digit) % 4;
+function digitOf(sum: unknown, digit = 0): number {
+  return Math.floor(Number(sum ?? 0) / 4 ** digit) % 4;
 }

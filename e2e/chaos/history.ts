@@ -10,8 +10,24 @@
  * | `push` | its id into `list/NAME`, by `update` |
  * | `overwrite` | `order/ID` by `update` and then by `set`, without waiting in between |
  * | `type` | its id into a Yjs document |
+ * | `edit` | its id as a field, an element and a property of the row `shared/N`, in three calls |
+ * | `like` | a power of 4 to the field `sum` of the row `counter/N` |
+ * | `insert` | the row `inserted/ID`, and then changes it by a function, without waiting in between |
+ * | `discard` | inserts, updates and deletes the row `discarded/ID`, without waiting in between |
  */
-export type OperationKind = 'append' | 'remove' | 'add' | 'transact' | 'reply' | 'push' | 'overwrite' | 'type';
+export type OperationKind =
+  | 'append'
+  | 'remove'
+  | 'add'
+  | 'transact'
+  | 'reply'
+  | 'push'
+  | 'overwrite'
+  | 'type'
+  | 'edit'
+  | 'like'
+  | 'insert'
+  | 'discard';
 
 export interface Invocation {
   type: 'invoke';
@@ -46,6 +62,10 @@ export interface State {
   views: Record<string, Contents>;
   /** The store as `changes()` has described it. */
   mirror: Contents;
+  /** The fields of each row, with sets as arrays. */
+  rows: Record<string, Contents>;
+  /** The ids of the rows that were changed last, by a view with a limit and by sorting all rows. */
+  latestRows: { shown: string[]; sorted: string[] };
   /** The Yjs document. */
   tokens: string[];
 }

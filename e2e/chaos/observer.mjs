@@ -6,11 +6,17 @@ const ANOMALIES_MAX = 200;
 
 const PREFIXES = ['append/', 'counter/', 'left/', 'right/', 'list/', 'order/', 'part/', 'thread/'];
 
+/** The limit of a view of rows. */
+export const LATEST_ROWS = 5;
+
 export class Observer {
   /** The views by their prefixes. */
   views;
   /** The store as `changes()` has described it. */
   mirror = new Map();
+  /** The collection, and a view of the rows that were changed last. */
+  rows;
+  latestRows;
   ready;
   #store;
   #actor;
@@ -23,6 +29,8 @@ export class Observer {
     this.#actor = actor;
     this.#log = log;
     this.views = Object.fromEntries(PREFIXES.map((prefix) => [prefix, store.view({ prefix })]));
+    this.rows = store.collection('rows');
+    this.latestRows = this.rows.view({ orderBy: 'updatedAt', reverse: true, limit: LATEST_ROWS });
     store.addEventListener('error', ({ error }) => this.#logError(error));
     this.ready = this.#start();
   }
@@ -30,7 +38,8 @@ export class Observer {
   async #start() {
     const changes = this.#store.changes();
     this.mirror = new Map(await this.#store.toArray());
-    await Promise.all(Object.values(this.views).map(({ ready }) => ready));
+    await Promise.all([...Object.values(this.views), this.latestRows].map(({ ready }) => ready));
+    this.#followSharedRow();
     this.#followChanges(changes).catch((error) => this.#logError(error));
     this.#follow('append/', (now, before) => {
       for (const key of before.keys()) if (!now.has(key)) this.#deleted.add(key);
@@ -52,6 +61,16 @@ export class Observer {
     }
     this.#follow('counter/', (now, before) => {
       for (const [key, sum] of before) if (!(now.get(key) >= sum)) this.#report('view-goes-back', `${key} decreases`);
+    });
+  }
+
+  /** Nobody removes anything from this row. */
+  #followSharedRow() {
+    let before = [];
+    this.rows.row('shared/0').subscribe((row = {}) => {
+      const now = [...Object.keys(row), ...Array.from(row.tags ?? [], (tag) => `the tag ${tag}`)];
+      for (const part of before) if (!now.includes(part)) this.#report('view-goes-back', `${part} leaves its row`);
+      before = now;
     });
   }
 

@@ -1,9 +1,10 @@
 // The random operations of one member or tab, in Node and in a page. Each is logged before it
 // starts and again when it has ended. `history.ts` describes the log and the keys.
+import { add, assign, increment } from '@gossipstore/core';
 import { GossipProvider } from '@gossipstore/core/yjs';
 import { Doc } from 'yjs';
 import { Dice } from '../../scripts/random.mjs';
-import { Observer } from './observer.mjs';
+import { LATEST_ROWS, Observer } from './observer.mjs';
 
 /** The mean pause between two bursts of a loop. */
 const PAUSE_MS = 250;
@@ -11,7 +12,25 @@ const LOOPS = 2;
 const BURST_OPERATIONS_MAX = 4;
 
 /** Frequent kinds are listed twice. */
-const KINDS = ['append', 'append', 'remove', 'add', 'add', 'transact', 'reply', 'push', 'overwrite', 'type', 'type'];
+const KINDS = [
+  'append',
+  'append',
+  'remove',
+  'add',
+  'add',
+  'transact',
+  'reply',
+  'push',
+  'overwrite',
+  'type',
+  'type',
+  'edit',
+  'edit',
+  'like',
+  'like',
+  'insert',
+  'discard',
+];
 
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
@@ -82,13 +101,17 @@ export class Workload {
   async state() {
     const summarize = (entries) => Object.fromEntries([...entries].map(([key, value]) => [key, summary(value)]));
     const stored = summarize(await this.#store.toArray());
-    const { views, mirror } = this.#observer;
+    const { views, mirror, rows, latestRows } = this.#observer;
+    const all = await rows.find();
+    const sorted = all.toReversed().sort((a, b) => b.updatedAt - a.updatedAt);
     return {
       actor: this.#settings.actor,
       stored,
       size: this.#store.size,
       views: Object.fromEntries(Object.entries(views).map(([prefix, view]) => [prefix, summarize(view.current)])),
       mirror: summarize(mirror),
+      rows: Object.fromEntries(all.map(({ id, tags, ...fields }) => [id, { ...fields, tags: [...(tags ?? [])] }])),
+      latestRows: { shown: idsOf(latestRows.current), sorted: idsOf(sorted.slice(0, LATEST_ROWS)) },
       tokens: this.#provider.doc.getArray('tokens').toArray(),
     };
   }
@@ -117,7 +140,7 @@ export class Workload {
     const store = this.#store;
     const dice = this.#dice;
     const { actor, slot, list } = this.#settings;
-    const { views } = this.#observer;
+    const { views, rows } = this.#observer;
     switch (kind) {
       case 'append': {
         // Long values travel apart from their events.
@@ -128,11 +151,13 @@ export class Workload {
         const key = dice.pick([...views['append/'].current.keys()]);
         return key && { key, run: () => store.delete(key) };
       }
-      case 'add': {
+      case 'add':
+      case 'like': {
         // Each addition has a digit of its own in base 4, which shows how often it counts.
         const n = this.#additions++;
         const key = `counter/${Math.floor(n / 4)}`;
         const digit = slot * 4 + (n % 4);
+        if (kind === 'like') return { key, digit, run: () => rows.upsert(key, { sum: increment(4 ** digit) }) };
         return { key, digit, run: () => store.counter(key).increment(4 ** digit) };
       }
       case 'transact': {
@@ -153,6 +178,20 @@ export class Workload {
       }
       case 'type':
         return { run: () => this.#type(id) };
+      case 'edit': {
+        const key = `shared/${dice.below(3)}`;
+        const changes = [{ [id]: true }, { tags: add(id) }, { style: assign({ [id]: true }) }];
+        return { key, run: () => Promise.all(changes.map((change) => rows.upsert(key, change))) };
+      }
+      case 'insert':
+        return { run: () => rows.update(rows.insert({ n: 1 }, `inserted/${id}`), ({ n }) => ({ n: n + 1 })) };
+      case 'discard': {
+        const key = `discarded/${id}`;
+        return {
+          key,
+          run: () => Promise.all([rows.upsert(key, { n: 1 }), rows.update(key, { n: 2 }), rows.delete(key)]),
+        };
+      }
     }
   }
 
@@ -164,6 +203,8 @@ export class Workload {
     await this.#store.set(`typed/${this.#settings.slot}`, id);
   }
 }
+
+const idsOf = (rows) => rows.map(({ id }) => id);
 
 function padding(id, length) {
   return id.repeat(Math.ceil(length / id.length)).slice(0, length);
