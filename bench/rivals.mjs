@@ -11,6 +11,11 @@ export const RIVALS = {
     usage: 'a top-level `Y.Map`; stored by y-indexeddb and connected by y-webrtc where a row needs that',
   },
   SyncedStore: { packages: ['@syncedstore/core'], usage: 'React bindings for Yjs, stored by y-indexeddb' },
+  Dexie: { packages: ['dexie'], usage: 'with a compound index and `liveQuery`' },
+  TinyBase: {
+    packages: ['tinybase'],
+    usage: 'with an index and its persister for IndexedDB; single edits are not saved',
+  },
   Loro: { packages: ['loro-crdt'], usage: 'a top-level map, as wasm in Node' },
   PouchDB: { packages: ['pouchdb-browser'], usage: 'with its default adapter' },
   'idb-keyval': { packages: ['idb-keyval'], usage: 'with its default database' },

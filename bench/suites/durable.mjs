@@ -1,6 +1,7 @@
 import { mkdtempSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
+import { heapBytes } from '../harness/heap.mjs';
 import { higher, lower, OURS } from '../harness/rows.mjs';
 
 export const title = 'Durable storage';
@@ -91,14 +92,6 @@ export async function measure(harness) {
     lower('records after 10 overwrites of each entry', 'MB', overwritten.records, { limit: 11.7 }),
     lower('files after 10 overwrites of each entry', 'MB', overwritten.files),
   ];
-}
-
-/** Returns the size of JavaScript's heap and buffers after a garbage collection. */
-async function heapBytes(page) {
-  const devtools = await page.context().newCDPSession(page);
-  await devtools.send('HeapProfiler.collectGarbage');
-  const { usedSize, backingStorageSize } = await devtools.send('Runtime.getHeapUsage');
-  return usedSize + backingStorageSize;
 }
 
 function databaseFileBytes(profile) {

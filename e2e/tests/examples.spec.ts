@@ -75,3 +75,38 @@ test('document: two people format one text, online and offline', { tag: '@long' 
     await expect(page.locator('strong')).toHaveText('world!');
   }
 });
+
+/** Returns the shapes of a whiteboard, by copying all of them. */
+async function shapesOf(page: Page): Promise<unknown> {
+  await page.keyboard.press('Control+a');
+  await page.keyboard.press('Control+c');
+  return page.evaluate(() => (window.copied?.startsWith('{') ? JSON.parse(window.copied).elements : []));
+}
+
+async function drag(page: Page, from: [number, number], to: [number, number]): Promise<void> {
+  await page.mouse.move(...from);
+  await page.mouse.down();
+  await page.mouse.move(...to, { steps: 5 });
+  await page.mouse.up();
+}
+
+test('whiteboard: one moves a shape while another colours it offline', { tag: '@long' }, async ({ openExample }) => {
+  const { ann, follow } = await openExample('whiteboard');
+  await ann.getByTitle('Rectangle').click();
+  await drag(ann, [400, 200], [600, 300]);
+  const ben = await follow();
+  await ben.mouse.click(900, 500);
+  await expect.poll(() => shapesOf(ben)).toMatchObject([{ type: 'rectangle', x: 400, width: 200 }]);
+  await ben.context().setOffline(true);
+  await ben.getByTitle('#ffc9c9').click();
+  await ben.getByTitle('Ellipse').click();
+  await drag(ben, [800, 400], [900, 500]);
+  await drag(ann, [450, 200], [500, 250]);
+  await ben.context().setOffline(false);
+  const expected = [{ x: 450, y: 250, backgroundColor: '#ffc9c9' }, { type: 'ellipse' }];
+  for (const page of [ann, ben]) await expect.poll(() => shapesOf(page)).toMatchObject(expected);
+  await ann.screenshot({ path: '/tmp/whiteboard.png' });
+  await ann.reload();
+  await ann.getByTitle('Selection').click();
+  await expect.poll(() => shapesOf(ann)).toMatchObject(expected);
+});

@@ -1,0 +1,48 @@
+// A whiteboard with Excalidraw. Each shape is a row, so one person can move a shape while another
+// colours it. `?ADDRESS` at the end of the page's address names the relay.
+import '@excalidraw/excalidraw/index.css';
+import { CaptureUpdateAction, Excalidraw, mutateElement } from '@excalidraw/excalidraw';
+import type { ExcalidrawElement as Shape } from '@excalidraw/excalidraw/element/types';
+import type { ExcalidrawImperativeAPI } from '@excalidraw/excalidraw/types';
+import { GossipStore } from '@gossipstore/core';
+import { createRoot } from 'react-dom/client';
+
+const relays = location.search ? [location.search.slice(1)] : undefined;
+const store = await GossipStore.openLink(location, { name: 'whiteboard', relays });
+const shapes = store.collection('shapes');
+
+function share(board: ExcalidrawImperativeAPI) {
+  const sharedVersions = new Map<string, number>();
+  board.onChange((elements) => {
+    // A transaction, so that an arrow and its shape change together. It sends only what differs.
+    void store.transaction((tx) => {
+      for (const { version, versionNonce, updated, ...fields } of elements) {
+        if (sharedVersions.get(fields.id) !== version) tx.collection(shapes).upsert(fields.id, fields);
+        sharedVersions.set(fields.id, version);
+      }
+    });
+  });
+  shapes.view().subscribe((_, { changed }) => {
+    const elements = new Map<string, Shape>(board.getSceneElementsIncludingDeleted().map((shape) => [shape.id, shape]));
+    for (const { updatedAt, updatedBy, conflicts, ...fields } of structuredClone(changed)) {
+      const shape = mutateElement(elements.get(fields.id) ?? ({ version: 0 } as Shape), fields as never, false);
+      elements.set(shape.id, shape);
+      sharedVersions.set(shape.id, shape.version);
+    }
+    const sorted = [...elements.values()].sort((a, b) => (`${a.index} ${a.id}` < `${b.index} ${b.id}` ? -1 : 1));
+    board.updateScene({ elements: sorted, captureUpdate: CaptureUpdateAction.NEVER });
+  });
+}
+
+// Excalidraw empties its scene while it loads, and reports its first change after that.
+function shareWhenLoaded(board: ExcalidrawImperativeAPI) {
+  const stop = board.onChange(() => [stop(), share(board)]);
+}
+const copyLink = async () => navigator.clipboard.writeText(await store.link());
+createRoot(document.getElementById('root') as HTMLElement).render(
+  <Excalidraw
+    excalidrawAPI={shareWhenLoaded}
+    UIOptions={{ tools: { image: false } }}
+    renderTopRightUI={() => <button onClick={copyLink}>Copy link</button>}
+  />,
+);
