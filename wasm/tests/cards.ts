@@ -51,7 +51,7 @@ export async function siblings({ cards }: Member, field: keyof Card): Promise<un
 
 /** Returns the host that passes the calls of a store to its engine. */
 export function engineOf({ me }: GossipStore): LocalHost {
-  return [...openStores().values()].find(({ state }) => state?.opened.me === me)?.host.local as LocalHost;
+  return [...openStores().values()].find(({ host }) => host.state?.opened.me === me)?.host.local as LocalHost;
 }
 
 /** Moves the clock for the rest of the test. By default, so far that a new undo step begins. */

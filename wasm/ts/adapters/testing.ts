@@ -22,7 +22,9 @@ export async function connect<V, P>(one: GossipStore<V, P>, other: GossipStore<V
 }
 
 function hostOf<V, P>({ name, id, me }: GossipStore<V, P>): LocalHost {
-  const entry = [...openStores().values()].find(({ state }) => state?.opened.store === id && state.opened.me === me);
+  const entry = [...openStores().values()].find(
+    ({ host: { state } }) => state?.opened.store === id && state.opened.me === me,
+  );
   const host = entry?.host.local;
   if (host) return host;
   const problem = entry ? 'is led by another tab' : 'is closed';

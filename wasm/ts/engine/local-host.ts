@@ -44,6 +44,7 @@ const KEYS_WHILE_LOADING_MAX = 16;
 export class LocalHost implements StoreHost {
   /** See `EngineHost`. */
   readonly local = this;
+  state: StoreState | undefined;
   readonly #load: () => Promise<Bindings>;
   readonly #listeners = new Set<(event: HostEvent) => void>();
   /** Rejects the pending calls if the engine stops without answering them. */
@@ -71,8 +72,7 @@ export class LocalHost implements StoreHost {
   readonly #keepAlives = new Set<() => void>();
   /** Aborts an opening that is in progress, because another tab has taken the store over. */
   readonly #openAbort = new AbortController();
-  /** `undefined` until the store is open, and after its final status was reported. */
-  #state: StoreState | undefined;
+  #hasFinalStatus = false;
   #quota: StorageQuota | undefined;
   /** Set while relays keep copies of the store. */
   #unloadUploader: UnloadUploader | undefined;
@@ -165,7 +165,7 @@ export class LocalHost implements StoreHost {
         const status = this.#readStatus(store);
         // After `await synced()`, an event that is still throttled must not leave "saving"
         // standing.
-        if (status.sync !== this.#state?.status.sync) this.#emit({ event: 'status', status });
+        if (status.sync !== this.state?.status.sync) this.#emit({ event: 'status', status });
         return status;
       }
       case 'get': {
@@ -243,7 +243,7 @@ export class LocalHost implements StoreHost {
     if (usesIndexedDb) this.#quota = new StorageQuota(() => this.#emitStatus());
     const { id, me, size } = store;
     const status = this.#readStatus(store);
-    this.#state = new StoreState({ store: id, me, limits: limits(), status, size, revision: 0, presences: [] });
+    this.state = new StoreState({ store: id, me, limits: limits(), status, size, revision: 0, presences: [] });
     if (status.relays.length > 0) this.#keepAlive();
     if (store.loaded) {
       this.#queuedCalls = [];
@@ -349,9 +349,9 @@ export class LocalHost implements StoreHost {
 
   /** Returns the reply to `open`, with the current size, status and presences. */
   opened(): Calls['open']['reply'] {
-    if (!this.#store || !this.#state) throw this.#failure;
-    this.#state.status = this.#readStatus(this.#store);
-    return this.#state.opened;
+    if (!this.#store || !this.state) throw this.#failure;
+    this.state.status = this.#readStatus(this.#store);
+    return this.state.opened;
   }
 
   /**
@@ -361,7 +361,7 @@ export class LocalHost implements StoreHost {
   restorePresences({ presences, presenceHost }: StoreState): void {
     const ids = [...presences.keys()];
     const values = [...presences.values()];
-    this.#state?.presences.update(ids, [...presences]);
+    this.state?.presences.update(ids, [...presences]);
     this.#afterLoad(() => this.#store?.restorePresences(ids, values, presenceHost));
   }
 
@@ -421,8 +421,8 @@ export class LocalHost implements StoreHost {
 
   #finishWrite(): number {
     const size = this.#store?.size;
-    if (size !== undefined && size !== this.#state?.size) this.#emit({ event: 'size', size });
-    const status = this.#state?.status;
+    if (size !== undefined && size !== this.state?.size) this.#emit({ event: 'size', size });
+    const status = this.state?.status;
     if (this.#store && (status?.sync === 'saved' || status?.pending === 0)) {
       this.#emit({ event: 'status', status: this.#readStatus(this.#store) });
     }
@@ -436,7 +436,7 @@ export class LocalHost implements StoreHost {
     this.#detach({ code: 'Closed', message: 'the store is closed; open it again' });
     try {
       if (uploader) await uploader.flush();
-      if (this.#state) this.#state.status = this.#readStatus(store);
+      if (this.state) this.state.status = this.#readStatus(store);
     } finally {
       await store.close();
     }
@@ -522,13 +522,13 @@ export class LocalHost implements StoreHost {
    * longer be asked.
    */
   #emitFinalStatus(reason: string): void {
-    const last = this.#state?.status;
-    this.#state = undefined;
+    const last = this.#hasFinalStatus ? undefined : this.state?.status;
+    this.#hasFinalStatus = true;
     if (last) this.#emit({ event: 'status', status: offlineStatus(last, reason) });
   }
 
   #emit(event: HostEvent): void {
-    this.#state?.apply(event);
+    this.state?.apply(event);
     for (const listener of this.#listeners) listener(event);
   }
 

@@ -15,7 +15,7 @@ import { shortestPrefixes } from './prefixes.js';
 import { ProblemLog } from './problem-log.js';
 import { type EngineHost, openStores } from './registry.js';
 import { isServer } from './server.js';
-import { StoreState } from './store-state.js';
+import type { StoreState } from './store-state.js';
 import { WriteBuffer } from './write-buffer.js';
 
 type OpenRequest = Extract<Request, { call: 'open' }>;
@@ -119,8 +119,6 @@ class OpenStore {
   readonly #request: OpenRequest;
   readonly #unregister: () => void;
   readonly #handles = new Set<StoreHandle>();
-  /** `undefined` until the store is open. */
-  state: StoreState | undefined;
 
   /** @param onClosed removes the store from the list */
   constructor(request: OpenRequest, onClosed: () => void) {
@@ -170,22 +168,20 @@ class OpenStore {
   }
 
   async #open(request: OpenRequest): Promise<{ state: StoreState; presence: Presence<unknown> }> {
-    const opened = await this.host.call(request).catch((failure: Failure) => {
+    await this.host.call(request).catch((failure: Failure) => {
       if (failure.code !== 'StorageRefused') throw failure;
       // The browser stores nothing for this page. The store works in memory and says why.
       this.host = new WriteBuffer(new LocalHost());
       return this.host.call({ ...request, storage: 'memory', problem: failure.message });
     });
-    const state = new StoreState(opened);
-    this.state = state;
+    const state = this.host.state as StoreState;
     // A process without `storage` has not asked for any.
     const problems = new ProblemLog(request.name, request.storage !== 'indexeddb' || !isServer());
     problems.update(state.status);
     this.host.subscribe((event) => {
-      state.apply(event);
       if (event.event === 'status') problems.update(this.host.hasEnded || this.closing ? undefined : event.status);
     });
-    return { state, presence: new Presence(this.host, opened) };
+    return { state, presence: new Presence(this.host, state.opened) };
   }
 
   async #close(): Promise<string | undefined> {
@@ -247,7 +243,7 @@ class StoreHandle implements StoreHost {
     const closed = this.#store.release(this);
     if (closed) return closed;
     await Promise.allSettled(this.#pendingCalls);
-    const status = this.#store.state?.status;
+    const status = this.#store.host.state?.status;
     for (const [listener, unsubscribe] of this.#listeners) {
       unsubscribe();
       if (status) listener({ event: 'status', status: offlineStatus(status, 'the store is closed') });

@@ -12,13 +12,13 @@ const OPEN_STORES = Symbol.for(`@gossipstore/core open stores ${TABS_VERSION}`);
 export interface EngineHost extends StoreHost {
   /** The host that runs the engine, if that is in this thread. */
   readonly local?: LocalHost | undefined;
+  /** `undefined` until the store is open. */
+  readonly state?: StoreState | undefined;
 }
 
 /** What every copy of the package can rely on. */
 export interface RegisteredStore {
   readonly host: EngineHost;
-  /** `undefined` until the store is open. */
-  readonly state: StoreState | undefined;
 }
 
 export function openStores<T extends RegisteredStore>(): Map<string, T> {

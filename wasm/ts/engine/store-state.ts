@@ -4,7 +4,7 @@ import { PresenceTable } from './presence-table.js';
 
 type OpenReply = Calls['open']['reply'];
 
-/** The state of an open store, as a host has last reported it. */
+/** The state of an open store, as its host has last reported it. All openings of a page read it. */
 export class StoreState {
   readonly #opened: OpenReply;
   readonly presences = new PresenceTable();
@@ -15,13 +15,12 @@ export class StoreState {
   /** The presence host id of the leader. */
   presenceHost: string | undefined;
 
-  constructor(opened: OpenReply, presenceHost?: string) {
+  constructor(opened: OpenReply) {
     this.#opened = opened;
     for (const [id, value] of opened.presences) this.presences.set(id, value);
     this.status = opened.status;
     this.size = opened.size;
     this.revision = opened.revision;
-    this.presenceHost = presenceHost;
   }
 
   /** The reply to `open`, with the current state. */

@@ -8,6 +8,7 @@ import type { HostEvent, Reply, Request, WriteReply } from './host.js';
 import type { LocalHost } from './local-host.js';
 import { sizeOf, targetOf } from './operation.js';
 import type { EngineHost } from './registry.js';
+import type { StoreState } from './store-state.js';
 
 /**
  * The highest size of a transaction of collected writes: keys in characters and values in bytes.
@@ -67,6 +68,10 @@ export class WriteBuffer implements EngineHost {
 
   get local(): LocalHost | undefined {
     return this.#host.local;
+  }
+
+  get state(): StoreState | undefined {
+    return this.#host.state;
   }
 
   subscribe(listener: (event: HostEvent) => void): () => void {

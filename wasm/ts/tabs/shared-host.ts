@@ -77,6 +77,10 @@ export class SharedHost implements StoreHost {
     return this.#role instanceof Leader && this.#role.isReady ? this.#role.host : undefined;
   }
 
+  get state(): StoreState | undefined {
+    return this.#tab?.state;
+  }
+
   subscribe(listener: (event: HostEvent) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
@@ -263,8 +267,8 @@ export class SharedHost implements StoreHost {
     const pendingOpen = this.#pendingOpen;
     this.#pendingOpen = undefined;
     this.#unavailablePings = 0;
-    tab.state = new StoreState({ ...opened, status }, tab.state?.presenceHost);
     if (pendingOpen) {
+      tab.state = new StoreState({ ...opened, status });
       pendingOpen.resolve({ ...opened, status });
       return;
     }

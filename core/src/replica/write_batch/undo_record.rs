@@ -90,7 +90,8 @@ pub(super) fn units(records: &[Value]) -> Result<OrderedMap<Key, Unit>, CommandE
         let mut later = OrderedMap::<Key, Vec<(u8, Recorded)>>::new();
         let mut reader = Reader::new(record);
         while !reader.is_empty() {
-            let (flags, key, entry) = read_entry(&mut reader).map_err(|_| CommandError::Malformed)?;
+            let read = read_entry(&mut reader).ok().filter(|(_, key, _)| !key.is_empty());
+            let (flags, key, entry) = read.ok_or(CommandError::Malformed)?;
             later.entry(key).or_default().push((flags, entry));
         }
         for (key, entries) in later {
