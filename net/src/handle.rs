@@ -155,6 +155,9 @@ impl Handle {
             let (query, now) = (Arc::clone(&query), handle.replica.now());
             handle.read_values(move |replica, values| {
                 let page = replica.query(&query, &mut |evicted| values.load(evicted), now);
+                if page.is_none() {
+                    values.skip_cache();
+                }
                 page.map(|page| (page, values.revision()))
             })
         };

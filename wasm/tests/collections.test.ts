@@ -33,7 +33,7 @@ describe('concurrent changes', () => {
     await ada.cards.update('r', { title: 'oat' });
     await ben.cards.update('r', { title: 'soy' });
     await sync();
-    await ada.cards.update('r', { notes: 'both?' });
+    await ada.cards.update('r', (row) => ({ ...row, notes: 'both?' }));
     const { title, conflicts } = (await ada.cards.get('r')) as Row<Card>;
     expect(conflicts.title?.[0]?.value).toBe(title);
     expect(new Map(conflicts.title?.map(({ value, by }) => [value, by]))).toEqual(
@@ -236,6 +236,7 @@ it('writes rows of several collections and keys in one transaction, or none of t
   const state = async () => [await store.get('last'), await cards.count(), (await lists.get('done'))?.count];
   await failure('NoSuchRow', () => move(true));
   await failure('InvalidOptions', () => store.transaction(() => cards.delete('r')));
+  await failure('InvalidOptions', async () => (await member()).transaction((tx) => tx.collection(cards)));
   expect(await state()).toEqual([undefined, 1, undefined]);
   await move(false);
   expect(await state()).toEqual(['milk', 0, 1]);

@@ -64,6 +64,13 @@ it('renders nothing of the store on the server and in hydration, even if it is l
   expect(renderToString(<List />)).toBe('undefined 0');
 });
 
+it('throws instead of rendering for ever if each render makes a new collection', async () => {
+  const store = await member();
+  store.collection('items').insert({});
+  const List = () => `${useRows(store.collection('items', { upgrade: () => ({}) })).length}`;
+  await expect(render(<List />)).rejects.toThrow(/outside the component/);
+});
+
 describe('useField', () => {
   async function editor() {
     const [ada, ben] = [await member(), await member()];
@@ -129,5 +136,10 @@ describe('useField', () => {
     expect(await items.get('a')).toMatchObject({ text: 'oat milk', done: true });
     await act(() => items.update('a', { text: '' }));
     expect(props().value).toBe('');
+    await type('draft');
+    await act(() =>
+      ada.transaction((tx) => tx.collection(ada.collection<Item>('items', {})).update('a', { text: 'sent' })),
+    );
+    expect(props().value).toBe('sent');
   });
 });

@@ -28,7 +28,6 @@ const BUGS: [name: string, code: RegExp, replacement: string][] = [
     "else values.set(field, field === 'likes' && cell.version !== version ? value + 1 : value)",
   ],
   ['a call overtakes an update by a function', /this\.#barrier\.closeUntil\(new Promise/, '(new Promise'],
-  ['views are not loaded again after a failover', /table\.onReopened\(\)/, ''],
 ];
 
 let script: string;

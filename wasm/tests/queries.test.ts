@@ -79,6 +79,8 @@ it.each([
   { reverse: 'yes' },
   { after: 'r' },
   { filter: {} },
+  { filter: async () => false },
+  { where: { likes: { in: [1] } } },
 ])('refuses the query %#', async (query) => {
   const { cards } = await person();
   for (const method of ['view', 'find', 'count'] as const)

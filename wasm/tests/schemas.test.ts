@@ -3,7 +3,7 @@ import { add, increment } from '@gossipstore/core';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { fieldsOf, skipTime } from './cards.js';
-import { errorsOf, failure, member } from './store.js';
+import { errorsOf, failure, meet, member, temporaryFolder } from './store.js';
 
 it('gives defaults to functions, operators, queries and schemas', async () => {
   const store = await member();
@@ -109,4 +109,52 @@ it.each([
   const store = await member();
   store.collection('rows');
   await failure('InvalidOptions', () => store.collection('rows', options as never));
+});
+
+it('puts stripped properties back into their own items, also if the schema sorts or changes them', async () => {
+  const person = z.object({ name: z.string().trim(), admin: z.boolean().optional() });
+  const sorted = z.array(person).transform((all) => all.toSorted((a, b) => a.name.localeCompare(b.name)));
+  const store = await member();
+  const rows = store.collection('rows', { schema: z.object({ sorted, trimmed: z.array(person) }) });
+  const [zoe, ben] = [
+    { name: 'Zoe', admin: true, age: 1 },
+    { name: 'Ben', age: 2 },
+  ];
+  await store.collection('rows', {}).insertMany([['unsorted', { sorted: [zoe, ben], trimmed: [] }]]);
+  rows.insert({ sorted: [zoe, ben], trimmed: [{ ...zoe, name: 'Zoe ' }, ben] }, 'written');
+  expect((await rows.find()).map(fieldsOf)).toEqual([
+    { sorted: [zoe, ben], trimmed: [] },
+    { sorted: [ben, zoe], trimmed: [zoe, ben] },
+  ]);
+});
+
+it('stores no value that the schema turns into `undefined`', async () => {
+  const age = z.preprocess((value) => (value === '' ? undefined : value), z.number().optional());
+  const rows = (await member()).collection('rows', { schema: z.object({ age }) });
+  rows.insert({ age: '' as never }, 'inserted');
+  rows.insert({ age: 1 }, 'updated');
+  await rows.update('updated', { age: '' as never });
+  expect((await rows.find()).map(fieldsOf)).toStrictEqual([{}, {}]);
+});
+
+it('lets the fields of an upsert win over those that the schema fills into a concurrent one', async () => {
+  const schema = z.object({ theme: z.string().default('light'), size: z.number().default(14) });
+  const [ada, ben] = [await member(), await member()];
+  await ada.collection('rows', { schema }).upsert('r', { theme: 'dark' });
+  await ben.collection('rows', { schema }).upsert('r', { size: 20 });
+  await meet(ada, ben);
+  const rows = ada.collection('rows');
+  expect([fieldsOf(await rows.get('r')), await rows.conflicts()]).toEqual([{ theme: 'dark', size: 20 }, []]);
+});
+
+it('keeps a transaction without `await` in its place, although the schema makes it read', async () => {
+  const options = { storage: { directory: temporaryFolder() } };
+  const store = await member(options, 'ordered');
+  const rows = store.collection('rows', { schema: z.object({ text: z.string() }) });
+  const write = (id: string, text: string) => store.transaction((tx) => void tx.collection(rows).upsert(id, { text }));
+  await Promise.all([write('a', 'first'), rows.update('a', { text: 'second' }), write('b', 'last'), store.close()]);
+  expect(await (await member(options, 'ordered')).collection('rows').find()).toMatchObject([
+    { text: 'second' },
+    { text: 'last' },
+  ]);
 });

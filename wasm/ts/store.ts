@@ -46,10 +46,11 @@ import type { Presence } from './operations/presence.js';
 import { checkRange, type Range, RangeReader } from './operations/range.js';
 import { checkContext, decodeSiblings, type Siblings, type WriteOptions } from './operations/siblings.js';
 import { checkSynced, type SyncedOptions, untilSynced } from './operations/synced.js';
-import { type Transaction, Transactions } from './operations/transaction.js';
+import type { Transaction } from './operations/transaction.js';
+import { Transactions } from './operations/transactions.js';
 import { Updates } from './operations/updates.js';
 import { WatchedPrefixes } from './operations/watched-prefixes.js';
-import { Writer } from './operations/writer.js';
+import { type Commit, Writer } from './operations/writer.js';
 import { type CheckedOptions, checkOpen, type EngineOptions, type ForgetOptions, type OpenOptions } from './options.js';
 import { forget } from './storage/forget.js';
 import { list } from './storage/list.js';
@@ -64,7 +65,7 @@ import { Views } from './views/views.js';
  * whenever they are connected.
  *
  * Calls take effect in the order in which they are made: a read sees every earlier write, even one
- * that was not awaited. A transaction that reads is the exception: it takes effect at its commit.
+ * that was not awaited. An `async` transaction is the exception: it takes effect at its commit.
  */
 export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   readonly #host: StoreHost;
@@ -120,21 +121,26 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     const views = new Views(opened.revision, watched, reportError);
     this.#keyViews = new KeyViews(views, queue);
     const writer = new Writer(host, queue, views, this.#keyViews, status);
-    const updates = new Updates(limits, queue, writer, views);
+    const updates = new Updates(opened, queue, writer, views);
     this.#status = status;
     this.#queue = queue;
     this.#pending = pending;
     this.#views = views;
     this.#writer = writer;
     this.#updates = updates;
-    this.#transactions = new Transactions(
-      limits,
-      (request) => queue.call(request),
-      async (commit) => {
-        await writer.commit(commit);
-        this.#ranges.skip(commit.keys.filter((_, i) => (commit.values as readonly unknown[])[i] === null));
-      },
-    );
+    const commit = async (commit: Commit) => {
+      await writer.commit(commit);
+      this.#ranges.skip(commit.keys.filter((_, i) => (commit.values as readonly unknown[])[i] === null));
+    };
+    this.#transactions = new Transactions(opened, { read: (request) => queue.call(request), commit }, (done) => {
+      return new Promise((resolve) => {
+        const hold = () => {
+          resolve(writer.exclusiveAccess());
+          return done;
+        };
+        void pending.add(queue.exclusive(hold));
+      });
+    });
     const isShared = opened.status.storage.kind === 'indexeddb';
     this.#streams = new ChangeStreams(
       watched,
@@ -420,7 +426,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
 
   /**
    * Returns the collection of this name: rows whose fields merge one by one. Rows are apart from
-   * plain keys. Calls with equal options return the same object, and a call without options returns
+   * plain keys. Calls with equal options, and the same `schema` and `upgrade`, return the same object, and a call without options returns
    * the latest one.
    */
   collection<T extends object = Record<string, unknown>>(name: string, options?: CollectionOptions<T>): Collection<T> {
@@ -451,12 +457,14 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * Transactions of one browser are serializable: they act as if they ran one after the other. If a
    * key or row that the callback has read through `tx` changes before the commit, it is run
    * again, up to 100 times; then the call rejects with `TransactionConflict`. So side effects of
-   * the callback must be safe to repeat. A transaction that reads takes effect, and is shown in
+   * the callback must be safe to repeat. An `async` callback takes effect, and is shown in
    * views, when it is committed. `synced` waits for it, so do not await that inside the callback.
    */
   async transaction<T>(work: (tx: Transaction<V>) => T | PromiseLike<T>): Promise<T> {
     checkFunction('transaction', 'work', work);
-    return this.#pending.addTransaction(this.#transactions.run(work));
+    const result = await this.#pending.addTransaction(this.#transactions.run(work));
+    await this.#views.settled();
+    return result;
   }
 
   /**

@@ -173,6 +173,14 @@ impl Values {
         }
     }
 
+    /// Keeps the values that were read out of the cache. The steps that build an index read each
+    /// value once, and would evict all others.
+    pub(crate) fn skip_cache(&mut self) {
+        if self.missing.is_empty() {
+            self.read.retain(|_, value| value.is_none());
+        }
+    }
+
     /// Returns the value of an entry that is known not to be in memory, like [`Self::get`].
     pub fn get_by_ref(&mut self, value_ref: &ValueRef) -> Option<Value> {
         match self.read.get(&value_ref.dot) {

@@ -151,7 +151,7 @@ export class Caller {
   /** A transaction that reads takes effect at its commit, so it is awaited. */
   #transact(): Promise<unknown> | undefined {
     const { model } = this.#scene;
-    const { store, rows, hasSchema } = this.#client;
+    const { store, rows } = this.#client;
     const [deleted, changed, changes] = [this.#ownRow(), this.#ownRow(), changesOf(this.#dice, FIELDS)];
     const [isReading, isFailing] = [this.#dice.chance(0.3), this.#dice.chance(0.2)];
     const before = describe(model.get(changed), FIELDS);
@@ -173,7 +173,7 @@ export class Caller {
     });
     const name = `transaction ${isReading ? 'that reads' : ''}: delete ${deleted}, upsert ${changed} ${changes.map(describeChange)}`;
     const checked = this.#expect(name, committed, isFailing ? 'NoSuchRow' : undefined);
-    return isReading || hasSchema ? checked : undefined;
+    return isReading ? checked : undefined;
   }
 
   #writeKey(): void {

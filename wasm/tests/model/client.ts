@@ -74,6 +74,10 @@ export class Client {
     this.#subscriptions.push(view.subscribe(this.#guarded(onChanged)));
   }
 
+  get queries(): ModelQuery[] {
+    return this.#views.map(({ query }) => query);
+  }
+
   /** Returns whether a view shows this row. */
   shows(id: string): boolean {
     return this.#views.some(({ view }) => view.current.some((row) => row.id === id));

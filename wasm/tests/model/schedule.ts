@@ -54,6 +54,7 @@ class Schedule {
   async run(): Promise<void> {
     try {
       await this.#fill();
+      await this.#moveFirstRows();
       for (let rounds = 1 + this.#dice.below(2); rounds > 0; rounds -= 1) await this.#round();
     } catch (error) {
       const calls = this.#logs.map(([title, log]) =>
@@ -73,6 +74,27 @@ class Schedule {
     if (entries.length === 0) return;
     await this.#client(dice.pick(TABS)).store.collection(this.#scene.name, {}).insertMany(entries);
     await this.#synchronise();
+  }
+
+  /** Moves the first rows of a view to its end, so that it must show rows from beyond its window. */
+  async #moveFirstRows(): Promise<void> {
+    const dice = this.#dice;
+    const { model, name } = this.#scene;
+    const query = dice.pick(this.#clients.flatMap(({ queries }) => queries));
+    const { orderBy = 'id', reverse } = query?.options ?? {};
+    if (model.rows.size < 40 || !query || orderBy === 'id') return;
+    const last = reverse ? { likes: -2, rank: null, title: '' } : { likes: 100, rank: new Set(), title: 'z' };
+    const value = last[orderBy as keyof typeof last];
+    const ids = model
+      .find(query)
+      .slice(0, 10 + dice.below(20))
+      .map(({ id }) => id as string);
+    for (const id of ids) model.upsert(id, [[orderBy, 'set', value]]);
+    await this.#client(dice.pick(TABS))
+      .store.collection(name, {})
+      .updateMany(ids.map((id) => [id, { [orderBy]: value }]));
+    await this.#synchronise();
+    await Promise.all(this.#clients.map((client) => client.checkAll(query)));
   }
 
   async #round(): Promise<void> {

@@ -16,6 +16,9 @@ interface ObservedStore<P> {
   removeEventListener(type: 'status', listener: () => void): void;
 }
 
+/** How many renders in a row may pass another collection of one name. */
+const COLLECTION_CHANGES_MAX = 20;
+
 /** The other tabs in server rendering and hydration. */
 const NOBODY: readonly never[] = [];
 
@@ -42,12 +45,12 @@ export function useRows<T extends object>(
     // A function that each render makes anew would load a new view for ever.
     throw new TypeError('useRows: a `filter` needs `useView(useMemo(() => collection.view(query), …))`');
   }
-  return useCurrent(collection.view(query));
+  return useCurrent(useStable(collection).view(query));
 }
 
 /** Renders one row. `undefined` if there is none, or it is not loaded yet. */
 export function useRow<T extends object>(collection: Collection<T>, id: string): Row<T> | undefined {
-  return useCurrent(collection.row(id));
+  return useCurrent(useStable(collection).row(id));
 }
 
 /** Renders the value of a key. */
@@ -95,12 +98,13 @@ interface Typing {
  * Binds an input to a text field of a row: `<input {...useField(cards, card, 'title')} />`. Typed
  * text appears at once and is saved. The input follows another row, and this tab's own updates and
  * undo, at once. Text that others write into the field meanwhile waits until the input loses the
- * focus, and is then one of `row.conflicts`. Without a row, the input is empty and takes no text.
+ * focus. If typing goes on, both texts are in `row.conflicts`. Without a row, the input is empty and takes no text.
  */
 export function useField<T extends object>(
   collection: Collection<T>,
   row: Row<T> | undefined,
-  field: keyof T & string,
+  field: { [K in keyof T & string]: string extends T[K] ? K : T[K] extends string | undefined ? K : never }[keyof T &
+    string],
 ): FieldProps {
   const [rendered, setTyping] = useState<Typing>();
   // Two events may come before the next render, and must share their editor.
@@ -124,6 +128,17 @@ export function useField<T extends object>(
       setTyping(undefined);
     },
   };
+}
+
+/** Throws if each render makes a new collection, whose views would load and render for ever. */
+function useStable<C extends { readonly name: string }>(collection: C): C {
+  const last = useRef({ collection, changes: 0 });
+  const { collection: before, changes } = last.current;
+  last.current = { collection, changes: before !== collection && before.name === collection.name ? changes + 1 : 0 };
+  if (changes < COLLECTION_CHANGES_MAX) return collection;
+  throw new TypeError(
+    `each render makes a new collection \`${collection.name}\`; define its \`schema\` and \`upgrade\` outside the component`,
+  );
 }
 
 function useCurrent<T>(view: View<T>): T {

@@ -12,7 +12,7 @@ const JITTER_BITS = 20;
 const RIGHT_BEHIND = '00000001';
 
 /**
- * Returns a text that sorts between two others, for a field by which rows are ordered:
+ * Returns a text that sorts between two of its earlier results, for a field by which rows are ordered:
  * `between(previous?.order, next?.order)`. `undefined` stands for the beginning or the end of the
  * list. If both are equal, as for a row and its copy, the result is right behind them.
  *

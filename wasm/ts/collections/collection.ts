@@ -17,7 +17,6 @@ import { type InsertOptions, idOf, newId } from './id.js';
 import { increment } from './operators.js';
 import type { RowQuery } from './query.js';
 import type { Row, RowChanges, RowConflict, RowFields } from './row.js';
-import type { RowCell } from './row-cell.js';
 import type { RowFormat } from './row-format.js';
 import { RowReads } from './row-reads.js';
 import { type RowWrite, RowWrites, type UpdateMethod } from './row-writes.js';
@@ -66,8 +65,6 @@ export class Collection<T extends object = Record<string, unknown>> {
   readonly #format: RowFormat;
   readonly #reads: RowReads;
   readonly #writes: RowWrites;
-  /** The field that the latest editor is bound to, until another call of this tab changes it. */
-  #edited: { readonly id: string; readonly name: string; isSuperseded: boolean } | undefined;
 
   /** @internal */
   constructor(name: string, format: RowFormat, store: CollectionStore) {
@@ -115,8 +112,7 @@ export class Collection<T extends object = Record<string, unknown>> {
    * lists.
    */
   async delete(id: string): Promise<void> {
-    this.#supersedeEditor(this.#begin('delete', id));
-    await this.#store.writer.write(this.#writes.delete(id).write);
+    await this.#store.writer.write(this.#writes.delete(this.#begin('delete', id)).write);
   }
 
   /**
@@ -157,17 +153,15 @@ export class Collection<T extends object = Record<string, unknown>> {
     }
     await this.#writeMany('updateMany', all, options, (entry, index) => {
       const { id, change } = toUpdate(entry, index);
-      this.#supersedeEditor(id, change);
       return this.#writes.update('update', id, change as Edit[]);
     });
   }
 
   /** Deletes many rows; otherwise as `insertMany`. */
   async deleteMany(ids: Iterable<string>, options?: BatchOptions): Promise<void> {
-    await this.#writeMany('deleteMany', checkIterable('deleteMany', 'ids', ids), options, (id) => {
-      this.#supersedeEditor(this.#writes.checkId('deleteMany', id));
-      return this.#writes.delete(id);
-    });
+    await this.#writeMany('deleteMany', checkIterable('deleteMany', 'ids', ids), options, (id) =>
+      this.#writes.delete(this.#writes.checkId('deleteMany', id)),
+    );
   }
 
   /** Returns the row of this id, or `undefined`. */
@@ -208,22 +202,24 @@ export class Collection<T extends object = Record<string, unknown>> {
 
   /**
    * Begins to edit a field by typing, as `useField` does for an input. Changes replace only the
-   * values that `row` shows and this device's own. Concurrent edits by others become conflicts: they
+   * values that `row` shows and this device's own, also those of its other tabs. Concurrent edits by others become conflicts: they
    * are neither overwritten nor put under the cursor.
    */
   edit<K extends keyof T & string>(row: Row<T>, name: K): FieldEditor<T[K]> {
     const id = this.#writes.checkId('edit', row?.id);
-    this.#format.storedName('edit', name);
-    const seen = this.#format.cellOf(row);
     const { writer, reportError } = this.#store;
-    const { reversals } = writer;
-    const edited = { id, name, isSuperseded: false };
-    this.#edited = edited;
-    const write = async (value: T[K]) =>
-      this.#write('update', id, toChange(this.#writes, 'update', id, { [name]: value }), seen);
+    const edited = writer.beginEditing(this.name, id, this.#format.storedName('edit', name));
+    const seen = this.#format.cellOf(row);
+    const write = async (value: T[K]) => {
+      const given = this.#writes.edits('update', id, { [name]: value });
+      const cell = this.#format.hasSchema ? (this.#reads.table.shown(id) ?? seen) : undefined;
+      if (this.#format.hasSchema && !cell) return this.#update('update', id, given);
+      const edits = cell ? this.#writes.checked('update', id, cell, given) : given;
+      return writer.writeEdited(this.#writes.update('update', id, edits, seen && (() => seen)).write);
+    };
     return new FieldEditor(
       (value) => void write(value).catch(reportError),
-      () => edited.isSuperseded || writer.reversals !== reversals,
+      () => edited.isSuperseded,
     );
   }
 
@@ -241,6 +237,8 @@ export class Collection<T extends object = Record<string, unknown>> {
 
   /** The same as `tx.collection(this)`, which calls it. */
   inTransaction(tx: Transaction): TransactionCollection<T> {
+    if (tx.me !== this.#store.me)
+      throw invalidOptions('collection', "it belongs to another store; use one of the transaction's store");
     return tx.participant(this, () => new TransactionCollection(tx, this.name, this.#format, this.#writes));
   }
 
@@ -261,14 +259,8 @@ export class Collection<T extends object = Record<string, unknown>> {
   }
 
   #update(method: UpdateMethod, id: string, change: Change): Promise<void> {
-    this.#supersedeEditor(id, change);
-    return this.#write(method, id, change);
-  }
-
-  /** @param seen the row that the caller has seen, if it is not the one that views show */
-  #write(method: UpdateMethod, id: string, change: Change, seen?: RowCell): Promise<void> {
     const edits = typeof change === 'function' ? undefined : this.#checkedNow(method, id, change);
-    if (edits) return this.#store.writer.write(this.#writes.update(method, id, edits, seen && (() => seen)).write);
+    if (edits) return this.#store.writer.write(this.#writes.update(method, id, edits).write);
     return this.#store.pending.add(this.#readAndUpdate(method, id, change, true));
   }
 
@@ -294,8 +286,7 @@ export class Collection<T extends object = Record<string, unknown>> {
   ): Promise<void> {
     return this.#store.updates.add(async (tx) => {
       signal?.throwIfAborted();
-      const edits = await tx.collection(this).readAndUpdate(method, id, change);
-      if (typeof change === 'function') this.#supersedeEditor(id, edits);
+      await tx.collection(this).readAndUpdate(method, id, change);
     }, isUndoable);
   }
 
@@ -306,7 +297,6 @@ export class Collection<T extends object = Record<string, unknown>> {
     this.#checkOutsideTransaction('updateMany');
     let done = 0;
     const all = updates.map(async ({ id, change }) => {
-      this.#supersedeEditor(id, change);
       await this.#readAndUpdate('update', id, change, false, signal);
       onProgress?.(++done, updates.length);
     });
@@ -327,12 +317,5 @@ export class Collection<T extends object = Record<string, unknown>> {
     const target = writer.rowBatches((error) => failures.length === 0 && failures.push(error));
     await pending.add(writeBatch(items, new ListSplitter(encode), target, checkBatch(method, options)));
     if (failures.length > 0) throw failures[0];
-  }
-
-  /** Notes a change of a row for the editor. Without `change`, all fields are affected. */
-  #supersedeEditor(id: string, change?: Change): void {
-    const edited = this.#edited;
-    if (edited?.id !== id || typeof change === 'function') return;
-    edited.isSuperseded ||= change?.some(({ name }) => name === edited.name) ?? true;
   }
 }

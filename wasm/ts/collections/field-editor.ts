@@ -13,7 +13,7 @@ export class FieldEditor<V> {
 
   /**
    * Whether this tab has changed the field in another way since the editor was made, or has called
-   * `undo` or `redo`. An input should then show the row again, and take a new editor.
+   * `clear`, `undo` or `redo`. An input should then show the row again, and take a new editor.
    */
   get isSuperseded(): boolean {
     return this.#isSuperseded();

@@ -1,5 +1,5 @@
 /** Queries of rows: checks them, and turns them into a range of an index. */
-import { isPlainObject } from '../built-in.js';
+import { classOf, isPlainObject } from '../built-in.js';
 import { checkFlag, checkFunction, checkLimit, checkObject, invalidOptions } from '../check.js';
 import { encodeValue } from '../codec/codec.js';
 import type { RowQueryRequest } from '../gossipstore.js';
@@ -23,7 +23,7 @@ type Queryable<T> = Omit<Row<T>, 'conflicts'>;
 export interface RowQuery<T> {
   /**
    * Only rows whose fields have these values. `null` and `undefined` match each other and missing
-   * fields. The field of `orderBy` can have a range instead. A value may have up to 1 KiB.
+   * fields. The field of `orderBy` can have a range instead. A value may have up to 1 KiB. Sets and maps are equal only in the same order.
    */
   where?: { [K in keyof Queryable<T>]?: Queryable<T>[K] | ValueRange<Queryable<T>[K]> | null | undefined } | undefined;
   /**
@@ -45,6 +45,22 @@ export interface RowQuery<T> {
 export const QUERY_OPTIONS = ['where', 'orderBy', 'reverse', 'limit', 'after', 'filter'] as const;
 
 const BOUNDS = ['gt', 'gte', 'lt', 'lte'];
+
+/** The operators of other libraries. As an object to compare with, they would match nothing. */
+const FOREIGN_OPERATORS = [
+  'eq',
+  'equals',
+  'ne',
+  'neq',
+  'not',
+  'in',
+  'nin',
+  'notIn',
+  'like',
+  'contains',
+  'startsWith',
+  'between',
+];
 
 /** A field of an index. */
 interface Column {
@@ -72,6 +88,8 @@ export class Query {
     this.reverse = checkFlag(method, 'reverse', query.reverse);
     this.limit = checkLimit(method, query.limit);
     if (filter !== undefined) checkFunction(method, 'filter', filter);
+    if (classOf(filter) === 'AsyncFunction')
+      throw invalidOptions(method, '`filter` is `async`, so every row would pass it');
     this.filter = filter;
     if (typeof where === 'function') throw invalidOptions(method, '`where` takes values; pass a function as `filter`');
     const conditions = new Map(checkObject(method, 'where', where));
@@ -185,7 +203,8 @@ function rangeOf(method: string, name: string, condition: unknown): { from: stri
 function keyOfCondition(method: string, name: string, value: unknown): string {
   if (isRange(value))
     throw invalidOptions(method, `a range of \`${name}\` needs \`orderBy: '${name}'\`; or use \`filter\``);
-  const operator = isPlainObject(value) && Object.keys(value).find((key) => key.startsWith('$'));
+  const operator =
+    isPlainObject(value) && Object.keys(value).find((key) => key.startsWith('$') || FOREIGN_OPERATORS.includes(key));
   if (operator)
     throw invalidOptions(
       method,

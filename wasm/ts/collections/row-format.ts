@@ -9,7 +9,7 @@ import { type Fields, freeze, NO_FIELDS, own, type RowCell } from './row-cell.js
 import { type StandardSchema, validate, withMissing } from './schema.js';
 
 export interface CollectionOptions<T> {
-  /** The values of fields that a row lacks. Queries and `increment` see them, too. */
+  /** The values of fields that a row lacks. Queries and `increment` see them, too. Setting a field to the default that it shows stores nothing, so never change a default. */
   defaults?: Partial<T> | undefined;
   /**
    * A schema of any library that implements Standard Schema, such as Zod, Valibot or ArkType.
@@ -242,6 +242,8 @@ export function fieldsOf(row: Fields): Fields {
 function checkName(method: string, name: unknown): string {
   if (!isName(name))
     throw invalidOptions(method, 'the name of a field is a text of whole characters, not empty and without U+0000');
+  if (name === 'id' && method === 'insert')
+    throw invalidOptions(method, 'pass the id apart from the fields: `insert(fields, id)`');
   if (RESERVED_FIELDS.includes(name))
     throw invalidOptions(method, `every row has its own \`${name}\`; use another name`);
   return name;

@@ -7,7 +7,7 @@ import type { EncodedChange, Limits, WriteOperation } from '../gossipstore.js';
 import type { Write } from '../operations/writer.js';
 import type { Table } from '../views/table.js';
 import { applyEdit, type Edit, toEdit } from './edit.js';
-import { RESERVED_FIELDS } from './row.js';
+import { type FieldSibling, RESERVED_FIELDS } from './row.js';
 import { type Fields, NO_FIELDS, newCell, own, type Result, type RowCell, versionOf, withResults } from './row-cell.js';
 import { fieldsOf, isName, type RowFormat } from './row-format.js';
 import { idKey } from './sort-key.js';
@@ -66,7 +66,11 @@ export class RowWrites {
   }
 
   insert(method: string, id: string, fields: unknown): RowWrite {
-    const bytes = encodeValue(this.#initialValues(method, id, fields));
+    return this.#insert(id, this.#initialValues(method, id, fields));
+  }
+
+  #insert(id: string, values: Fields): RowWrite {
+    const bytes = encodeValue(values);
     const inserted = (time: number) => newCell(id, decodeValue(bytes) as Fields, time, this.#me);
     return {
       size: id.length + bytes.length,
@@ -93,7 +97,14 @@ export class RowWrites {
 
   /** Encodes the changes of an update as they are now. */
   edits(method: string, id: string, changes: unknown): Edit[] {
-    return this.#fieldEntries(method, id, changes).map(([name, change]) => toEdit(name, change));
+    const entries = this.#fieldEntries(method, id, changes);
+    // A copy of the row repeats the winner of each conflict. That is no choice among the values.
+    const conflicts = Object((changes as Fields).id === id && (changes as Fields).conflicts) as Fields<
+      readonly FieldSibling[]
+    >;
+    const isRepeated = ([name, value]: [string, unknown]) =>
+      Object.hasOwn(conflicts, name) && areEqual(conflicts[name]?.[0]?.value, value);
+    return entries.filter((entry) => !isRepeated(entry)).map(([name, change]) => toEdit(name, change));
   }
 
   /** Returns whether edits can be made only with the row at hand. */
@@ -114,7 +125,7 @@ export class RowWrites {
     const present = [...new Map([...Object.entries(shown), ...results])].filter(([, value]) => value !== undefined);
     const input = this.#format.withDefaults(Object.fromEntries(present));
     const output = this.#format.check(method, input, [...results.keys()]);
-    const checked = edits.map((edit) => {
+    return edits.map((edit) => {
       const value = own(output, edit.name);
       if (results.get(edit.name) === undefined || areEqual(value, results.get(edit.name))) return edit;
       if (edit.kind !== 'assign') return toEdit(edit.name, value);
@@ -125,11 +136,23 @@ export class RowWrites {
       ]);
       return { ...toEdit(edit.name, Object.fromEntries(properties)), kind: edit.kind };
     });
-    // A new row gets the values that the schema fills in, as from `insert`.
-    const filled = cell
-      ? []
-      : Object.entries(output).filter(([name]) => own(input, name) === undefined && !results.has(name));
-    return [...checked, ...filled.map(([name, value]) => toEdit(name, value))];
+  }
+
+  /**
+   * Returns an insert of the values that the schema fills in when these edits create a row, if there
+   * are any. As initial values, they lose against the concurrent edits of others.
+   */
+  fillingInsert(id: string, edits: readonly Edit[]): RowWrite | undefined {
+    const defaults = this.#format.withDefaults(NO_FIELDS);
+    const input = {
+      ...defaults,
+      ...Object.fromEntries(edits.map((edit) => [edit.name, applyEdit(own(defaults, edit.name), edit)])),
+    };
+    const filled = Object.entries(this.#format.check('upsert', input, [])).filter(
+      ([name]) => !Object.hasOwn(input, name),
+    );
+    const stored = filled.map(([name, value]) => [this.#format.storedName('upsert', name), value]);
+    return stored.length > 0 ? this.#insert(id, Object.fromEntries(stored)) : undefined;
   }
 
   /**

@@ -1,6 +1,11 @@
 /** Optional validation of rows, by any library that implements Standard Schema. */
 import { isPlainObject } from '../built-in.js';
 import { invalidOptions } from '../check.js';
+import { areEqual } from '../codec/equal.js';
+import { RESERVED_FIELDS } from './row.js';
+
+/** Bounds the search for the items that a schema has moved in an array. */
+const COMPARISONS_MAX = 1_000_000;
 
 /**
  * The part of the interface at https://standardschema.dev that is used here. Zod, Valibot, ArkType
@@ -36,23 +41,47 @@ export function validate<T>(schema: StandardSchema<T>, fields: unknown): Validat
   if (!result.issues) return { value: result.value };
   const problems = result.issues.map(({ message, path = [] }) => {
     const names = path.map((part) => String(typeof part === 'object' ? part.key : part));
+    if (RESERVED_FIELDS.includes(names[0] ?? '')) return `\`${names[0]}\` is no field; leave it out of the schema`;
     return names.length > 0 ? `${names.join('.')}: ${message}` : message;
   });
   return { problem: problems.join('; ') };
 }
 
-/** Returns `value` with the properties that only `other` has, also inside objects and arrays. */
+/**
+ * Returns `value` with the properties that only `other` has, also inside objects and arrays. One that
+ * is `undefined` in `value` stays so.
+ */
 export function withMissing(value: unknown, other: unknown): unknown {
   if (value === other) return value;
-  if (Array.isArray(value) && Array.isArray(other) && value.length === other.length) {
-    const items = value.map((item, i) => withMissing(item, other[i]));
+  if (Array.isArray(value) && Array.isArray(other)) {
+    const items = counterparts(value, other).map((counterpart, i) => withMissing(value[i], counterpart));
     return items.every((item, i) => item === value[i]) ? value : items;
   }
   if (!isPlainObject(value) || !isPlainObject(other)) return value;
   const filled = Object.entries(other).flatMap(([name, property]) => {
     const present = Object.hasOwn(value, name) ? value[name] : undefined;
-    const result = present === undefined ? property : withMissing(present, property);
+    const result = Object.hasOwn(value, name) ? withMissing(present, property) : property;
     return Object.is(result, present) ? [] : [[name, result]];
   });
   return filled.length === 0 ? value : { ...value, ...Object.fromEntries(filled) };
+}
+
+/**
+ * Returns for each item the one of `others` that it corresponds to, if that is certain. A schema may
+ * have changed items, or sorted or filtered them.
+ */
+function counterparts(items: readonly unknown[], others: readonly unknown[]): readonly unknown[] {
+  const differing = items.filter((item, i) => !agree(item, others[i]));
+  if (differing.length === 0) return others;
+  if (differing.length * others.length > COMPARISONS_MAX) return items;
+  const moved = new Map(differing.map((item) => [item, others.find((other) => agree(item, other))]));
+  const isInPlace = items.length === others.length && differing.every((item) => moved.get(item) === undefined);
+  return isInPlace ? others : items.map((item, i) => (moved.has(item) ? moved.get(item) : others[i]));
+}
+
+/** Returns whether two values are equal, apart from properties that only one of them has. */
+function agree(a: unknown, b: unknown): boolean {
+  if (Array.isArray(a) && Array.isArray(b)) return a.length === b.length && a.every((item, i) => agree(item, b[i]));
+  if (!isPlainObject(a) || !isPlainObject(b)) return areEqual(a, b);
+  return Object.keys(a).every((name) => !Object.hasOwn(b, name) || agree(a[name], b[name]));
 }

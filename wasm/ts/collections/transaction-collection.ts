@@ -52,7 +52,7 @@ export class TransactionCollection<T extends object> {
     return id;
   }
 
-  /** Changes a row. With a function or a schema, this counts as a read. */
+  /** Changes a row. With a function or a schema this reads the row, so views show it after the commit. */
   update(id: string, changes: RowChanges<T>): Promise<void> {
     return this.#update('update', id, changes);
   }
@@ -68,7 +68,7 @@ export class TransactionCollection<T extends object> {
   }
 
   /** @internal Reads a row and changes it. If that fails, nothing else does. */
-  async readAndUpdate(method: UpdateMethod, id: string, change: Change): Promise<readonly Edit[]> {
+  async readAndUpdate(method: UpdateMethod, id: string, change: Change): Promise<void> {
     return this.#tx.sequence(`\0${this.#collection}\0${id}`, () => this.#readAndUpdate(method, id, change));
   }
 
@@ -87,19 +87,20 @@ export class TransactionCollection<T extends object> {
     return this.#tx.require(Promise.resolve(done).then(() => {}));
   }
 
-  async #readAndUpdate(method: UpdateMethod, id: string, change: Change): Promise<readonly Edit[]> {
+  async #readAndUpdate(method: UpdateMethod, id: string, change: Change): Promise<void> {
     const { stored, current } = await this.#read(id);
     if (!current && method === 'update') throw this.#writes.noSuchRow(id);
     const row = () => this.#format.looseRowOf(current as RowCell) as never;
     const given = typeof change === 'function' ? this.#writes.edits(method, id, change(row())) : change;
     const edits = this.#writes.checked(method, id, current, given);
+    const insert = current ? undefined : this.#writes.fillingInsert(id, edits);
+    if (insert) this.#write(id, insert);
     // The commit fails if the row has changed, so the write replaces all that was read.
     const seen = current && { ...current, version: stored?.version, fieldVersions: {} };
     this.#write(
       id,
       this.#writes.update(method, id, edits, () => seen),
     );
-    return edits;
   }
 
   /** Runs a step after the earlier ones of its row. */

@@ -1,15 +1,18 @@
-/** Transactions with optimistic concurrency control. */
+/** The reads and writes of one run of a transaction's callback. */
 import { classOf } from '../built-in.js';
 import { checkKey, invalidOptions } from '../check.js';
 import { fromBytes, toBytes } from '../codec/payload.js';
-import type { Context, Reply, Request } from '../engine/host.js';
+import type { Context } from '../engine/host.js';
 import { GossipStoreError } from '../errors.js';
 import type { EncodedRow, EncodedSiblings, Limits, RowQueryRequest } from '../gossipstore.js';
 import { checkContext, decodeSiblings, type Siblings, type WriteOptions } from './siblings.js';
-import type { Commit, Write } from './writer.js';
+import type { Access, Commit, Write } from './writer.js';
 
-/** Reads from the engine. */
-type Read = <R extends Extract<Request, { call: 'siblings' | 'query' }>>(request: R) => Promise<Reply<R>>;
+/** The store that a transaction belongs to. */
+export interface TransactionStore {
+  readonly me: string;
+  readonly limits: Limits;
+}
 
 interface KeyWrite {
   readonly value: Uint8Array | null;
@@ -17,32 +20,14 @@ interface KeyWrite {
 }
 
 /**
- * How often a callback is run before its transaction fails. Tabs that all increment a number under
- * one key need a few runs each.
- */
-const ATTEMPTS_MAX = 100;
-
-/**
- * From this run on a callback waits before it is run again, for a random time of up to 1, 2, 4 … 64
- * ms: retry with exponential backoff. Without it, a callback that is slower than those of other
- * tabs might never succeed.
- */
-const ATTEMPTS_BEFORE_BACKOFF = 4;
-const BACKOFF_MAX_MS = 64;
-
-/**
- * How long a repeated callback may delay the next repeated one, in milliseconds. The limit prevents
- * a deadlock if one of them waits for the other.
- */
-const TURN_TIMEOUT_MS = 100;
-
-/**
  * The argument of a `transaction` callback. Its reads see its own earlier writes. Other readers see
  * none of the writes until the callback has succeeded.
  */
 export class Transaction<V = unknown> {
+  /** @internal */
+  readonly me: string;
   readonly #limits: Limits;
-  readonly #read: Read;
+  readonly #read: Access['read'];
   readonly #writes = new Map<string, KeyWrite>();
   readonly #readSet = new Map<string, Context>();
   readonly #rowWrites: Write[] = [];
@@ -54,7 +39,8 @@ export class Transaction<V = unknown> {
   #hasEnded = false;
 
   /** @internal */
-  constructor(limits: Limits, read: Read) {
+  constructor({ me, limits }: TransactionStore, read: Access['read']) {
+    this.me = me;
     this.#limits = limits;
     this.#read = read;
   }
@@ -206,104 +192,4 @@ export class Transaction<V = unknown> {
     this.checkOpen();
     checkKey(key, this.#limits);
   }
-}
-
-/**
- * Runs the transactions of a store with optimistic concurrency control: nothing is locked while a
- * callback runs. At the commit the engine checks in one step that the keys that were read are
- * unchanged, and writes. If one has changed, the callback is run again.
- */
-export class Transactions<V> {
-  readonly #limits: Limits;
-  readonly #read: Read;
-  readonly #commit: (commit: Commit) => Promise<void>;
-  /** Whether a callback is running and has not reached its first `await`. */
-  isInCallback = false;
-  /** Resolves when the last callback in the queue of repeated ones has had its turn. */
-  #lastTurn: Promise<void> = Promise.resolve();
-
-  constructor(limits: Limits, read: Read, commit: (commit: Commit) => Promise<void>) {
-    this.#limits = limits;
-    this.#read = read;
-    this.#commit = commit;
-  }
-
-  /**
-   * Runs a callback until its transaction is committed. A callback that returns synchronously is
-   * committed before this method returns to its caller, so a later read sees its writes.
-   */
-  async run<T>(callback: (tx: Transaction<V>) => T | PromiseLike<T>): Promise<T> {
-    for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
-      const endTurn = attempt === 1 ? undefined : await this.#waitForTurn(attempt);
-      const tx = new Transaction<V>(this.#limits, this.#read);
-      let outcome: { result: T } | { error: unknown };
-      try {
-        const pending = this.#call(callback, tx);
-        outcome = { result: isPromiseLike(pending) ? await pending : pending };
-        if (tx.hasSteps) await tx.finishSteps();
-      } catch (error) {
-        outcome = { error };
-      }
-      // A failed callback commits no writes. Its reads are still checked: if they were
-      // inconsistent, that may be why it failed, and it is run again.
-      const request = tx.end('result' in outcome);
-      const committed = request && this.#commit(request);
-      // The engine has the commit, so the reads of the next callback see its writes.
-      endTurn?.();
-      try {
-        await committed;
-      } catch (error) {
-        if (isConflict(error)) continue;
-        // If the callback itself has failed, its own error is the better explanation and is thrown
-        // below.
-        if ('result' in outcome) throw error;
-      }
-      if ('result' in outcome) return outcome.result;
-      throw outcome.error;
-    }
-    const reason = `the callback was run ${ATTEMPTS_MAX} times, and each time a key that it had read was changed before it ended`;
-    const remedy =
-      'use `counter` for counting, do slow work before the transaction, and inside the callback write through `tx` and not through the store';
-    throw new GossipStoreError('TransactionConflict', `the transaction wrote nothing: ${reason}; ${remedy}`);
-  }
-
-  #call<T>(callback: (tx: Transaction<V>) => T, tx: Transaction<V>): T {
-    const wasInCallback = this.isInCallback;
-    this.isInCallback = true;
-    try {
-      return callback(tx);
-    } finally {
-      this.isInCallback = wasInCallback;
-    }
-  }
-
-  /**
-   * Waits for the repeated callbacks that were queued earlier, for at most `TURN_TIMEOUT_MS` each.
-   * Returns a function that ends this turn.
-   */
-  async #waitForTurn(attempt: number): Promise<() => void> {
-    if (attempt > ATTEMPTS_BEFORE_BACKOFF) {
-      const delayMax = Math.min(2 ** (attempt - ATTEMPTS_BEFORE_BACKOFF - 1), BACKOFF_MAX_MS);
-      await new Promise((resolve) => setTimeout(resolve, Math.random() * delayMax));
-    }
-    const before = this.#lastTurn;
-    let end = () => {};
-    this.#lastTurn = new Promise((resolve) => {
-      end = resolve;
-    });
-    await before;
-    const timer = setTimeout(end, TURN_TIMEOUT_MS);
-    return () => {
-      clearTimeout(timer);
-      end();
-    };
-  }
-}
-
-function isConflict(error: unknown): boolean {
-  return error instanceof GossipStoreError && error.code === 'TransactionConflict';
-}
-
-function isPromiseLike<T>(value: T | PromiseLike<T>): value is PromiseLike<T> {
-  return typeof (value as { then?: unknown } | null | undefined)?.then === 'function';
 }

@@ -3,10 +3,10 @@
  * until it is committed. Updates that follow each other share a transaction.
  */
 import { GossipStoreError } from '../errors.js';
-import type { Limits } from '../gossipstore.js';
 import type { Views } from '../views/views.js';
 import type { CallQueue } from './call-queue.js';
-import { type Transaction, Transactions } from './transaction.js';
+import type { Transaction, TransactionStore } from './transaction.js';
+import { Transactions } from './transactions.js';
 import { turnTime, type Writer } from './writer.js';
 
 /**
@@ -35,15 +35,15 @@ interface Group {
 }
 
 export class Updates {
-  readonly #limits: Limits;
+  readonly #store: TransactionStore;
   readonly #queue: CallQueue;
   readonly #writer: Writer;
   readonly #views: Views;
   /** The last group, until it has its turn. */
   #waiting: Group | undefined;
 
-  constructor(limits: Limits, queue: CallQueue, writer: Writer, views: Views) {
-    this.#limits = limits;
+  constructor(store: TransactionStore, queue: CallQueue, writer: Writer, views: Views) {
+    this.#store = store;
     this.#queue = queue;
     this.#writer = writer;
     this.#views = views;
@@ -75,11 +75,7 @@ export class Updates {
 
   async #commit(group: Group): Promise<void> {
     const { updates, time, isUndoable } = group;
-    const transactions = new Transactions(
-      this.#limits,
-      (request) => this.#queue.callNow(request),
-      (commit) => this.#writer.commitNow(commit, time, isUndoable),
-    );
+    const transactions = new Transactions(this.#store, this.#writer.exclusiveAccess(time, isUndoable));
     try {
       const results = await transactions.run((tx) => Promise.allSettled(updates.map(({ apply }) => apply(tx))));
       for (const [i, { resolve, reject }] of updates.entries()) {

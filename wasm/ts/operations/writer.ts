@@ -4,13 +4,14 @@
  */
 import { unpack } from '../codec/packed-values.js';
 import { rethrow, toError } from '../engine/failure.js';
-import type { ReadSet, StoreHost, WriteReply, Writes } from '../engine/host.js';
+import type { ReadSet, Reply, Request, StoreHost, WriteReply, Writes } from '../engine/host.js';
 import type { StatusTracker } from '../engine/status-tracker.js';
 import type { WriteOperation, WriteRequest } from '../gossipstore.js';
 import type { KeyViews } from '../views/key-views.js';
 import type { Show, Views } from '../views/views.js';
 import type { BatchTarget } from './batch.js';
 import type { CallQueue } from './call-queue.js';
+import { EditedField } from './edited-field.js';
 import { type Direction, History } from './history.js';
 
 /**
@@ -27,6 +28,12 @@ export interface Commit extends Writes {
   readonly expectedRows?: WriteRequest['expectedRows'];
 }
 
+/** How a transaction reads and commits. */
+export interface Access {
+  read<R extends Extract<Request, { call: 'siblings' | 'query' }>>(request: R): Promise<Reply<R>>;
+  commit(commit: Commit): Promise<void>;
+}
+
 type Options = Omit<WriteRequest, 'operations' | 'time'>;
 
 const ALONE: Options = { isAtomic: false, isUndoable: true };
@@ -39,8 +46,8 @@ export class Writer {
   readonly #keyViews: KeyViews;
   readonly #status: StatusTracker;
   readonly history = new History();
-  /** How often `undo` or `redo` was called. */
-  reversals = 0;
+  /** The field of the latest editor. */
+  #edited: EditedField | undefined;
   /** The last reply to a plain write, and the promise that the writers of that turn have got. */
   #lastReply: Promise<number> | undefined;
   #written: Promise<void> = Promise.resolve();
@@ -58,6 +65,17 @@ export class Writer {
     return this.#show([write], ALONE);
   }
 
+  /** Returns the field of a new editor. Only the latest one is told of other writes. */
+  beginEditing(collection: string, id: string, field: string): EditedField {
+    this.#edited = new EditedField(collection, id, field);
+    return this.#edited;
+  }
+
+  /** As `write`, for an editor. */
+  writeEdited(write: Write): Promise<void> {
+    return this.#show([write], ALONE, throwFirstFailure, true);
+  }
+
   /** Writes one key. If a view covers it, the write can be undone. */
   writeKey(key: string, value: Uint8Array | number | null, context?: Uint8Array): Promise<void> {
     const writes = context ? { keys: [key], values: [value], contexts: [context] } : { keys: [key], values: [value] };
@@ -68,13 +86,13 @@ export class Writer {
 
   /** Commits a transaction. One that has read may be repeated, so views show it only afterwards. */
   commit(commit: Commit): Promise<void> {
-    if (commit.expected) return this.#queue.write(() => this.commitNow(commit)).then(() => this.#views.settled());
+    if (commit.expected) return this.#queue.write(() => this.#commitNow(commit)).then(() => this.#views.settled());
     if (!this.#isUndoable(commit)) return this.#transact(commit);
     return this.#show(this.#toWrites(commit), { isAtomic: true, isUndoable: true });
   }
 
   /** Commits a transaction that has read and has its turn. Views may show it a little later. */
-  async commitNow(commit: Commit, time = turnTime(), mayBeUndone = true): Promise<void> {
+  async #commitNow(commit: Commit, time = turnTime(), mayBeUndone = true): Promise<void> {
     const { expected, expectedRows = [] } = commit;
     const isUndoable = mayBeUndone && this.#isUndoable(commit);
     if (!this.#isUndoable(commit) && expectedRows.length === 0) {
@@ -83,7 +101,7 @@ export class Writer {
       await reply;
       return;
     }
-    const operations = this.#toWrites(commit).map((write) => write(undefined, time));
+    const operations = this.#operations(this.#toWrites(commit), undefined, time);
     const expectedKeys =
       expected?.keys.map((key, i): [string, Uint8Array] => [key, expected.contexts[i] as Uint8Array]) ?? [];
     const reply = this.#send({ operations, expectedKeys, expectedRows, isAtomic: true, isUndoable, time });
@@ -91,8 +109,17 @@ export class Writer {
     await reply;
   }
 
+  /** The way of transactions that have their turn in the queue. */
+  exclusiveAccess(time?: number, mayBeUndone?: boolean): Access {
+    return {
+      read: (request) => this.#queue.callNow(request),
+      commit: (commit) => this.#commitNow(commit, time, mayBeUndone),
+    };
+  }
+
   /** Deletes every key and row. */
   clear(): Promise<void> {
+    if (this.#edited) this.#edited.isSuperseded = true;
     return this.#showPlain(
       (show) => this.#views.clear(show),
       () => this.#host.call({ call: 'clear' }),
@@ -101,7 +128,7 @@ export class Writer {
 
   /** Undoes or redoes the last step of the history. */
   async reverse(direction: Direction): Promise<void> {
-    this.reversals += 1;
+    if (this.#edited) this.#edited.isSuperseded = true;
     const reverse = (undo: Uint8Array[]) =>
       this.#send({ operations: [{ undo }], isAtomic: true, isUndoable: true, time: Date.now() }, false);
     await this.#queue.exclusive(() => this.history.reverse(direction, reverse));
@@ -132,9 +159,15 @@ export class Writer {
       exclusive: (write) =>
         this.#exclusive(write, (rows) => {
           const time = Date.now();
-          return this.#send({ operations: rows.map(({ write }) => write(undefined, time)), ...IN_BATCH, time }).then(
-            report,
-          );
+          return this.#send({
+            operations: this.#operations(
+              rows.map(({ write }) => write),
+              undefined,
+              time,
+            ),
+            ...IN_BATCH,
+            time,
+          }).then(report);
         }),
     };
   }
@@ -169,14 +202,20 @@ export class Writer {
   }
 
   /** Shows writes in the views and sends them. Throws, and changes nothing, if the first does. */
-  #show(writes: readonly Write[], options: Options, onReply = throwFirstFailure): Promise<void> {
+  #show(writes: readonly Write[], options: Options, onReply = throwFirstFailure, isEdit = false): Promise<void> {
     const time = turnTime();
     const reply = this.#views.show((show) => {
-      const operations = writes.map((write) => write(show, time));
+      const operations = isEdit ? writes.map((write) => write(show, time)) : this.#operations(writes, show, time);
       return this.#queue.write(() => this.#send({ operations, ...options, time }));
     });
     this.#status.track(reply);
     return reply.then(onReply).then(() => this.#views.settled());
+  }
+
+  #operations(writes: readonly Write[], show: Show | undefined, time: number): WriteOperation[] {
+    const operations = writes.map((write) => write(show, time));
+    for (const operation of operations) this.#edited?.onWrite(operation);
+    return operations;
   }
 
   /** Passes a request to the host at once. */
