@@ -20,14 +20,21 @@ const SCHEDULES = Number(
 const SCHEDULES_PER_SEED = 25;
 
 /** Deliberate bugs in the tab's code. Those of the engine are in `core/src/mutation.rs`. */
-const BUGS: [name: string, code: RegExp, replacement: string][] = [
-  ['a row beyond the window enters it', /end !== void 0 && selection\.compare\(position, end\) > 0/, 'false'],
+const BUGS: [name: string, code: RegExp, replacement: string, difference: RegExp][] = [
+  [
+    'a row beyond the window enters it',
+    /end !== void 0 && selection\.compare\(position, end\) > 0/,
+    'false',
+    /the view .* differs/,
+  ],
   [
     'an own increment is shown twice',
-    /else\s+values\.set\(field, value\)/,
-    "else values.set(field, field === 'likes' && cell.version !== version ? value + 1 : value)",
+    /for \(const \{ field, value, resolvesConflict \} of results\) \{/,
+    `for (let { field, value, version, resolvesConflict } of results) {
+      if (field === 'likes' && version && cell.version !== version && cell.values.likes === value) value += 1;`,
+    /a view shows \d+ likes/,
   ],
-  ['a call overtakes an update by a function', /this\.#barrier\.closeUntil\(new Promise/, '(new Promise'],
+  ['a call overtakes an update by a function', /this\.#barrier\.closeUntil\(new Promise/, '(new Promise', /differs/],
 ];
 
 let script: string;
@@ -52,7 +59,7 @@ it.each(seeds(SCHEDULES / SCHEDULES_PER_SEED))('gives the results of the model (
   expect(counts.schedules).toBe(SCHEDULES_PER_SEED);
 });
 
-it.each(BUGS)('finds the bug that %s', { timeout: 300_000 }, async (_, code, replacement) => {
+it.each(BUGS)('finds the bug that %s', { timeout: 300_000 }, async (_, code, replacement, difference) => {
   const source = readFileSync(new URL('../dist/replicated-store.js', import.meta.url), 'utf8');
   expect(source).toMatch(code);
   const page = await emptyTab();
@@ -62,5 +69,5 @@ it.each(BUGS)('finds the bug that %s', { timeout: 300_000 }, async (_, code, rep
   const search = async () => {
     for (let seed = 0; seed < 20; seed += 1) await run(page, seed);
   };
-  await expect(search()).rejects.toThrow(/schedule s\d+: .*/);
+  await expect(search()).rejects.toThrow(difference);
 });

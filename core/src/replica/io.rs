@@ -257,6 +257,10 @@ pub enum Input {
 
 /// A task for the driver. Drain all outputs after each input.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "each write makes a batch, and a box would cost it an allocation"
+)]
 pub enum Output {
     /// Send a frame to a peer. Frames to one peer must stay in order.
     Send {

@@ -8,6 +8,9 @@ import { IDS, Plan, TABS } from './plan.js';
 import { fieldsOf, queryOf } from './values.js';
 import { FRAME, PAGE, skipTime, type Tab, World } from './world.js';
 
+/** A schedule takes a fraction of a second. One that hangs fails with its calls. */
+const SCHEDULE_TIMEOUT_MS = 30_000;
+
 /** What the schedules of a run have done. */
 export interface Counts {
   schedules: number;
@@ -53,9 +56,12 @@ class Schedule {
 
   async run(): Promise<void> {
     try {
-      await this.#fill();
-      await this.#moveFirstRows();
-      for (let rounds = 1 + this.#dice.below(2); rounds > 0; rounds -= 1) await this.#round();
+      const signal = AbortSignal.timeout(SCHEDULE_TIMEOUT_MS);
+      await new Promise((resolve, reject) => {
+        signal.onabort = () => reject(new Error('a call or a view never ends'));
+        this.#play().then(resolve, reject);
+      });
+      signal.onabort = null;
     } catch (error) {
       const calls = this.#logs.map(([title, log]) =>
         [title, ...log.map((call, i) => `  ${i + 1}. ${call.slice(0, 200)}`)].join('\n'),
@@ -65,6 +71,12 @@ class Schedule {
       );
     }
     for (const client of this.#clients) client.close();
+  }
+
+  async #play(): Promise<void> {
+    await this.#fill();
+    await this.#moveFirstRows();
+    for (let rounds = 1 + this.#dice.below(2); rounds > 0; rounds -= 1) await this.#round();
   }
 
   async #fill(): Promise<void> {

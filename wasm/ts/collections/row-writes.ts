@@ -120,11 +120,7 @@ export class RowWrites {
     if (!cell && method === 'update') throw this.noSuchRow(id);
     // The engine cannot read the row either. It lets an update repair a damaged field.
     if (cell?.problem !== undefined) return edits;
-    const shown = cell ? fieldsOf(this.#format.looseRowOf(cell)) : this.#format.withDefaults(NO_FIELDS);
-    const results = new Map(edits.map((edit) => [edit.name, applyEdit(own(shown, edit.name), edit)]));
-    const present = [...new Map([...Object.entries(shown), ...results])].filter(([, value]) => value !== undefined);
-    const input = this.#format.withDefaults(Object.fromEntries(present));
-    const output = this.#format.check(method, input, [...results.keys()]);
+    const { results, output } = this.#check(method, cell, edits);
     return edits.map((edit) => {
       const value = own(output, edit.name);
       if (results.get(edit.name) === undefined || areEqual(value, results.get(edit.name))) return edit;
@@ -143,14 +139,9 @@ export class RowWrites {
    * are any. As initial values, they lose against the concurrent edits of others.
    */
   fillingInsert(id: string, edits: readonly Edit[]): RowWrite | undefined {
-    const defaults = this.#format.withDefaults(NO_FIELDS);
-    const input = {
-      ...defaults,
-      ...Object.fromEntries(edits.map((edit) => [edit.name, applyEdit(own(defaults, edit.name), edit)])),
-    };
-    const filled = Object.entries(this.#format.check('upsert', input, [])).filter(
-      ([name]) => !Object.hasOwn(input, name),
-    );
+    const { input, output } = this.#check('upsert', undefined, edits);
+    const isFilled = (name: string) => !Object.hasOwn(input, name) && edits.every((edit) => edit.name !== name);
+    const filled = Object.entries(output).filter(([name]) => isFilled(name));
     const stored = filled.map(([name, value]) => [this.#format.storedName('upsert', name), value]);
     return stored.length > 0 ? this.#insert(id, Object.fromEntries(stored)) : undefined;
   }
@@ -183,6 +174,15 @@ export class RowWrites {
   noSuchRow(id: string): GossipStoreError {
     const message = `${this.#collection} has no row ${id}; it was deleted, or never inserted: use upsert to create it`;
     return new GossipStoreError('NoSuchRow', message);
+  }
+
+  /** Returns the resulting values of edits, and the whole row before and after the schema. */
+  #check(method: UpdateMethod, cell: RowCell | undefined, edits: readonly Edit[]) {
+    const shown = cell ? fieldsOf(this.#format.looseRowOf(cell)) : this.#format.withDefaults(NO_FIELDS);
+    const results = new Map(edits.map((edit) => [edit.name, applyEdit(own(shown, edit.name), edit)]));
+    const present = [...new Map([...Object.entries(shown), ...results])].filter(([, value]) => value !== undefined);
+    const input = this.#format.withDefaults(Object.fromEntries(present));
+    return { results, input, output: this.#format.check(method, input, [...results.keys()]) };
   }
 
   /**
