@@ -52,7 +52,7 @@ export const test = base.extend<{ openExample: (name: string) => Promise<OpenedE
         folder,
         '--emptyOutDir',
         '--logLevel',
-        'warn',
+        'error',
       ];
       execFileSync(VITE, options, { stdio: 'inherit' });
       server = await serve(folder);

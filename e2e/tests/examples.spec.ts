@@ -95,7 +95,6 @@ test('whiteboard: one moves a shape while another colours it offline', { tag: '@
   await ann.getByTitle('Rectangle').click();
   await drag(ann, [400, 200], [600, 300]);
   const ben = await follow();
-  await ben.mouse.click(900, 500);
   await expect.poll(() => shapesOf(ben)).toMatchObject([{ type: 'rectangle', x: 400, width: 200 }]);
   await ben.context().setOffline(true);
   await ben.getByTitle('#ffc9c9').click();
@@ -105,8 +104,6 @@ test('whiteboard: one moves a shape while another colours it offline', { tag: '@
   await ben.context().setOffline(false);
   const expected = [{ x: 450, y: 250, backgroundColor: '#ffc9c9' }, { type: 'ellipse' }];
   for (const page of [ann, ben]) await expect.poll(() => shapesOf(page)).toMatchObject(expected);
-  await ann.screenshot({ path: '/tmp/whiteboard.png' });
   await ann.reload();
-  await ann.getByTitle('Selection').click();
   await expect.poll(() => shapesOf(ann)).toMatchObject(expected);
 });

@@ -41,8 +41,13 @@ function shareWhenLoaded(board: ExcalidrawImperativeAPI) {
 const copyLink = async () => navigator.clipboard.writeText(await store.link());
 createRoot(document.getElementById('root') as HTMLElement).render(
   <Excalidraw
+    autoFocus
     excalidrawAPI={shareWhenLoaded}
     UIOptions={{ tools: { image: false } }}
-    renderTopRightUI={() => <button onClick={copyLink}>Copy link</button>}
+    renderTopRightUI={() => (
+      <button className="sidebar-trigger" onClick={copyLink}>
+        Copy link
+      </button>
+    )}
   />,
 );

@@ -171,7 +171,8 @@ impl World {
         let driver = &mut self.devices[at].driver;
         let before = driver.batches.len();
         driver.advance_time(Duration::from_secs(11));
-        for batch in driver.batches[before..].to_vec() {
+        let batches = driver.batches[before..].to_vec();
+        for batch in batches {
             let Some((dot, _)) = batch.records.last() else { continue };
             let mut dropped: Calls = batch
                 .removed
