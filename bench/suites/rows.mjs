@@ -55,9 +55,9 @@ export async function measure(harness) {
   });
   return [
     lower('one edit until it is shown', 'ms', opened.edit, { limit: 3 }),
-    lower('open to first rows, a known query', 'ms', opened.known, { limit: 200 }),
+    lower('open to first rows, a known query', 'ms', opened.known, { rival: 'Dexie' }),
     lower('open to first rows, a new query', 'ms', opened.firstRows, { rival: 'TinyBase' }),
-    lower('another query of the same fields', 'ms', opened.query, { limit: 5 }),
+    lower('another query of the same fields', 'ms', opened.query, { rival: 'Dexie' }),
     lower('longest task in opening', 'ms', opened.longestTask, { limit: 50 }),
     lower('import', 'ms', imported.duration, { rival: 'Dexie' }),
     lower('longest task in the import', 'ms', imported.longestTask),

@@ -38,14 +38,14 @@ function share(board: ExcalidrawImperativeAPI) {
 function shareWhenLoaded(board: ExcalidrawImperativeAPI) {
   const stop = board.onChange(() => [stop(), share(board)]);
 }
-const copyLink = async () => navigator.clipboard.writeText(await store.link());
+
 createRoot(document.getElementById('root') as HTMLElement).render(
   <Excalidraw
     autoFocus
     excalidrawAPI={shareWhenLoaded}
     UIOptions={{ tools: { image: false } }}
     renderTopRightUI={() => (
-      <button className="sidebar-trigger" onClick={copyLink}>
+      <button className="sidebar-trigger" onClick={async () => navigator.clipboard.writeText(await store.link())}>
         Copy link
       </button>
     )}
