@@ -33,10 +33,7 @@ type Group = u64;
 pub(crate) struct Gossip {
     /// This member and its links.
     group: Group,
-    /// The hashes of the latest messages.
-    recent: HashSet<u64>,
-    /// The hashes before those. `recent` replaces them when it is full.
-    previous: HashSet<u64>,
+    seen: SeenCache,
     /// The peers that have forwarded messages which were known here. They receive messages from
     /// others, too. All other peers may depend on this member alone, so they get every message.
     redundant_peers: OrderedSet<Peer>,
@@ -47,8 +44,7 @@ impl Gossip {
     pub(crate) fn new(local: &PeerId) -> Self {
         Self {
             group: group_bits(local),
-            recent: HashSet::new(),
-            previous: HashSet::new(),
+            seen: SeenCache::default(),
             redundant_peers: OrderedSet::new(),
         }
     }
@@ -97,6 +93,27 @@ impl Gossip {
 
     /// Remembers a message. Returns whether it was unknown.
     fn insert_seen(&mut self, message: &[u8]) -> bool {
+        let is_new = self.seen.insert(message);
+        if is_new && self.seen.recent.is_empty() {
+            // Links change, so the set is built again. Until then, all peers get all messages.
+            self.redundant_peers.clear();
+        }
+        is_new
+    }
+}
+
+/// Recognises copies of recent messages.
+#[derive(Debug, Default)]
+pub(crate) struct SeenCache {
+    /// The hashes of the latest messages.
+    recent: HashSet<u64>,
+    /// The hashes before those. `recent` replaces them when it is full.
+    previous: HashSet<u64>,
+}
+
+impl SeenCache {
+    /// Remembers a message. Returns whether it was unknown.
+    pub(crate) fn insert(&mut self, message: &[u8]) -> bool {
         let hash = blake3::hash(message);
         let hash = u64::from_le_bytes(*hash.as_bytes().first_chunk().expect("a hash has 32 bytes"));
         if self.previous.contains(&hash) || !self.recent.insert(hash) {
@@ -104,8 +121,6 @@ impl Gossip {
         }
         if self.recent.len() >= SEEN_CACHE_MIN {
             self.previous = mem::take(&mut self.recent);
-            // Links change, so the set is built again. Until then, all peers get all messages.
-            self.redundant_peers.clear();
         }
         true
     }
@@ -268,7 +283,7 @@ mod tests {
         for n in 0..2 * SEEN_CACHE_MIN {
             let message = n.to_le_bytes();
             assert!(gossip.mark_seen(from, &message) && !gossip.mark_seen(from, &message));
-            assert!(gossip.recent.len() + gossip.previous.len() <= 2 * SEEN_CACHE_MIN);
+            assert!(gossip.seen.recent.len() + gossip.seen.previous.len() <= 2 * SEEN_CACHE_MIN);
         }
         assert!(gossip.mark_seen(from, b"first"));
     }

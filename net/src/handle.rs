@@ -417,6 +417,12 @@ impl Handle {
         self.replica.network_changed();
     }
 
+    /// Switches the network off or on again. While it is off, the node has no connection to a relay
+    /// or a member, and uses no mailbox. Later writes stay here. Links by [`Self::connect`] remain.
+    pub fn set_disconnected(&self, is_disconnected: bool) {
+        self.replica.set_disconnected(is_disconnected);
+    }
+
     /// Returns the last event written here. Once this store is closed, one other opening of the
     /// same storage may continue from it as the same author; see
     /// [`Options::resume_from`](method@crate::Options::resume_from). `None` if nothing was

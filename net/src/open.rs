@@ -126,6 +126,7 @@ impl Opening {
             reader: self.writer.storage().reader(),
             kind: self.kind,
             relays: self.validated.initial_relay_status(),
+            is_disconnected: self.validated.is_disconnected,
         })
     }
 

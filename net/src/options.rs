@@ -35,6 +35,8 @@ pub struct Options {
     /// If the storage is empty, it restores the membership in the same store instead of creating a
     /// new one.
     pub recovery_invitation: Option<Invitation>,
+    /// Whether to begin as after [`Handle::set_disconnected`](crate::Handle::set_disconnected).
+    pub is_disconnected: bool,
 }
 
 /// A STUN server (`stun:`), which tells a browser its public address, or a TURN server (`turn:`),
@@ -61,6 +63,7 @@ impl Options {
             takes_over: false,
             cache: Limits::default(),
             recovery_invitation: None,
+            is_disconnected: false,
         }
     }
 

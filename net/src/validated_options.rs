@@ -26,6 +26,7 @@ pub(crate) struct ValidatedOptions {
     pub(crate) disk_id: StoreId,
     pub(crate) replica: ReplicaId,
     pub(crate) cache: Limits,
+    pub(crate) is_disconnected: bool,
     seed: [u8; 32],
 }
 
@@ -48,6 +49,7 @@ impl ValidatedOptions {
             relays,
             ice: options.ice,
             cache: options.cache,
+            is_disconnected: options.is_disconnected,
             seed: random_bytes().map_err(|error| system_error(&error))?,
         })
     }

@@ -31,6 +31,9 @@ struct StoreOptions {
     /// The invitation that restores the store if its data is lost.
     #[serde(default)]
     recovery_invitation: Option<String>,
+    /// Whether to begin without the network.
+    #[tsify(optional, type = "boolean | undefined")]
+    disconnected: Option<bool>,
 }
 
 #[derive(Deserialize, Tsify)]
@@ -68,6 +71,7 @@ pub(crate) fn read(options: JsValue) -> Result<Options, Failure> {
     let node_options = Options {
         secret,
         relays: options.relays,
+        is_disconnected: options.disconnected.unwrap_or_default(),
         ..Options::new(options.name)
     };
     Ok(node_options

@@ -1,7 +1,8 @@
 /** `connect` links two stores of one process. */
+import type { GossipStore } from '@gossipstore/core';
 import { connect } from '@gossipstore/core/testing';
 import { expect, it } from 'vitest';
-import { open } from './store.js';
+import { member, open, temporaryFolder } from './store.js';
 
 const secret = crypto.getRandomValues(new Uint8Array(32));
 
@@ -14,7 +15,7 @@ it('lets two people work together, apart and together again', async () => {
   await ben.synced();
   expect(await ben.get('before')).toBe('ada');
   expect(ben.status.network).toBe('direct');
-  expect(ada.status.peers).toMatchObject([{ path: 'direct', inSync: true }]);
+  expect(ada.status.peers).toMatchObject([{ by: ben.me, path: 'direct', inSync: true }]);
   const changes = ben.changes();
   await ada.set('live', '1');
   expect((await changes.next()).value).toMatchObject({ key: 'live', value: '1', by: ada.me });
@@ -43,4 +44,42 @@ it('says what is wrong with the stores', async () => {
   const ben = await open({ secret, storage: 'memory', relays: [] }, 'ben');
   await ben.close();
   await expect(connect(ada, ben)).rejects.toThrow('`ben` is closed');
+});
+
+it.each(['chain', 'ring'])('forwards writes and presences along a %s', async (shape) => {
+  const stores = [
+    await member(),
+    await member({ storage: { directory: temporaryFolder() } }),
+    await member(),
+    await member(),
+    await member(),
+  ];
+  const links = stores.flatMap((store, i) =>
+    shape === 'chain' && i === 0 ? [] : connect(store, stores.at(i - 1) as typeof store),
+  );
+  await Promise.all(links);
+  const [first, last] = [stores[0], stores[3]] as [GossipStore, GossipStore];
+  await Promise.all(stores.map((store) => store.synced()));
+  const changes = last.changes();
+  const present = new Promise<void>((resolve) =>
+    last.presence.subscribe(() => last.presence.others.some(({ value }) => value === 'Ada') && resolve()),
+  );
+  first.presence.set('Ada');
+  await first.set('k', 1);
+  expect((await changes.next()).value).toMatchObject({ key: 'k', by: first.me });
+  await present;
+});
+
+it('exchanges nothing between `disconnect` and `reconnect`', async () => {
+  const [ada, ben] = [await member(), await member()];
+  await connect(ada, ben);
+  await ada.synced();
+  await Promise.all([ben.disconnect(), ben.set('k', 'Ben'), ada.disconnect(), ada.set('k', 'Ada')]);
+  await ada.reconnect();
+  expect([ada.status.disconnected, ben.status.disconnected]).toEqual([undefined, true]);
+  await expect.poll(() => [ada.status.peers, ben.status.sync]).toEqual([[], 'offline']);
+  expect([await ada.get('k'), await ben.get('k')]).toEqual(['Ada', 'Ben']);
+  await ben.reconnect();
+  await ada.synced();
+  expect((await ada.getSiblings('k')).values).toHaveLength(2);
 });

@@ -578,6 +578,20 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     await this.#views.settled();
   }
 
+  /**
+   * Takes the store offline in all tabs of this browser: it exchanges nothing with members, relays,
+   * mailboxes and stores linked by `connect`. Everything else works as before. That lasts until
+   * `reconnect`, or until no tab has the store open. `status.disconnected` shows it.
+   */
+  async disconnect(): Promise<void> {
+    await this.#queue.call({ call: 'setDisconnected', disconnected: true });
+  }
+
+  /** Ends `disconnect`. It does not wait for members; `synced` does. */
+  async reconnect(): Promise<void> {
+    await this.#queue.call({ call: 'setDisconnected', disconnected: false });
+  }
+
   /** Deletes the encrypted copies at the relays. Members upload new ones at their next visit. */
   async eraseMailbox(): Promise<void> {
     await this.#queue.call({ call: 'eraseMailbox' });

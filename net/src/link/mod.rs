@@ -17,6 +17,7 @@ pub(crate) mod flow_control;
 pub(crate) mod framing;
 pub(crate) mod handler;
 pub(crate) mod handshake;
+pub(crate) mod identity;
 pub(crate) mod liveness;
 pub(crate) mod multipath;
 mod outbox;
@@ -110,6 +111,8 @@ pub(crate) struct Links {
     /// Circuits through other members, used only for signalling.
     signalling_circuits: HashMap<ConnectionId, PeerId>,
     actions: VecDeque<Action>,
+    /// Whether every connection is refused, also to a relay.
+    pub(crate) is_disconnected: bool,
 }
 
 /// Why a connection was refused.
@@ -119,12 +122,15 @@ pub(crate) enum Denied {
     Redundant,
     /// There are [`LINKS_MAX`] other links, or too many connections that have not authenticated.
     Full,
+    /// The application has switched the network off.
+    Disconnected,
 }
 
 impl fmt::Display for Denied {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Redundant => write!(f, "there is a better connection to this member"),
+            Self::Disconnected => write!(f, "the application has disconnected the store; call `reconnect`"),
             Self::Full => write!(
                 f,
                 "{LINKS_MAX} members are linked already, or too many connections are authenticating"
@@ -147,6 +153,7 @@ impl Links {
             links: HashMap::new(),
             signalling_circuits: HashMap::new(),
             actions: VecDeque::new(),
+            is_disconnected: false,
         }
     }
 
@@ -199,6 +206,7 @@ impl Links {
         path: Option<PeerPath>,
         is_outbound: bool,
     ) -> Result<Handler, ConnectionDenied> {
+        self.check_connected()?;
         if self.relays.contains(peer) {
             // A hostile relay could list another relay as a member, and then carry its traffic.
             return match path {
@@ -232,6 +240,13 @@ impl Links {
         }
     }
 
+    fn check_connected(&self) -> Result<(), ConnectionDenied> {
+        match self.is_disconnected {
+            true => Err(ConnectionDenied::new(Denied::Disconnected)),
+            false => Ok(()),
+        }
+    }
+
     /// Adds the connection that [`Self::accept`] has just accepted.
     fn add(&mut self, member: PeerId, id: ConnectionId, relay: Option<PeerId>, is_outbound: bool) {
         let link_id = std::mem::replace(&mut self.next_id, self.rng.random());
@@ -255,6 +270,16 @@ impl Links {
 impl NetworkBehaviour for Links {
     type ConnectionHandler = Handler;
     type ToSwarm = (PeerId, LinkEvent);
+
+    fn handle_pending_outbound_connection(
+        &mut self,
+        _: ConnectionId,
+        _: Option<PeerId>,
+        _: &[Multiaddr],
+        _: Endpoint,
+    ) -> Result<Vec<Multiaddr>, ConnectionDenied> {
+        self.check_connected().map(|()| Vec::new())
+    }
 
     fn handle_established_inbound_connection(
         &mut self,

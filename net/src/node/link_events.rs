@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use gossipstore_core::{
     id::Peer,
-    replica::Input,
+    replica::{Input, Replica},
     time::Timestamp,
     wire::{Frame, Gossip},
 };
@@ -15,7 +15,10 @@ use super::Node;
 use crate::{
     discovery::peer_exchange::{decode_introduction, is_introduction},
     gossip::payload_of,
-    link::{LinkEvent, framing::ReadError, handler::LinkError, multipath::Route, ping::PingResult, rate_limit::Cost},
+    link::{
+        LinkEvent, framing::ReadError, handler::LinkError, identity, multipath::Route, ping::PingResult,
+        rate_limit::Cost,
+    },
     replica::LinkedPeer,
 };
 
@@ -102,6 +105,7 @@ impl Node {
         self.gossip.on_linked(&member);
         self.replica
             .peer_up(peer, LinkedPeer::new(member, self.path_report(&member, &route)));
+        self.send_to(peer, identity::encode(self.replica.read(Replica::replica)));
         peer
     }
 
@@ -111,6 +115,8 @@ impl Node {
             .update_peer(peer, |linked| linked.bytes_in += frame.len() as u64);
         if is_introduction(&frame) {
             self.on_introduction(peer, &frame, now);
+        } else if let Some(replica) = identity::decode(&frame) {
+            self.replica.set_peer_replica(peer, replica);
         } else if Frame::is_presence(&frame) && !self.peers.try_charge_presence(peer, frame.len(), now) {
             self.replica.count_refusals(|refused| refused.rate_limited += 1);
         } else {
@@ -152,6 +158,7 @@ impl Node {
         for other in self.gossip.forward_targets(bytes, others, &mut self.rng) {
             self.gossip_to(other, bytes.to_vec(), now);
         }
+        self.replica.forward_to_locals(payload_of(bytes));
         let bytes = message.memory_bytes().saturating_sub(length);
         self.feed_from(
             peer,

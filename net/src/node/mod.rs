@@ -39,7 +39,7 @@ use crate::{
     error::{OpenError, system_error},
     gossip::Gossip,
     handle::Handle,
-    link::{liveness::Liveness, multipath::Route, peer_numbers::PeerNumbers, peers::Peers, rate_limit::Cost},
+    link::{Denied, liveness::Liveness, multipath::Route, peer_numbers::PeerNumbers, peers::Peers, rate_limit::Cost},
     node::behaviour::{Behaviour, BehaviourEvent},
     options::IceServer,
     replica::{PathReport, SharedReplica, StorageAccess},
@@ -95,6 +95,9 @@ pub(crate) fn start(
     let unsupported_reason = direct::listen(&mut swarm).err();
     let storage = writer.as_mut().map(|writer| StorageAccess::new(writer.storage()));
     let replica = Arc::new(SharedReplica::new(replica, clock, storage, initial_relay_status));
+    if options.is_disconnected {
+        replica.set_disconnected(true);
+    }
     let now = replica.now();
     let node = Node {
         namespaces: Namespaces::new(secret.namespace_key()),
@@ -246,6 +249,7 @@ impl Node {
         self.process_violations();
         if self.replica.take_network_change() {
             self.discovery_dirty = true;
+            self.set_disconnected(self.replica.is_disconnected(), now);
             self.liveness.on_network_changed(now);
             self.relays.retry_now(now);
             self.members.retry_now(now);
@@ -301,6 +305,20 @@ impl Node {
             self.writer.as_ref().and_then(StorageWriter::poll_timeout),
         ];
         self.timer.set(deadlines.into_iter().flatten().min(), now);
+    }
+
+    /// Closes all connections and refuses new ones, or allows them again. Discovery goes on as
+    /// without a network.
+    fn set_disconnected(&mut self, is_disconnected: bool, now: Timestamp) {
+        self.swarm.behaviour_mut().links.is_disconnected = is_disconnected;
+        let peers = self.swarm.connected_peers().copied().filter(|_| is_disconnected);
+        for peer in peers.collect::<Vec<_>>() {
+            // At once, so that no upload to its mailbox begins while the connection closes.
+            self.relays
+                .on_failed(&peer, Denied::Disconnected.to_string(), now, &mut self.rng);
+            // This cannot fail, because the peer is in the list of connected peers.
+            let _ = self.swarm.disconnect_peer_id(peer);
+        }
     }
 
     /// Returns the next deadline of discovery and connections.

@@ -11,13 +11,13 @@ use std::{
 
 use futures::future::select;
 use gossipstore_core::{
-    id::Peer,
-    replica::{CommandError, Input},
+    id::{Peer, ReplicaId},
+    replica::{CommandError, Input, Replica},
     wire::Gossip,
 };
 use libp2p::PeerId;
 
-use super::{LinkedPeer, PathReport, Phase, SharedReplica, State};
+use super::{LinkedPeer, Outgoing, PathReport, Phase, SharedReplica, State};
 use crate::{error::StoreError, replica::events::NodeEvent, runtime::yield_now::YieldNow};
 
 /// What waits for a replica in this process.
@@ -35,7 +35,7 @@ impl LocalPeer {
         self.wake();
     }
 
-    pub(super) fn send_gossip(&mut self, message: &[u8]) {
+    fn send_gossip(&mut self, message: &[u8]) {
         if let Some(messages) = &mut self.messages {
             messages.push_back(message.into());
             self.wake();
@@ -61,6 +61,26 @@ impl State {
         let peer = self.last_local;
         self.locals.insert(peer, local);
         Ok(peer)
+    }
+
+    /// Passes a message to the replicas of this process, except the one that it came from. Returns
+    /// whether there are any, and it is new to them.
+    pub(super) fn gossip_to_locals(&mut self, from: Option<Peer>, message: &[u8]) -> bool {
+        let is_new = !self.locals.is_empty() && self.seen_by_locals.insert(message);
+        for (_, local) in self
+            .locals
+            .iter_mut()
+            .filter(|(peer, _)| is_new && Some(**peer) != from)
+        {
+            local.send_gossip(message);
+        }
+        is_new
+    }
+
+    pub(super) fn gossip_to_network(&mut self, message: Vec<u8>) {
+        if self.peers.keys().any(|peer| !self.locals.contains_key(peer)) {
+            self.outgoing.push(Outgoing::Broadcast { message });
+        }
     }
 }
 
@@ -130,8 +150,10 @@ pub struct LocalConnection {
 impl LocalConnection {
     pub(crate) fn new(stores: [Arc<SharedReplica>; 2]) -> Result<Self, StoreError> {
         let [one, other] = &stores;
-        let to_other = one.add_member()?;
-        let to_one = other.add_member().inspect_err(|_| one.remove_member(to_other, false))?;
+        let to_other = one.add_member(other.read(Replica::replica))?;
+        let to_one = other
+            .add_member(one.read(Replica::replica))
+            .inspect_err(|_| one.remove_member(to_other, false))?;
         let peers = [to_other, to_one];
         let stores = stores.each_ref().map(Arc::downgrade);
         Ok(Self { stores, peers })
@@ -158,10 +180,8 @@ impl LocalConnection {
             for frame in frames {
                 target.receive(sender, Input::Received { peer: sender, frame });
             }
-            // A replica only sends messages that can be decoded.
-            for message in messages.iter().filter_map(|message| Gossip::decode(message).ok()) {
-                let peer = Some(sender);
-                target.receive(sender, Input::Gossiped { peer, message });
+            for message in messages {
+                target.receive_gossip(sender, message);
             }
             source.receive(peer, Input::Drained { peer });
             // Without waiting for a timer, which a test may have replaced.
@@ -183,12 +203,33 @@ impl LocalConnection {
 type FramesAndMessages = (VecDeque<Vec<u8>>, VecDeque<Vec<u8>>);
 
 impl SharedReplica {
-    fn add_member(&self) -> Result<Peer, StoreError> {
+    /// Passes a valid message from the network to the replicas of this process.
+    pub(crate) fn forward_to_locals(&self, message: &[u8]) {
+        self.lock().gossip_to_locals(None, message);
+    }
+
+    /// Takes a message from a replica in this process, and forwards it if it is new.
+    fn receive_gossip(&self, sender: Peer, bytes: Vec<u8>) {
+        // A replica only sends messages that can be decoded.
+        let Ok(message) = Gossip::decode(&bytes) else { return };
+        {
+            let mut state = self.lock();
+            if !state.locals.contains_key(&sender) || !state.gossip_to_locals(Some(sender), &bytes) {
+                return;
+            }
+            state.gossip_to_network(bytes);
+        }
+        let peer = Some(sender);
+        self.receive(sender, Input::Gossiped { peer, message });
+    }
+
+    fn add_member(&self, replica: ReplicaId) -> Result<Peer, StoreError> {
         let peer = self.lock().add_local(LocalPeer {
             messages: Some(VecDeque::new()),
             ..LocalPeer::default()
         })?;
-        let linked = LinkedPeer::new(PeerId::random(), PathReport::LOCAL);
+        let mut linked = LinkedPeer::new(PeerId::random(), PathReport::LOCAL);
+        linked.replica = Some(replica);
         self.peer_up(peer, linked);
         self.node.wake();
         Ok(peer)

@@ -43,6 +43,7 @@ pub(crate) use self::{
 };
 use crate::{
     error::StoreError,
+    gossip::SeenCache,
     link::rate_limit::Cost,
     replica::events::{Events, NodeEvent, Subscribers, WatchedPrefixes},
     runtime::clock::Clock,
@@ -119,6 +120,8 @@ struct State {
     /// The replicas in this process that are linked without a network.
     locals: OrderedMap<Peer, LocalPeer>,
     last_local: Peer,
+    /// The gossip messages that these have got.
+    seen_by_locals: SeenCache,
     relays: Vec<RelayStatus>,
     mailboxes: Vec<MailboxReport>,
     /// The relays that a cluster has named, until the node takes them.
@@ -129,6 +132,8 @@ struct State {
     /// calls.
     violations: Vec<Peer>,
     network_changed: bool,
+    /// Whether the application has switched the network off.
+    is_disconnected: bool,
     /// The tick of the replica for which the node's timer is set.
     armed_timeout: Option<Timestamp>,
 }
@@ -164,12 +169,14 @@ impl SharedReplica {
                 peers: OrderedMap::new(),
                 locals: OrderedMap::new(),
                 last_local: Peer(u64::MAX),
+                seen_by_locals: SeenCache::default(),
                 refused: Refusals::default(),
                 violations: Vec::new(),
                 relays,
                 mailboxes: Vec::new(),
                 referred: None,
                 network_changed: false,
+                is_disconnected: false,
                 armed_timeout: None,
             }),
             node: AtomicWaker::new(),
@@ -215,6 +222,19 @@ impl SharedReplica {
     pub(crate) fn network_changed(&self) {
         self.lock().network_changed = true;
         self.node.wake();
+    }
+
+    pub(crate) fn set_disconnected(&self, is_disconnected: bool) {
+        {
+            let mut state = self.lock();
+            state.is_disconnected = is_disconnected;
+            state.subscribers.notify(&NodeEvent::StatusChanged);
+        }
+        self.network_changed();
+    }
+
+    pub(crate) fn is_disconnected(&self) -> bool {
+        self.lock().is_disconnected
     }
 
     pub(crate) fn close(&self) -> impl Future<Output = ()> + 'static {
@@ -413,10 +433,8 @@ impl State {
                     // Peers that are linked later receive the transaction in a session.
                     Output::Broadcast { .. } if self.peers.is_empty() => {}
                     Output::Broadcast { message } => {
-                        self.locals.values_mut().for_each(|local| local.send_gossip(&message));
-                        if self.peers.keys().any(|peer| !self.locals.contains_key(peer)) {
-                            self.outgoing.push(Outgoing::Broadcast { message });
-                        }
+                        self.gossip_to_locals(None, &message);
+                        self.gossip_to_network(message);
                     }
                     Output::Persist { id, batch } => {
                         self.last_batch = Some(id);

@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
-use gossipstore_core::{id::Peer, replica::Event, wire::WireError};
+use gossipstore_core::{
+    id::{Peer, ReplicaId},
+    replica::Event,
+    wire::WireError,
+};
 use libp2p::PeerId;
 
 use super::{SharedReplica, State};
@@ -35,6 +39,8 @@ impl PathReport {
 #[derive(Debug)]
 pub(crate) struct LinkedPeer {
     pub(super) id: PeerId,
+    /// `None` until the peer has named it.
+    pub(super) replica: Option<ReplicaId>,
     report: PathReport,
     pub(crate) bytes_in: u64,
     pub(crate) bytes_out: u64,
@@ -44,6 +50,7 @@ impl LinkedPeer {
     pub(crate) fn new(id: PeerId, report: PathReport) -> Self {
         Self {
             id,
+            replica: None,
             report,
             bytes_in: 0,
             bytes_out: 0,
@@ -82,6 +89,11 @@ impl SharedReplica {
         }
     }
 
+    pub(crate) fn set_peer_replica(&self, peer: Peer, replica: ReplicaId) {
+        self.update_peer(peer, |linked| linked.replica = Some(replica));
+        self.lock().subscribers.notify(&NodeEvent::StatusChanged);
+    }
+
     pub(crate) fn set_path(&self, peer: Peer, report: PathReport) {
         let mut state = self.lock();
         if let Some(linked) = state.peers.get_mut(&peer)
@@ -100,11 +112,13 @@ impl State {
             sync: SyncState::Checking,
             role: Role::Leader,
             network: status::network(responsive.map(|linked| linked.report.path), &self.relays),
+            disconnected: self.is_disconnected,
             peers: self
                 .peers
                 .iter()
                 .map(|(peer, linked)| PeerStatus {
                     id: linked.id.to_string(),
+                    by: linked.replica.map(|replica| replica.to_string()),
                     path: linked.report.path,
                     relayed_because: linked.report.relayed_because.clone(),
                     // One decimal: browsers measure no more precisely than 0.1 ms.

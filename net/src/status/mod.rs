@@ -27,6 +27,10 @@ pub struct Status {
     /// tried. `relayed`: connected through a relay, or reachable at one. `direct`: connected to at
     /// least one member without a relay.
     pub network: Network,
+    /// Whether the application has called `disconnect`, and not `reconnect` since.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[cfg_attr(target_arch = "wasm32", tsify(optional, type = "true"))]
+    pub disconnected: bool,
     /// The linked members, with which data is exchanged.
     pub peers: Vec<PeerStatus>,
     /// Where the data is stored.
@@ -109,6 +113,10 @@ pub enum PeerPath {
 pub struct PeerStatus {
     /// The member's libp2p peer id. It is new at each opening of its store.
     pub id: String,
+    /// The `me` of the member's device, as in `by` of changes and presences. It is absent for a
+    /// moment after the link has opened. Members could imitate it.
+    #[cfg_attr(target_arch = "wasm32", tsify(optional))]
+    pub by: Option<String>,
     /// Whether the data passes a relay, a TURN server or neither. A large transfer also passes the
     /// relay while that is faster.
     pub path: PeerPath,
@@ -381,9 +389,11 @@ mod tests {
             sync: SyncState::Saved,
             role: Role::Leader,
             network: Network::Direct,
+            disconnected: false,
             peers: vec![PeerStatus {
                 unresponsive: false,
                 id: "p".into(),
+                by: None,
                 path: PeerPath::Direct,
                 relayed_because: None,
                 rtt_ms: None,

@@ -28,6 +28,7 @@ pub struct PartialStore {
     pub(crate) reader: Box<dyn StorageReader>,
     pub(crate) kind: StorageKind,
     pub(crate) relays: Vec<RelayStatus>,
+    pub(crate) is_disconnected: bool,
 }
 
 impl PartialStore {
@@ -83,6 +84,7 @@ impl PartialStore {
             sync: SyncState::Checking,
             role: Role::Leader,
             network: status::network([].into_iter(), &self.relays),
+            disconnected: self.is_disconnected,
             peers: Vec::new(),
             storage: StorageStatus {
                 kind: self.kind,

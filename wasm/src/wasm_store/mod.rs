@@ -247,6 +247,12 @@ impl WasmStore {
         }
     }
 
+    /// Switches the network off or on again.
+    #[wasm_bindgen(js_name = setDisconnected)]
+    pub fn set_disconnected(&self, is_disconnected: bool) -> Result<(), Failure> {
+        self.handle().map(|handle| handle.set_disconnected(is_disconnected))
+    }
+
     /// Links this store with another one of this page, for tests. Returns a function that separates
     /// them.
     #[wasm_bindgen(unchecked_return_type = "() => void")]

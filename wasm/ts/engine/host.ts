@@ -158,6 +158,8 @@ export interface Calls {
   query: { request: RowQueryRequest & PageOptions & { isExpected?: boolean }; reply: RowPage };
   /** Makes an invitation; `expires` is in seconds since 1970. */
   invite: { request: { expires?: number | undefined }; reply: string };
+  /** Switches the network off or on again. */
+  setDisconnected: { request: { disconnected: boolean }; reply: undefined };
   /** Deletes the copies at the relays. */
   eraseMailbox: { request: object; reply: undefined };
   /** Exports the whole replica as the bytes of a file. */
@@ -196,6 +198,7 @@ export const CALL_KINDS = {
   scan: 'read',
   query: 'read',
   invite: 'control',
+  setDisconnected: 'control',
   eraseMailbox: 'control',
   export: 'read',
   import: 'control',

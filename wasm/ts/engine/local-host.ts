@@ -70,6 +70,8 @@ export class LocalHost implements StoreHost {
   #unsubscribeDefects: () => void = () => {};
   /** Each function releases one reference that keeps a Node process running. */
   readonly #keepAlives = new Set<() => void>();
+  /** For each link of `connect`, a function that cuts or restores it. */
+  readonly #links = new Set<() => void>();
   /** Aborts an opening that is in progress, because another tab has taken the store over. */
   readonly #openAbort = new AbortController();
   #hasFinalStatus = false;
@@ -201,6 +203,12 @@ export class LocalHost implements StoreHost {
         return this.#emitPresence();
       case 'invite':
         return store.invite(request.expires);
+      case 'setDisconnected':
+        store.setDisconnected(request.disconnected);
+        // Not throttled: the next leader takes it from the status of its tab.
+        this.#emit({ event: 'status', status: this.#readStatus(store) });
+        for (const update of this.#links) update();
+        return undefined;
       case 'eraseMailbox':
         return store.eraseMailboxes();
       case 'close':
@@ -212,7 +220,7 @@ export class LocalHost implements StoreHost {
   }
 
   async #open(request: Calls['open']['request']): Promise<Calls['open']['reply']> {
-    preconnect(request.relays);
+    if (!request.disconnected) preconnect(request.relays);
     const { WasmStore, limits } = await this.#load();
     const onEvent = (event: EngineEvent) => this.#onEvent(event);
     const usesIndexedDb = request.storage === 'indexeddb';
@@ -373,13 +381,21 @@ export class LocalHost implements StoreHost {
     await this.#whenLoaded();
     await other.#whenLoaded();
     if (!this.#store || !other.#store) throw toError((this.#store ? other : this).#failure);
-    const disconnect = this.#store.connect(other.#store);
-    const releases = [this.#keepAlive(), other.#keepAlive()];
-    let isDisconnected = false;
+    const hosts = [this, other];
+    const releases = hosts.map((host) => host.#keepAlive());
+    let cut: (() => void) | undefined;
+    const update = () => {
+      const [ours, theirs] = hosts.map(
+        (host) => host.#links.has(update) && !host.state?.status.disconnected && host.#store,
+      );
+      if (!ours || !theirs) cut?.();
+      cut = ours && theirs ? (cut ?? ours.connect(theirs)) : undefined;
+    };
+    for (const host of hosts) host.#links.add(update);
+    update();
     return () => {
-      if (isDisconnected) return;
-      isDisconnected = true;
-      disconnect();
+      for (const host of hosts) host.#links.delete(update);
+      update();
       for (const release of releases) release();
     };
   }

@@ -39,7 +39,13 @@ export class ProblemLog {
   }
 }
 
-function* problemsOf({ storage, relays, mailboxes, refused }: Status): Generator<[place: string, text: string]> {
+function* problemsOf({
+  storage,
+  relays,
+  mailboxes,
+  refused,
+  disconnected,
+}: Status): Generator<[place: string, text: string]> {
   if (storage.problem) yield ['storage', `writes are not stored on this device: ${storage.problem}`];
   if (storage.lost) yield ['lost', `the stored data was lost: ${storage.lost}`];
   if (refused.referrals > 0) {
@@ -47,7 +53,7 @@ function* problemsOf({ storage, relays, mailboxes, refused }: Status): Generator
     yield ['referrals', `a relay names another relay, which is not used. ${remedy}`];
   }
   // To be offline is no problem.
-  if (globalThis.navigator?.onLine === false) return;
+  if (disconnected || globalThis.navigator?.onLine === false) return;
   for (const { address, error, clockAheadMs } of relays) {
     const mailbox = mailboxes.find(({ relay }) => relay === address);
     if (error) {

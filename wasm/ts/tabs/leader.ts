@@ -51,8 +51,9 @@ export class Leader {
     // Used once: after this opening has written, no other can continue under the same author.
     const { resumeFrom } = tab;
     tab.resumeFrom = undefined;
+    const disconnected = tab.state?.status.disconnected;
     try {
-      await this.host.call({ ...tab.request, ...this.#settings, call: 'open', takesOver, resumeFrom });
+      await this.host.call({ ...tab.request, ...this.#settings, call: 'open', takesOver, resumeFrom, disconnected });
     } catch (error) {
       await this.#fail(error as Failure);
       return;
