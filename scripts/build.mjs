@@ -1,12 +1,22 @@
 // Builds a release: the npm package (`wasm/dist`), the relay and the command line
-// (`target/release`) and the demo (`web-demo/dist`). `--dev` builds what `npm start` and `npm test`
-// use: the same behaviour without optimisation, in seconds instead of minutes after a change.
+// (`target/release`) and the sites (`web-demo/dist`, `docs/dist`). `--dev` builds what `npm start`
+// and `npm test` use: the same behaviour without optimisation, in seconds instead of minutes.
 // `npm run build -- package` builds only that part.
 import { join, relative } from 'node:path';
 import { bindgen } from '../wasm/scripts/engine.mjs';
 import { buildPackage, isPackageBuilt } from '../wasm/scripts/package.mjs';
 import { dim, duration, Failure, heading, isMain, main, run } from './console.mjs';
-import { DEMO_DIST, INTEROP_DIST, PACKAGE_DIST, programNames, programsFolder, ROOT, TARGET, VITE } from './paths.mjs';
+import {
+  DEMO_DIST,
+  DOCS_DIST,
+  INTEROP_DIST,
+  PACKAGE_DIST,
+  programNames,
+  programsFolder,
+  ROOT,
+  TARGET,
+  VITE,
+} from './paths.mjs';
 import { setup } from './setup.mjs';
 import { fingerprint, lastBuilt, unlessBuilt } from './stamp.mjs';
 import { WASM32 } from './versions.mjs';
@@ -27,6 +37,7 @@ const PARTS = {
   testPrograms: () =>
     run('relay, command line and Rust tests', 'cargo', ['test', '--locked', '--workspace', '--no-run']),
   demo: buildDemo,
+  docs: () => run('docs', 'npm', ['run', 'build', '--workspace', 'docs']),
   interop: buildInterop,
 };
 
@@ -76,13 +87,13 @@ if (isMain(import.meta.url)) {
     const profile = args.includes('--dev') ? 'dev' : 'release';
     const chosen = args.filter((arg) => arg !== '--dev');
     const unknown = chosen.find((name) => !Object.hasOwn(PARTS, name));
-    if (unknown) throw new Failure(`there is no part '${unknown}'`, 'choose from: package, programs, demo');
+    if (unknown) throw new Failure(`there is no part '${unknown}'`, 'choose from: package, programs, demo, docs');
     await setup(profile === 'release' ? ['release'] : []);
     heading(profile === 'dev' ? 'Building for development' : 'Building a release (the first time about 15 minutes)');
-    await build({ profile, parts: chosen.length > 0 ? chosen : ['package', 'programs', 'demo'] });
+    await build({ profile, parts: chosen.length > 0 ? chosen : ['package', 'programs', 'demo', 'docs'] });
     heading(`Built ${dim(duration(Date.now() - startedAt))}`);
     if (chosen.length > 0) return;
     const programs = programNames(process.platform).map((name) => join(programsFolder(profile), name));
-    for (const path of [PACKAGE_DIST, ...programs, DEMO_DIST]) console.log(`  ${relative(ROOT, path)}`);
+    for (const path of [PACKAGE_DIST, ...programs, DEMO_DIST, DOCS_DIST]) console.log(`  ${relative(ROOT, path)}`);
   });
 }

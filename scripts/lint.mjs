@@ -44,6 +44,7 @@ const CHECKS = [
   ],
   ['no circular imports in Rust', process.execPath, [join('scripts', 'modules.mjs')]],
   ['npm package', npmBin('publint'), ['run', PACKAGE_DIST, '--strict', '--pack', 'npm']],
+  ['docs without dead links', 'npm', ['run', 'build', '--workspace', 'docs']],
   // `require` is not supported. The wasm files have no types.
   [
     'types of the npm package',

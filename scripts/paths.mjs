@@ -32,6 +32,7 @@ export const LICENCES = ['LICENSE-MIT', 'LICENSE-APACHE'];
 
 export const PACKAGE_DIST = join(ROOT, 'wasm', 'dist');
 export const DEMO_DIST = join(ROOT, 'web-demo', 'dist');
+export const DOCS_DIST = join(ROOT, 'docs', 'dist');
 export const INTEROP_DIST = join(ROOT, 'interop', 'dist');
 
 /** The servers that tests put in front of the relay, unpacked from Debian's packages. */

@@ -1,9 +1,9 @@
 //! Rows made of arbitrary entries, and arbitrary writes of them.
 //!
 //! The script forges entries under the keys of a few rows, as a member with another program could,
-//! and makes writes and undoes with any bytes as their arguments. After each step, an index that has
-//! followed all changes must equal a new one, and must have every row that can be read. In the end,
-//! each row can be deleted and inserted again.
+//! and makes writes and undoes with any bytes as their arguments. After each step, an index that
+//! has followed all changes must equal a new one, and must have every row that can be read. In the
+//! end, each row can be deleted and inserted again.
 
 use gossipstore_core::{
     causality::{Dots, Event as TxnEvent, Kind, Op, Tips, Txn},

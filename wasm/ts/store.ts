@@ -272,7 +272,10 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     return rescue(name, options);
   }
 
-  /** The number of keys that have a value, as of the last change that this tab has received. Rows do not count. */
+  /**
+   * The number of keys that have a value, as of the last change that this tab has received. Rows do
+   * not count.
+   */
   get size(): number {
     return this.#state.size;
   }
@@ -426,8 +429,8 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
 
   /**
    * Returns the collection of this name: rows whose fields merge one by one. Rows are apart from
-   * plain keys. Calls with equal options, and the same `schema` and `upgrade`, return the same object, and a call without options returns
-   * the latest one.
+   * plain keys. Calls with equal options, and the same `schema` and `upgrade`, return the same
+   * object, and a call without options returns the latest one.
    */
   collection<T extends object = Record<string, unknown>>(name: string, options?: CollectionOptions<T>): Collection<T> {
     return this.#collections.get(name, options);
@@ -561,7 +564,8 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   /**
    * Waits until another member holds everything that is here, and this one holds everything that it
    * has. While no member is linked, a mailbox counts, unless `peers` asks for a number of members.
-   * That includes the writes of all earlier calls, awaited or not. Views then show what has arrived.
+   * That includes the writes of all earlier calls, awaited or not. Views then show what has
+   * arrived.
    */
   async synced(options?: SyncedOptions): Promise<void> {
     const checked = checkSynced(options);

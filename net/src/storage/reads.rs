@@ -163,8 +163,8 @@ impl Values {
         }
     }
 
-    /// Like [`Self::get_by_ref`], for reading rows: tells a value that is lost from one that has not
-    /// been read yet.
+    /// Like [`Self::get_by_ref`], for reading rows: tells a value that is lost from one that has
+    /// not been read yet.
     pub fn load(&mut self, value_ref: &ValueRef) -> rows::Loaded {
         match self.get_by_ref(value_ref) {
             Some(value) => rows::Loaded::Found(value),

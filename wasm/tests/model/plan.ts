@@ -56,7 +56,9 @@ export class Plan {
     return Object.keys(owners).filter((field) => owners[field] === tab);
   }
 
-  /** The tabs of one member see each other's writes, so only one of them takes part in conflicts. */
+  /**
+   * The tabs of one member see each other's writes, so only one of them takes part in conflicts.
+   */
   isContestant(tab: number): boolean {
     return tab !== FRAME;
   }

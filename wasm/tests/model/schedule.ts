@@ -88,7 +88,9 @@ class Schedule {
     await this.#synchronise();
   }
 
-  /** Moves the first rows of a view to its end, so that it must show rows from beyond its window. */
+  /**
+   * Moves the first rows of a view to its end, so that it must show rows from beyond its window.
+   */
   async #moveFirstRows(): Promise<void> {
     const dice = this.#dice;
     const { model, name } = this.#scene;

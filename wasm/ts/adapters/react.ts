@@ -22,7 +22,9 @@ const COLLECTION_CHANGES_MAX = 20;
 /** The other tabs in server rendering and hydration. */
 const NOBODY: readonly never[] = [];
 
-/** Renders the current result of a view, and again when its `loaded`, `hasMore` or `total` changes. */
+/**
+ * Renders the current result of a view, and again when its `loaded`, `hasMore` or `total` changes.
+ */
 export function useView<T>(view: View<T>): T {
   const state = view as View<T> & { readonly hasMore?: boolean; readonly total?: number };
   useSyncExternalStore(
@@ -98,7 +100,8 @@ interface Typing {
  * Binds an input to a text field of a row: `<input {...useField(cards, card, 'title')} />`. Typed
  * text appears at once and is saved. The input follows another row, and this tab's own updates and
  * undo, at once. Text that others write into the field meanwhile waits until the input loses the
- * focus. If typing goes on, both texts are in `row.conflicts`. Without a row, the input is empty and takes no text.
+ * focus. If typing goes on, both texts are in `row.conflicts`. Without a row, the input is empty
+ * and takes no text.
  */
 export function useField<T extends object>(
   collection: Collection<T>,

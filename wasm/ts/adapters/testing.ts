@@ -5,8 +5,9 @@ import type { GossipStore } from '../replicated-store.js';
 
 /**
  * Links two stores of this process as if a network connected them: they exchange data and
- * presences, pass on those of others, and each sees the other in `status.peers`. Both must be the same store under different
- * names, opened with one `secret` or by an invitation. One in IndexedDB must be led by this tab.
+ * presences, pass on those of others, and each sees the other in `status.peers`. Both must be the
+ * same store under different names, opened with one `secret` or by an invitation. One in IndexedDB
+ * must be led by this tab.
  *
  * Resolves with a function that separates them again, as when a device goes offline. Closing one of
  * the stores separates them, too, and so does a change of the leading tab.

@@ -12,9 +12,9 @@ const JITTER_BITS = 20;
 const RIGHT_BEHIND = '00000001';
 
 /**
- * Returns a text that sorts between two of its earlier results, for a field by which rows are ordered:
- * `between(previous?.order, next?.order)`. `undefined` stands for the beginning or the end of the
- * list. If both are equal, as for a row and its copy, the result is right behind them.
+ * Returns a text that sorts between two of its earlier results, for a field by which rows are
+ * ordered: `between(previous?.order, next?.order)`. `undefined` stands for the beginning or the end
+ * of the list. If both are equal, as for a row and its copy, the result is right behind them.
  *
  * Throws `InvalidOptions` if `after` sorts before `before`, or is the empty text, before which
  * nothing sorts. So give each row its place when it is inserted.

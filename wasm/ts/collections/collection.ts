@@ -90,13 +90,13 @@ export class Collection<T extends object = Record<string, unknown>> {
   }
 
   /**
-   * Changes some fields of a row. `undefined` removes one; `increment`, `add`, `remove` and `assign`
-   * merge with concurrent changes. Only fields that differ are sent. Values that others have written
-   * meanwhile, and that this tab did not show yet, become conflicts.
+   * Changes some fields of a row. `undefined` removes one; `increment`, `add`, `remove` and
+   * `assign` merge with concurrent changes. Only fields that differ are sent. Values that others
+   * have written meanwhile, and that this tab did not show yet, become conflicts.
    *
    * Views that hold the row show the change at once. A function gets the row, is called again if
-   * that changes before the commit, and is shown afterwards. Rejects with `NoSuchRow` if there is no
-   * such row.
+   * that changes before the commit, and is shown afterwards. Rejects with `NoSuchRow` if there is
+   * no such row.
    */
   async update(id: string, changes: RowChanges<T>): Promise<void> {
     await this.#update('update', id, toChange(this.#writes, 'update', this.#begin('update', id), changes));
@@ -136,8 +136,9 @@ export class Collection<T extends object = Record<string, unknown>> {
   }
 
   /**
-   * Updates many rows, each given as `[id, changes]`; otherwise as `insertMany`. If a row is missing
-   * or refuses its change, the others are still updated, and the call rejects with the first error.
+   * Updates many rows, each given as `[id, changes]`; otherwise as `insertMany`. If a row is
+   * missing or refuses its change, the others are still updated, and the call rejects with the
+   * first error.
    */
   async updateMany(
     entries: Iterable<readonly [id: string, changes: RowChanges<T>]>,
@@ -182,7 +183,9 @@ export class Collection<T extends object = Record<string, unknown>> {
     return this.#reads.count(query as RowQuery<never>);
   }
 
-  /** Returns the rows with concurrent values, and the updates of rows that were deleted meanwhile. */
+  /**
+   * Returns the rows with concurrent values, and the updates of rows that were deleted meanwhile.
+   */
   conflicts(): Promise<RowConflict<T>[]> {
     return this.#reads.conflicts();
   }
@@ -202,8 +205,8 @@ export class Collection<T extends object = Record<string, unknown>> {
 
   /**
    * Begins to edit a field by typing, as `useField` does for an input. Changes replace only the
-   * values that `row` shows and this device's own, also those of its other tabs. Concurrent edits by others become conflicts: they
-   * are neither overwritten nor put under the cursor.
+   * values that `row` shows and this device's own, also those of its other tabs. Concurrent edits
+   * by others become conflicts: they are neither overwritten nor put under the cursor.
    */
   edit<K extends keyof T & string>(row: Row<T>, name: K): FieldEditor<T[K]> {
     const id = this.#writes.checkId('edit', row?.id);

@@ -5,7 +5,10 @@ import { isWellFormed } from '../codec/text.js';
 
 export type OperatorKind = 'increment' | 'add' | 'remove' | 'assign';
 
-/** A change of a field, for `update` and `upsert`. `increment`, `add`, `remove` and `assign` make one. */
+/**
+ * A change of a field, for `update` and `upsert`. `increment`, `add`, `remove` and `assign` make
+ * one.
+ */
 export class FieldOperator<Kind extends OperatorKind = OperatorKind, Argument = unknown> {
   readonly kind: Kind;
   readonly argument: Argument;

@@ -8,7 +8,9 @@ import { own, type RowCell } from './row-cell.js';
 import type { RowFormat } from './row-format.js';
 import { END, idKey, SIGNIFICANT_BYTES_MAX, sortKey } from './sort-key.js';
 
-/** A range of values, in the order of `orderBy`. Missing values come first: `gt: null` skips them. */
+/**
+ * A range of values, in the order of `orderBy`. Missing values come first: `gt: null` skips them.
+ */
 export interface ValueRange<V> {
   gt?: V | null;
   gte?: V | null;
@@ -23,13 +25,15 @@ type Queryable<T> = Omit<Row<T>, 'conflicts'>;
 export interface RowQuery<T> {
   /**
    * Only rows whose fields have these values. `null` and `undefined` match each other and missing
-   * fields. The field of `orderBy` can have a range instead. A value may have up to 1 KiB. Sets and maps are equal only in the same order.
+   * fields. The field of `orderBy` can have a range instead. A value may have up to 1 KiB. Sets and
+   * maps are equal only in the same order.
    */
   where?: { [K in keyof Queryable<T>]?: Queryable<T>[K] | ValueRange<Queryable<T>[K]> | null | undefined } | undefined;
   /**
    * The property by which the rows are sorted: missing values and `null` first, then booleans,
-   * numbers, bigints, dates, texts by code point, and all others by their encodings. Rows with equal
-   * values are sorted by `id`, which is the default. Generated ids sort by the time of the insert.
+   * numbers, bigints, dates, texts by code point, and all others by their encodings. Rows with
+   * equal values are sorted by `id`, which is the default. Generated ids sort by the time of the
+   * insert.
    */
   orderBy?: (keyof Queryable<T> & string) | undefined;
   /** Whether to sort in descending order. */

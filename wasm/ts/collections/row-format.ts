@@ -9,7 +9,10 @@ import { type Fields, freeze, NO_FIELDS, own, type RowCell } from './row-cell.js
 import { type StandardSchema, validate, withMissing } from './schema.js';
 
 export interface CollectionOptions<T> {
-  /** The values of fields that a row lacks. Queries and `increment` see them, too. Setting a field to the default that it shows stores nothing, so never change a default. */
+  /**
+   * The values of fields that a row lacks. Queries and `increment` see them, too. Setting a field
+   * to the default that it shows stores nothing, so never change a default.
+   */
   defaults?: Partial<T> | undefined;
   /**
    * A schema of any library that implements Standard Schema, such as Zod, Valibot or ArkType.
@@ -157,7 +160,9 @@ export class RowFormat {
     return (this.quietRowOf(cell) ?? freeze(this.#unchecked(cell))) as Fields;
   }
 
-  /** Returns fields by the names of the application. Fields that a renamed one hides are left out. */
+  /**
+   * Returns fields by the names of the application. Fields that a renamed one hides are left out.
+   */
   renamed<V>(fields: Fields<V>): Fields<V> {
     if (this.#names.size === 0 || fields === NO_FIELDS) return fields;
     const entries = Object.entries(fields).filter(
@@ -179,8 +184,8 @@ export class RowFormat {
 
   /**
    * Checks the fields that a row will have. Returns the schema's output, with all that it has
-   * stripped. Throws `InvalidRow` if they do not fit, or if the schema changes its own output of one
-   * of the `written` fields.
+   * stripped. Throws `InvalidRow` if they do not fit, or if the schema changes its own output of
+   * one of the `written` fields.
    */
   check(method: string, fields: Fields, written: readonly string[]): Fields {
     const schema = this.#schema;

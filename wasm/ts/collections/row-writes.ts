@@ -135,8 +135,8 @@ export class RowWrites {
   }
 
   /**
-   * Returns an insert of the values that the schema fills in when these edits create a row, if there
-   * are any. As initial values, they lose against the concurrent edits of others.
+   * Returns an insert of the values that the schema fills in when these edits create a row, if
+   * there are any. As initial values, they lose against the concurrent edits of others.
    */
   fillingInsert(id: string, edits: readonly Edit[]): RowWrite | undefined {
     const { input, output } = this.#check('upsert', undefined, edits);
@@ -215,7 +215,10 @@ export class RowWrites {
     return { changes, results };
   }
 
-  /** Returns the value that a missing field shows: one that `upgrade` or the schema adds, or its default. */
+  /**
+   * Returns the value that a missing field shows: one that `upgrade` or the schema adds, or its
+   * default.
+   */
   #startOf(name: string, field: string, cell: RowCell | undefined, kind: Edit['kind']) {
     const isComputed =
       kind !== 'set' &&

@@ -37,8 +37,8 @@ export type RowChanges<T> = RowFields<T> | ((row: Row<T>) => RowFields<T>);
 export interface RowConflict<T> {
   readonly id: string;
   /**
-   * Whether the row is deleted. The updates in `fields` then apply if the delete is undone or the id
-   * is inserted again. Deleting the row once more discards them.
+   * Whether the row is deleted. The updates in `fields` then apply if the delete is undone or the
+   * id is inserted again. Deleting the row once more discards them.
    */
   readonly deleted: boolean;
   /** As `conflicts` of a row. Of a deleted row, the values of all its updated fields. */

@@ -48,8 +48,8 @@ export function validate<T>(schema: StandardSchema<T>, fields: unknown): Validat
 }
 
 /**
- * Returns `value` with the properties that only `other` has, also inside objects and arrays. One that
- * is `undefined` in `value` stays so.
+ * Returns `value` with the properties that only `other` has, also inside objects and arrays. One
+ * that is `undefined` in `value` stays so.
  */
 export function withMissing(value: unknown, other: unknown): unknown {
   if (value === other) return value;
@@ -67,8 +67,8 @@ export function withMissing(value: unknown, other: unknown): unknown {
 }
 
 /**
- * Returns for each item the one of `others` that it corresponds to, if that is certain. A schema may
- * have changed items, or sorted or filtered them.
+ * Returns for each item the one of `others` that it corresponds to, if that is certain. A schema
+ * may have changed items, or sorted or filtered them.
  */
 function counterparts(items: readonly unknown[], others: readonly unknown[]): readonly unknown[] {
   const differing = items.filter((item, i) => !agree(item, others[i]));

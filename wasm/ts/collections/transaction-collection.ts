@@ -52,7 +52,10 @@ export class TransactionCollection<T extends object> {
     return id;
   }
 
-  /** Changes a row. With a function or a schema this reads the row, so views show it after the commit. */
+  /**
+   * Changes a row. With a function or a schema this reads the row, so views show it after the
+   * commit.
+   */
   update(id: string, changes: RowChanges<T>): Promise<void> {
     return this.#update('update', id, changes);
   }

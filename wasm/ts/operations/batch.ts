@@ -144,7 +144,9 @@ async function sendAll<B>(
   }
 }
 
-/** Splits items, which `encode` turns into writes of a known size, into lists that fit into gossip. */
+/**
+ * Splits items, which `encode` turns into writes of a known size, into lists that fit into gossip.
+ */
 export class ListSplitter<T, W extends { readonly size: number }> implements Splitter<T, W[]> {
   readonly #encode: (item: T, index: number) => W;
   readonly #lists: W[][] = [];

@@ -2,7 +2,9 @@ import { GossipStoreError } from '../errors.js';
 import { Transaction, type TransactionStore } from './transaction.js';
 import type { Access } from './writer.js';
 
-/** Waits for all earlier calls. Resolves with an access, and holds later calls back until `done`. */
+/**
+ * Waits for all earlier calls. Resolves with an access, and holds later calls back until `done`.
+ */
 type Exclusive = (done: Promise<void>) => Promise<Access>;
 
 /**

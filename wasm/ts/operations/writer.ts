@@ -1,6 +1,6 @@
 /**
- * Sends the writes of one opening to the engine, in the order of the calls. Views show them at once,
- * the status counts them, and the history records them.
+ * Sends the writes of one opening to the engine, in the order of the calls. Views show them at
+ * once, the status counts them, and the history records them.
  */
 import { unpack } from '../codec/packed-values.js';
 import { rethrow, toError } from '../engine/failure.js';

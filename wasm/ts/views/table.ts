@@ -145,7 +145,9 @@ export class Table<C extends Cell> {
     return [...this.#loads.values()].some((load) => load.kind === 'reload' && !isReady(load, revision));
   }
 
-  /** Returns whether the windows are full, and their totals include the changes up to a revision. */
+  /**
+   * Returns whether the windows are full, and their totals include the changes up to a revision.
+   */
   isSettled(revision: number): boolean {
     for (const [window, { kind }] of this.#loads) if (kind === 'refill' && window.isShort(0)) return false;
     const countedAt = Math.min(revision, this.#changedAt);
@@ -304,7 +306,9 @@ export class Table<C extends Cell> {
   }
 }
 
-/** Returns whether a load can be shown at a revision: whether all events up to its pages are here. */
+/**
+ * Returns whether a load can be shown at a revision: whether all events up to its pages are here.
+ */
 function isReady<C extends Cell>(load: Load<C>, revision: number): boolean {
   return load.result !== undefined && load.result.revision <= revision && !load.isOutdated;
 }

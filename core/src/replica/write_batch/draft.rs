@@ -35,8 +35,8 @@ impl Writer<'_> {
         self.visible.is_none_or(|visible| visible.covers(&entry.dot)) || self.owns(entry)
     }
 
-    /// Returns the sibling that a read has shown to the caller. `None` if that is not known, because
-    /// a merge has changed the key since.
+    /// Returns the sibling that a read has shown to the caller. `None` if that is not known,
+    /// because a merge has changed the key since.
     pub(super) fn winner<'a>(&self, siblings: &'a [Entry]) -> Option<&'a Entry> {
         let winner = siblings.iter().find(|entry| !rows::is_marker(entry));
         winner.filter(|_| siblings.iter().all(|entry| self.could_see(entry)))

@@ -1,0 +1,113 @@
+import { existsSync } from 'node:fs';
+import { dirname, relative, resolve } from 'node:path';
+import { defineConfig } from 'vitepress';
+import llmsTxt from 'vitepress-plugin-llms';
+import { ROOT } from '../../scripts/paths.mjs';
+import api from '../api/typedoc-sidebar.json' with { type: 'json' };
+
+const REPOSITORY = 'https://github.com/gossipstore/gossipstore';
+
+/** The pages of each section, by their titles. */
+const SECTIONS = {
+  Start: {
+    'Five minutes': 'start/five-minutes',
+    'Tutorial: build a board': 'start/tutorial',
+    React: 'start/react',
+    'Vue, Svelte and Solid': 'start/frameworks',
+    'Bundlers, or none': 'start/loading',
+    Node: 'node',
+    Examples: 'examples',
+  },
+  Guides: {
+    'Model your data': 'guides/data',
+    'Queries and views': 'guides/queries',
+    'Keys and transactions': 'guides/keys',
+    Conflicts: 'guides/conflicts',
+    Counters: 'guides/counters',
+    'Ordered lists': 'guides/ordered-lists',
+    'Shared text': 'guides/text',
+    Presence: 'guides/presence',
+    Invitations: 'guides/invitations',
+    'Offline and PWA': 'guides/offline',
+    'Sync status': 'guides/sync-status',
+    Undo: 'guides/undo',
+    'Change a schema': 'guides/schemas',
+    'Several stores': 'guides/several-stores',
+    'Large data': 'guides/large-data',
+    'Test your app': 'guides/testing',
+    Debugging: 'guides/debugging',
+    LRUCache: 'guides/lru-cache',
+  },
+  Concepts: {
+    'Replicas and gossip': 'concepts/gossip',
+    'Version vectors': 'concepts/version-vectors',
+    Siblings: 'concepts/siblings',
+    'Anti-entropy and deletes': 'concepts/anti-entropy',
+    'Relays and mailboxes': 'concepts/relays',
+    Tabs: 'concepts/tabs',
+    Security: 'security',
+  },
+  Operate: { Deploy: 'deploy', Relay: 'relay', Networks: 'networks', 'Command line': 'command-line' },
+  Reference: {
+    API: 'api/',
+    Errors: 'errors',
+    Limits: 'limits',
+    Integrations: 'integrations',
+    Glossary: 'glossary',
+    Versions: 'versions',
+    Protocol: 'protocol',
+  },
+  Choose: {
+    'When not to use it': 'choose/when-not',
+    Comparison: 'choose/comparison',
+    'From localStorage or Deno KV': 'choose/from-key-value',
+    Benchmarks: 'performance',
+    'The size of the download': 'download',
+  },
+  Contribute: { Architecture: 'architecture', 'Defects of libp2p': 'libp2p' },
+};
+
+const sidebar = Object.entries(SECTIONS).map(([text, pages]) => ({
+  text,
+  collapsed: text !== 'Start',
+  items: Object.entries(pages).map(([text, page]) => ({ text, link: `/${page}` })),
+}));
+
+export default defineConfig({
+  title: 'GossipStore',
+  description: 'A replicated store for web apps: offline first, peer to peer, end-to-end encrypted.',
+  outDir: 'dist',
+  head: [['link', { rel: 'icon', href: '/icon.svg' }]],
+  // These code themes have enough contrast for their comments.
+  markdown: { config: adaptLinks, theme: { light: 'github-light-high-contrast', dark: 'github-dark-high-contrast' } },
+  vite: { plugins: [llmsTxt({ ignoreFiles: ['api/**'], sidebar })] },
+  themeConfig: {
+    logo: { src: '/icon.svg', alt: '' },
+    search: { provider: 'local' },
+    nav: [
+      { text: 'Start', link: '/start/five-minutes' },
+      { text: 'Guides', link: '/guides/data' },
+      { text: 'Concepts', link: '/concepts/gossip' },
+      { text: 'API', link: '/api/' },
+    ],
+    sidebar: { '/': sidebar, '/api/': api },
+    socialLinks: [{ icon: 'github', link: REPOSITORY }],
+  },
+});
+
+/**
+ * Lets the pages stay readable as Markdown: a relative link that leaves the docs leads to the
+ * repository, and fails the build if there is no such file. VitePress checks the other links.
+ */
+function adaptLinks(markdown) {
+  markdown.core.ruler.push('repository links', ({ tokens, env }) => {
+    for (const token of tokens.flatMap(({ children }) => children ?? [])) {
+      const [path, fragment] = token.attrGet('href')?.split('#') ?? [];
+      if (!path?.startsWith('..') || !env.path) continue;
+      const file = relative(ROOT, resolve(dirname(env.path), path));
+      if (file.startsWith('docs')) continue;
+      if (!existsSync(resolve(ROOT, file))) throw new Error(`${env.relativePath} has a dead link to ${path}`);
+      token.attrSet('href', `${REPOSITORY}/blob/main/${file}${fragment ? `#${fragment}` : ''}`);
+    }
+  });
+}
