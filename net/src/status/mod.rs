@@ -425,7 +425,7 @@ mod tests {
                 "sync": "saved",
                 "role": "leader",
                 "network": "direct",
-                "peers": [{ "id": "p", "path": "direct", "relayedBecause": null, "rttMs": null, "inSync": true, "bytesIn": 1, "bytesOut": 2 }],
+                "peers": [{ "id": "p", "by": null, "path": "direct", "relayedBecause": null, "rttMs": null, "inSync": true, "bytesIn": 1, "bytesOut": 2 }],
                 "storage": { "kind": "memory", "persisted": false, "usedBytes": 3, "problem": null, "quotaBytes": null },
                 "relays": [{ "address": "a", "state": "waiting", "error": "refused", "clockAheadMs": null }],
                 "mailboxes": [],
