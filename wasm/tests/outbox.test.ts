@@ -55,6 +55,16 @@ describe('calls', () => {
     expect(sent.map(summarize)).toEqual(['b 2', 'c', 'd 3']);
   });
 
+  it('that write a key wait for an earlier read of it, which the next leader may have to repeat', () => {
+    const { outbox, sent, route } = routedOutbox();
+    for (const request of [read('a'), write('b'), write('a')]) void outbox.call(request);
+    outbox.requeue(lost);
+    route();
+    expect(sent.map(summarize)).toEqual(['a', 'b 1', 'a', 'b 1']);
+    outbox.resolve(sent[0]?.id ?? 0, false);
+    expect(sent.slice(4).map(summarize)).toEqual(['a 2']);
+  });
+
   it('without a request id fail instead, unless they only read', async () => {
     const { outbox, sent, route } = routedOutbox(false);
     const written = outbox.call(write('a'));

@@ -37,6 +37,8 @@ export class Caller {
       if (call) await call;
       else await this.#pause();
     }
+    // `insert` has no promise. A later write resolves when the views show its real result.
+    this.#pending.push(this.#client.store.collection('barrier').delete('none'));
     await this.#settle();
   }
 

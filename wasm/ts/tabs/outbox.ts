@@ -2,9 +2,10 @@
  * The calls of this tab on their way to the leader. They are sent in order, and are sent again to
  * the next leader if the first one does not answer.
  *
- * A write that may be sent twice has a request id, so that the engine does not execute it twice.
+ * A write that may be sent twice has a request id, so that the engine does not execute it twice. It
+ * also waits for earlier reads of its keys: repeated at the next leader, they would see the write.
  */
-import { type Failure, isWrite, type Reply, type RequestId, type WriteReply } from '../engine/host.js';
+import { type Failure, isWrite, type Reply, type RequestId, type WriteCall, type WriteReply } from '../engine/host.js';
 import type { WriteOutcome } from '../gossipstore.js';
 import type { ForwardedRequest } from './messages.js';
 import type { TabId } from './names.js';
@@ -49,6 +50,8 @@ export class Outbox {
   readonly #sent = new Map<number, PendingCall>();
   /** The sent writes that have a request id, by their numbers. */
   readonly #writesInFlight = new Map<number, PendingCall>();
+  /** For each key, how many of the sent calls read it. */
+  readonly #readCounts = new Map<string, number>();
   #nextId = 1;
   #nextWriteNumber = 1;
   #send: ((call: OutgoingCall) => void) | undefined;
@@ -91,8 +94,7 @@ export class Outbox {
       if (isWrite(call.request) && !call.request.requestId) call.reject(failure);
       else retries.push(call);
     }
-    this.#sent.clear();
-    this.#writesInFlight.clear();
+    this.#clearSent();
     this.#queue = [...retries, ...this.#queue];
     this.#notifyDrained();
   }
@@ -116,8 +118,7 @@ export class Outbox {
 
   rejectAll(failure: Failure): void {
     const calls = [...this.#sent.values(), ...this.#queue];
-    this.#sent.clear();
-    this.#writesInFlight.clear();
+    this.#clearSent();
     this.#queue = [];
     for (const call of calls) call.reject(failure);
     this.#notifyDrained();
@@ -129,9 +130,24 @@ export class Outbox {
     return new Promise((resolve) => this.#drainWaiters.push(resolve));
   }
 
+  #clearSent(): void {
+    this.#sent.clear();
+    this.#writesInFlight.clear();
+    this.#readCounts.clear();
+  }
+
+  #countReads(request: ForwardedRequest, change: 1 | -1): void {
+    for (const key of keysReadBy(request)) {
+      const count = (this.#readCounts.get(key) ?? 0) + change;
+      if (count > 0) this.#readCounts.set(key, count);
+      else this.#readCounts.delete(key);
+    }
+  }
+
   #take(id: number): PendingCall | undefined {
     const call = this.#sent.get(id);
     this.#sent.delete(id);
+    if (call) this.#countReads(call.request, -1);
     if (call && isWrite(call.request) && call.request.requestId) this.#writesInFlight.delete(call.request.requestId.n);
     // Deferred, because the callers may make further calls when they get this reply.
     if (this.size === 0) queueMicrotask(() => this.#notifyDrained());
@@ -152,6 +168,7 @@ export class Outbox {
         const n = next.request.requestId?.n ?? this.#nextWriteNumber;
         const [oldest = n] = this.#writesInFlight.keys();
         if (n - oldest >= WRITES_IN_FLIGHT_MAX) return;
+        if (this.#readCounts.size > 0 && mayChange(next.request, this.#readCounts)) return;
         if (!next.request.requestId) {
           this.#nextWriteNumber += 1;
           next.request = { ...next.request, requestId: { caller: this.#caller, n } };
@@ -160,7 +177,24 @@ export class Outbox {
       }
       this.#queue.shift();
       this.#sent.set(next.id, next);
+      this.#countReads(next.request, 1);
       send({ id: next.id, request: next.request });
     }
   }
+}
+
+/** Returns the plain keys that a call reads. `CallQueue` orders the reads of rows. */
+function keysReadBy(request: ForwardedRequest): readonly string[] {
+  if (request.call === 'get') return request.keys;
+  return request.call === 'has' || request.call === 'siblings' ? [request.key] : [];
+}
+
+/** Returns whether a write may change one of these plain keys. */
+function mayChange(write: WriteCall, keys: ReadonlyMap<string, unknown>): boolean {
+  if (write.call === 'clear') return true;
+  if (write.call === 'transact') return write.keys.some((key) => keys.has(key));
+  return write.operations.some((operation) => {
+    if ('put' in operation) return keys.has(operation.put[0]);
+    return 'add' in operation ? keys.has(operation.add[0]) : 'undo' in operation;
+  });
 }
