@@ -1,11 +1,7 @@
-// An example of the repository, built and opened by two people. The second follows the link that
+// An example of the repository, opened by two people. The second follows the link that
 // the first one copies.
-import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import type { BrowserContext, Locator, Page } from '@playwright/test';
-import { ROOT, VITE } from '../scripts/paths.mjs';
+import { SITE } from '../scripts/build.mjs';
 import { serve } from '../scripts/serve.mjs';
 import { test as base, expect } from './world.ts';
 
@@ -23,7 +19,6 @@ export interface OpenedExample {
 
 export const test = base.extend<{ openExample: (name: string) => Promise<OpenedExample> }>({
   openExample: async ({ launched, relay }, use) => {
-    const folder = mkdtempSync(join(tmpdir(), 'gossipstore-example-'));
     const errors: Error[] = [];
     const contexts: BrowserContext[] = [];
     let server: Awaited<ReturnType<typeof serve>> | undefined;
@@ -41,22 +36,15 @@ export const test = base.extend<{ openExample: (name: string) => Promise<OpenedE
       });
       const page = await context.newPage();
       page.on('pageerror', (error) => errors.push(error));
+      page.on('request', (request) => {
+        if (/^https?:\/\/(?!127\.0\.0\.1)/.test(request.url())) errors.push(new Error(`a request to ${request.url()}`));
+      });
       await page.goto(url);
       return page;
     };
     await use(async (name) => {
-      const options = [
-        'build',
-        join(ROOT, 'examples', name),
-        '--outDir',
-        folder,
-        '--emptyOutDir',
-        '--logLevel',
-        'error',
-      ];
-      execFileSync(VITE, options, { stdio: 'inherit' });
-      server = await serve(folder);
-      const ann = await open(`${server.origin}/?${relay.address()}`);
+      server = await serve(SITE, 0, { settings: { relays: [relay.address()] } });
+      const ann = await open(`${server.origin}/examples/${name}/`);
       const follow = async () => {
         await ann.getByRole('button', { name: 'Copy link' }).click();
         await expect.poll(() => ann.evaluate(() => window.copied)).toBeDefined();
@@ -66,7 +54,6 @@ export const test = base.extend<{ openExample: (name: string) => Promise<OpenedE
     });
     for (const context of contexts) await context.close();
     await server?.close();
-    rmSync(folder, { recursive: true, force: true });
     expect(errors).toEqual([]);
   },
 });

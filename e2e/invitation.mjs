@@ -9,8 +9,8 @@ let previous = Promise.resolve();
 export const newSecret = () => new Uint8Array(randomBytes(32));
 
 /**
- * Returns an invitation to the demo's list. The store that makes it is closed before it can join
- * the others.
+ * Returns an invitation to the list of the test page. The store that makes it is closed before it
+ * can join the others.
  * @param {Uint8Array} secret
  * @param {string[]} relays
  * @returns {Promise<string>}

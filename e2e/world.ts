@@ -1,4 +1,4 @@
-// The fixtures of all tests: the built demo on a web server, the real relay as a process, and
+// The fixtures of all tests: the page of `page/` on a web server, the real relay as a process, and
 // people, each with their own browser profile. Everything is created for each test and removed
 // after it.
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { GossipStore, Status } from '@gossipstore/core';
 import { type Browser, type BrowserContext, test as base, expect, type Locator, type Page } from '@playwright/test';
-import { DEMO_DIST, relayBinary } from '../scripts/paths.mjs';
+import { relayBinary, TEST_PAGE_DIST } from '../scripts/paths.mjs';
 import { freePort, startRelay } from '../scripts/relay.mjs';
 import { serve } from '../scripts/serve.mjs';
 import { type BrowserName, launch, PERMISSIONS } from './browsers.ts';
@@ -219,11 +219,8 @@ export class Person {
 
   /** Returns the siblings that the page offers for an entry in conflict, sorted. */
   async versions(row: Locator): Promise<string[]> {
-    const mark = row.locator('.mark');
-    await expect(mark).toBeVisible({ timeout: 45_000 });
-    if ((await mark.getAttribute('aria-expanded')) === 'false') await mark.click();
-    await expect(row.locator('.version').first()).toBeVisible();
-    return (await row.locator('.version-text').allTextContents()).sort();
+    await expect(row.locator('.version').first()).toBeVisible({ timeout: 45_000 });
+    return (await row.locator('.version').allTextContents()).sort();
   }
 }
 
@@ -263,7 +260,7 @@ export interface Settings {
 }
 
 interface WorkerFixtures {
-  /** The origin of the demo. */
+  /** The origin of the page. */
   origin: string;
   /** The browsers of the settings, launched once for all tests. */
   launched: Map<BrowserName, Browser>;
@@ -285,7 +282,7 @@ export const test = base.extend<TestFixtures, Settings & WorkerFixtures>({
   origin: [
     // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's needs from its pattern.
     async ({}, use) => {
-      const site = await serve(DEMO_DIST);
+      const site = await serve(TEST_PAGE_DIST);
       await use(site.origin);
       await site.close();
     },

@@ -1,7 +1,8 @@
 // Builds a release: the npm package (`wasm/dist`), the relay and the command line
-// (`target/release`) and the sites (`web-demo/dist`, `docs/dist`). `--dev` builds what `npm start`
-// and `npm test` use: the same behaviour without optimisation, in seconds instead of minutes.
-// `npm run build -- package` builds only that part.
+// (`target/release`) and the site (`dist`). `--dev` builds what `npm start` and `npm test` use: the
+// same behaviour without optimisation, in seconds instead of minutes. `npm run build -- package`
+// builds only that part. `docs/deploy.md` describes the settings of the site.
+import { cpSync, rmSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { bindgen } from '../wasm/scripts/engine.mjs';
 import { buildPackage, isPackageBuilt } from '../wasm/scripts/package.mjs';
@@ -9,12 +10,15 @@ import { dim, duration, Failure, heading, isMain, main, run } from './console.mj
 import {
   DEMO_DIST,
   DOCS_DIST,
+  EXAMPLES_DIST,
   INTEROP_DIST,
   PACKAGE_DIST,
   programNames,
   programsFolder,
   ROOT,
+  SITE_DIST,
   TARGET,
+  TEST_PAGE_DIST,
   VITE,
 } from './paths.mjs';
 import { setup } from './setup.mjs';
@@ -27,6 +31,9 @@ export const WASM_TESTS = [
   ...['--target', WASM32, '--test', '*'],
 ];
 
+/** The folders of the site by their paths. */
+export const SITE = { '/docs': DOCS_DIST, '/examples': EXAMPLES_DIST, '': DEMO_DIST };
+
 /** The parts that can be built, each after those that it needs. Cargo skips unchanged crates. */
 const PARTS = {
   package: buildPackage,
@@ -36,8 +43,11 @@ const PARTS = {
   // The same programs with the features of the Rust tests, so that no crate is compiled twice.
   testPrograms: () =>
     run('relay, command line and Rust tests', 'cargo', ['test', '--locked', '--workspace', '--no-run']),
-  demo: buildDemo,
-  docs: () => run('docs', 'npm', ['run', 'build', '--workspace', 'docs']),
+  demo: () => buildPage('board', 'web-demo', DEMO_DIST),
+  testPage: () => buildPage('test page', 'e2e/page', TEST_PAGE_DIST),
+  docs: buildDocs,
+  examples: () => buildPage('examples', 'examples', EXAMPLES_DIST),
+  site: buildSite,
   interop: buildInterop,
 };
 
@@ -61,9 +71,25 @@ function cargoBuild(label, profile, ...packages) {
   return run(label, 'cargo', ['build', '--locked', '--profile', profile, ...packages]);
 }
 
-function buildDemo() {
-  const sources = fingerprint(['web-demo', 'tsconfig.base.json'], lastBuilt('package'));
-  return unlessBuilt('demo', sources, DEMO_DIST, () => vite('demo', 'web-demo'));
+function buildPage(label, folder, output) {
+  const sources = fingerprint([folder, 'tsconfig.base.json'], lastBuilt('package'));
+  return unlessBuilt(label, sources, output, () => vite(label, folder));
+}
+
+function buildDocs() {
+  const sources = fingerprint(['docs', 'core/PROTOCOL.md'], `${lastBuilt('package')} ${process.env.GOSSIPSTORE_BASE}`);
+  return unlessBuilt('docs', sources, DOCS_DIST, () => run('docs', 'npm', ['run', 'build', '--workspace', 'docs']));
+}
+
+async function buildSite(profile) {
+  const relays = process.env.GOSSIPSTORE_RELAYS?.split(/[\s,]+/).filter(Boolean) ?? [];
+  const invalid = relays.find((relay) => !/^(wss?:\/)?\/./.test(relay));
+  if (invalid) throw new Failure(`'${invalid}' in GOSSIPSTORE_RELAYS is no relay`, 'use wss://relay.example.org');
+  await build({ profile, parts: ['package', 'demo', 'docs', 'examples'] });
+  rmSync(SITE_DIST, { recursive: true, force: true });
+  for (const [path, folder] of Object.entries(SITE)) cpSync(folder, join(SITE_DIST, path), { recursive: true });
+  writeFileSync(join(SITE_DIST, 'settings.json'), `${JSON.stringify({ relays })}\n`);
+  if (relays.length === 0) console.log(dim('  the site has no relay: set GOSSIPSTORE_RELAYS, or edit settings.json'));
 }
 
 /** Builds the peers for the tests with js-libp2p into one page. */
@@ -87,13 +113,13 @@ if (isMain(import.meta.url)) {
     const profile = args.includes('--dev') ? 'dev' : 'release';
     const chosen = args.filter((arg) => arg !== '--dev');
     const unknown = chosen.find((name) => !Object.hasOwn(PARTS, name));
-    if (unknown) throw new Failure(`there is no part '${unknown}'`, 'choose from: package, programs, demo, docs');
+    if (unknown) throw new Failure(`there is no part '${unknown}'`, 'choose from: package, programs, site');
     await setup(profile === 'release' ? ['release'] : []);
     heading(profile === 'dev' ? 'Building for development' : 'Building a release (the first time about 15 minutes)');
-    await build({ profile, parts: chosen.length > 0 ? chosen : ['package', 'programs', 'demo', 'docs'] });
+    await build({ profile, parts: chosen.length > 0 ? chosen : ['package', 'programs', 'site'] });
     heading(`Built ${dim(duration(Date.now() - startedAt))}`);
     if (chosen.length > 0) return;
     const programs = programNames(process.platform).map((name) => join(programsFolder(profile), name));
-    for (const path of [PACKAGE_DIST, ...programs, DEMO_DIST, DOCS_DIST]) console.log(`  ${relative(ROOT, path)}`);
+    for (const path of [PACKAGE_DIST, ...programs, SITE_DIST]) console.log(`  ${relative(ROOT, path)}`);
   });
 }

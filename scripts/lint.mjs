@@ -44,7 +44,7 @@ const CHECKS = [
   ],
   ['no circular imports in Rust', process.execPath, [join('scripts', 'modules.mjs')]],
   ['npm package', npmBin('publint'), ['run', PACKAGE_DIST, '--strict', '--pack', 'npm']],
-  ['docs without dead links', 'npm', ['run', 'build', '--workspace', 'docs']],
+  ['docs without dead links', process.execPath, [join('scripts', 'build.mjs'), '--dev', 'docs']],
   // `require` is not supported. The wasm files have no types.
   [
     'types of the npm package',
@@ -59,7 +59,7 @@ const CHECKS = [
       'gossipstore_debug.wasm',
     ],
   ],
-  ...['wasm', 'web-demo', 'web-demo/worker', 'examples', 'bench', 'e2e', 'interop']
+  ...['wasm', 'web-demo', 'examples', 'bench', 'e2e', 'interop']
     .filter((folder) => existsSync(join(ROOT, folder, 'tsconfig.json')))
     .map((folder) => [`tsc ${folder}`, npmBin('tsc'), ['--noEmit', '-p', folder]]),
 ];

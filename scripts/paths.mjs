@@ -33,6 +33,11 @@ export const LICENCES = ['LICENSE-MIT', 'LICENSE-APACHE'];
 export const PACKAGE_DIST = join(ROOT, 'wasm', 'dist');
 export const DEMO_DIST = join(ROOT, 'web-demo', 'dist');
 export const DOCS_DIST = join(ROOT, 'docs', 'dist');
+export const EXAMPLES_DIST = join(ROOT, 'examples', 'dist');
+/** The board, the docs and the examples as one static site. */
+export const SITE_DIST = join(ROOT, 'dist');
+/** The page that the browser tests of the engine drive. */
+export const TEST_PAGE_DIST = join(ROOT, 'e2e', 'page', 'dist');
 export const INTEROP_DIST = join(ROOT, 'interop', 'dist');
 
 /** The servers that tests put in front of the relay, unpacked from Debian's packages. */

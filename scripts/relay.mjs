@@ -48,6 +48,7 @@ export async function freePort() {
  * Starts a relay on this machine and waits for its address.
  * @param {object} options
  * @param {string} options.binary
+ * @param {string} [options.host] by default only this machine can connect
  * @param {number} options.port
  * @param {string} options.identity the key file, created if it is missing. With the same file, a
  * relay has the same address after a restart
@@ -56,8 +57,8 @@ export async function freePort() {
  * @returns {Promise<{ address: string, exited: Promise<number | null>, stop(): Promise<void>,
  * signal(name: NodeJS.Signals): void, log(): string }>} `log`: returns the end of its output
  */
-export function startRelay({ binary, port, identity, options = [], env }) {
-  const child = start(binary, ['--listen-ws', `127.0.0.1:${port}`, '--identity', identity, ...options], { env });
+export function startRelay({ binary, host = '127.0.0.1', port, identity, options = [], env }) {
+  const child = start(binary, ['--listen-ws', `${host}:${port}`, '--identity', identity, ...options], { env });
   let output = '';
   let hasAddress = false;
   let ended = false;

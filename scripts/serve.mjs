@@ -1,26 +1,42 @@
-// Serves a built page, for the demo on this machine and for the tests. A development server would
-// not show how the built page behaves.
+// Serves built pages, for the site on this machine and for the tests. A development server would
+// not show how they behave.
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { sep } from 'node:path';
 import serveStatic from 'serve-static';
 
 /**
- * Serves `folder` on this machine only.
- * @param {string} folder
+ * @param {string | Record<string, string | Promise<string>>} site a folder, or folders by their
+ * paths, as in `{ '/docs': folder, '': other }`, where the first match counts. Requests wait for a
+ * folder that is still being built
  * @param {number} [port] 0 lets the system choose
+ * @param {{ host?: string, settings?: object }} [options] `host`: by default only this machine can
+ * connect. `settings` replace the file `settings.json`
  * @returns {Promise<{ port: number, origin: string, close(): Promise<void> }>} rejects with
  * `EADDRINUSE` if the port is taken
  */
-export async function serve(folder, port = 0) {
-  const files = serveStatic(folder, { setHeaders, fallthrough: false, redirect: false });
-  const server = createServer((request, response) =>
-    files(request, response, (error) => {
+export async function serve(site, port = 0, { host = '127.0.0.1', settings } = {}) {
+  const folders = Object.entries(typeof site === 'string' ? { '': site } : site);
+  const server = createServer(async (request, response) => {
+    const fail = (error) => {
       if (!response.headersSent) response.writeHead(error?.status ?? 500);
       response.end();
-    }),
-  );
-  await once(server.listen(port, '127.0.0.1'), 'listening');
+    };
+    if (settings && request.url === '/settings.json') {
+      response.writeHead(200, { 'content-type': 'application/json', 'cache-control': 'no-cache' });
+      return response.end(JSON.stringify(settings));
+    }
+    if (folders.some(([path]) => request.url === path))
+      return response.writeHead(301, { location: `${request.url}/` }).end();
+    const [path, folder] = folders.find(([path]) => request.url.startsWith(`${path}/`)) ?? [];
+    request.url = request.url.slice(path?.length);
+    try {
+      serveStatic(await folder, { setHeaders, fallthrough: false, redirect: false })(request, response, fail);
+    } catch (error) {
+      fail(error);
+    }
+  });
+  await once(server.listen(port, host), 'listening');
   const address = server.address();
   return {
     port: address.port,
@@ -39,5 +55,5 @@ function setHeaders(response, file) {
   response.setHeader('cache-control', file.includes(`${sep}assets${sep}`) ? 'max-age=31536000, immutable' : 'no-cache');
   response.setHeader('x-content-type-options', 'nosniff');
   // Prevents clickjacking. A policy in a `<meta>` element cannot do that.
-  response.setHeader('content-security-policy', "frame-ancestors 'none'");
+  response.setHeader('content-security-policy', "frame-ancestors 'self'");
 }

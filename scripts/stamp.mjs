@@ -8,6 +8,7 @@ import { ROOT, STATE } from './paths.mjs';
 
 /** Build output and installed packages, which are never sources. */
 const NOT_SOURCES = new Set(['node_modules', 'dist', 'generated', 'modules', 'pkg', 'target', 'test-results', '.git']);
+const GENERATED = /^docs\/(api|\.vitepress\/(cache|\.temp))$/;
 
 /**
  * Returns a hash over `salt` and over the names and contents of all files below `paths`, which are
@@ -17,7 +18,7 @@ export function fingerprint(paths, salt = '') {
   const hash = createHash('sha256').update(salt);
   const visit = (path) => {
     const full = join(ROOT, path);
-    if (!existsSync(full)) return;
+    if (!existsSync(full) || GENERATED.test(path)) return;
     if (statSync(full).isDirectory()) {
       for (const name of readdirSync(full).sort()) if (!NOT_SOURCES.has(name)) visit(`${path}/${name}`);
     } else {

@@ -1,11 +1,11 @@
-// Starts the demo with one command from a fresh checkout: installs tools, builds, starts the relay
-// and the web server, and prints the link to open in two browser windows.
-import { randomBytes } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+// Starts the site with one command from a fresh checkout: installs tools, builds, starts the relay
+// and the web server, and prints the address. With `--lan`, other devices of the network can join.
+import { mkdirSync } from 'node:fs';
+import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
-import { build, buildAnyPackage } from './build.mjs';
+import { build, buildAnyPackage, SITE } from './build.mjs';
 import { bold, dim, Failure, handleInterruption, heading, isMain, main } from './console.mjs';
-import { DEMO_DIST, ROOT, relayBinary, STATE } from './paths.mjs';
+import { ROOT, relayBinary, STATE } from './paths.mjs';
 import { freePort, portIsFree, startRelay } from './relay.mjs';
 import { setup } from './setup.mjs';
 
@@ -29,20 +29,23 @@ async function choosePort(variable, usual) {
   return port;
 }
 
-/**
- * Returns an invitation to the demo's list. Its secret is kept, so old links open the same list.
- */
-async function invitationToList(relay) {
-  const file = join(STATE, 'list.key');
-  if (!existsSync(file)) writeFileSync(file, randomBytes(32), { mode: 0o600 });
-  const { GossipStore } = await import('@gossipstore/core');
-  const options = { secret: readFileSync(file), relays: [relay], storage: 'memory', mailbox: false };
-  const store = await GossipStore.open('shopping', options);
-  return store.invite().finally(() => store.close());
+/** Returns this machine's address in the local network. Networks of containers come last. */
+function lanAddress() {
+  const addresses = Object.values(networkInterfaces())
+    .flat()
+    .filter(({ family, internal }) => family === 'IPv4' && !internal)
+    .map(({ address }) => address);
+  const address = process.env.LAN_ADDRESS || (addresses.find((address) => !address.startsWith('172.')) ?? addresses[0]);
+  if (address) return address;
+  throw new Failure('this machine is in no network', 'connect it to the Wi-Fi of the phone, or leave out --lan');
 }
 
 if (isMain(import.meta.url)) {
-  await main(async () => {
+  await main(async (args) => {
+    const unknown = args.find((arg) => arg !== '--lan');
+    if (unknown) throw new Failure(`there is no option '${unknown}'`, 'the only one is --lan');
+    const lan = args.length > 0 ? lanAddress() : undefined;
+    const host = lan ? '0.0.0.0' : '127.0.0.1';
     await setup();
     heading('Building');
     await buildAnyPackage();
@@ -54,18 +57,30 @@ if (isMain(import.meta.url)) {
     const relay = await startRelay({
       binary: join(ROOT, 'relay', 'npm', 'relay.mjs'),
       env: { GOSSIPSTORE_RELAY: relayBinary('dev') },
+      host,
       port: relayPort,
-      // Kept between runs, so that old links still name this relay.
+      // Kept between runs, so that it stays the same relay, with its mailboxes.
       identity: join(STATE, 'relay.key'),
     });
     // Imported late, because it needs an npm package.
     const { serve } = await import('./serve.mjs');
-    const page = await serve(DEMO_DIST, pagePort);
+    const settings = { relays: [`ws://${lan ?? 'localhost'}:${relayPort}`], page: lan && `http://${lan}:${pagePort}/` };
+    // The board does not wait for the docs and the examples. Requests for them do.
+    const site = { ...SITE };
+    let last = Promise.resolve();
+    for (const part of ['docs', 'examples']) {
+      const built = last.then(() => build({ profile: 'dev', parts: [part] }));
+      site[`/${part}`] = built.then(() => SITE[`/${part}`]);
+      last = site[`/${part}`].catch((error) => console.error(error.message));
+    }
+    const page = await serve(site, pagePort, { host, settings });
 
-    const relayUrl = `ws://localhost:${relayPort}`;
-    console.log(dim(`  the relay (${relayUrl}) and the demo are running; Ctrl-C ends both`));
-    const link = `${page.origin}/#join=${await invitationToList(relayUrl)}`;
-    console.log(`\n  Open this link in two browsers, or in a normal and a private window:\n\n  ${bold(link)}\n`);
+    console.log(dim(`  the relay (${settings.relays}) and the site are running; Ctrl-C ends both`));
+    console.log(`\n  Open ${bold(`http://localhost:${pagePort}/`)}\n`);
+    const hint = lan
+      ? `Press Invite, and scan the code with a phone that can reach ${lan} (LAN_ADDRESS changes that).`
+      : 'To join with a phone, run `npm start -- --lan`.';
+    console.log(dim(`  ${hint}\n`));
 
     let stopping = false;
     return new Promise((resolve) => {

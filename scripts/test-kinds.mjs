@@ -14,7 +14,7 @@ import { BARE_TARGET } from './versions.mjs';
 /** Ends a runner that hangs. Several times the longest duration, with compilation. */
 const SHORT_FORM_TIMEOUT_MS = 30 * 60_000;
 
-const DEMO_AND_RELAY = ['package', 'testPrograms', 'demo'];
+const PAGES_AND_RELAY = ['package', 'testPrograms', 'demo', 'testPage', 'examples'];
 
 /**
  * The kinds in the order in which they run: those that fail quickly come first. `tools` are set up
@@ -37,7 +37,7 @@ export const KINDS = {
   e2e: {
     title: 'e2e in Chromium',
     tools: ['chromium'],
-    parts: DEMO_AND_RELAY,
+    parts: [...PAGES_AND_RELAY, 'docs'],
     ...playwright('e2e', ['--project=chromium'], ['--project=chromium-alone']),
   },
   chaos: {
@@ -50,19 +50,19 @@ export const KINDS = {
   firefox: {
     title: 'e2e in Firefox',
     tools: ['chromium', 'firefox'],
-    parts: DEMO_AND_RELAY,
+    parts: PAGES_AND_RELAY,
     ...playwright('e2e', ['--project=firefox', '--project=*-first', '--workers=1']),
   },
   deployment: {
     title: 'deployment and routers',
     tools: ['chromium', 'firefox', 'netlab'],
-    parts: DEMO_AND_RELAY,
+    parts: PAGES_AND_RELAY,
     ...playwright('e2e', ['--project=netlab']),
   },
   consumers: {
     title: 'in other tools',
     tools: ['chromium'],
-    parts: ['package'],
+    parts: ['package', 'testPrograms'],
     run: () => nodeTests(['e2e/consumers']),
   },
   // Safari's engine. Debian packages it for Linux. It needs a screen.
@@ -70,7 +70,7 @@ export const KINDS = {
     webkit: {
       title: 'e2e in WebKit',
       tools: ['webkit'],
-      parts: DEMO_AND_RELAY,
+      parts: PAGES_AND_RELAY,
       run: () => nodeTests(['e2e/webkit'], ['xvfb-run', '-a'], isLong() ? '' : 'two people share a list'),
     },
   }),
@@ -83,6 +83,7 @@ export const PUBLISHED_KINDS = {
   e2e: {
     ...KINDS.e2e,
     title: 'two members in Chromium',
+    parts: ['package', 'testPrograms', 'testPage'],
     ...playwright('e2e', ['--project=chromium', '--grep=@published']),
   },
 };

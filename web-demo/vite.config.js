@@ -1,35 +1,81 @@
-import { defineConfig } from 'vite';
-import { serviceWorker } from './worker/build.js';
+import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { renderToStaticMarkup } from 'react-dom/server';
+import { defineConfig, runnerImport } from 'vite';
+import { VitePWA } from 'vite-plugin-pwa';
 
-/**
- * The Content Security Policy of the built page. It may run its own code and wasm, and open
- * WebSockets to relays. Data from a peer cannot load anything else.
- */
-const POLICY = [
-  "default-src 'none'",
-  "script-src 'self' 'wasm-unsafe-eval'",
-  "style-src 'self'",
-  "img-src 'self'",
-  "connect-src 'self' ws: wss: http: https:",
-  "manifest-src 'self'",
-  "worker-src 'self'",
-  "base-uri 'none'",
-  "form-action 'none'",
-].join('; ');
+const HERE = import.meta.dirname;
+
+const integrityOf = (content) => `sha256-${createHash('sha256').update(content).digest('base64')}`;
+
+/** Renders the sample cards into the page, so that its first paint does not wait for a script. */
+const placeholder = {
+  name: 'placeholder',
+  async transformIndexHtml(html) {
+    const { module } = await runnerImport(join(HERE, 'src/page/placeholder.tsx'), { logLevel: 'error' });
+    return html.replace('<!--placeholder-->', renderToStaticMarkup(module.Placeholder()));
+  },
+};
+
+/** The page may run its own code and wasm, and talk to relays. Data of a peer can load nothing. */
+const contentSecurityPolicy = {
+  name: 'content-security-policy',
+  apply: 'build',
+  transformIndexHtml(html) {
+    const content = [
+      "default-src 'self'",
+      `script-src 'self' 'wasm-unsafe-eval' '${integrityOf(/<script>(.*?)<\/script>/s.exec(html)[1])}'`,
+      // The libraries for dragging and for notes insert style elements.
+      "style-src 'self' 'unsafe-inline'",
+      // The relays are a setting, which is read at run time.
+      "connect-src 'self' ws: wss: http: https:",
+      "object-src 'none'; base-uri 'none'; form-action 'none'",
+    ].join('; ');
+    return [{ tag: 'meta', attrs: { 'http-equiv': 'Content-Security-Policy', content }, injectTo: 'head-prepend' }];
+  },
+};
+
+/** With these hashes, a server in the middle of its update cannot install a mix of two versions. */
+const addIntegrity = (entries) => ({
+  manifest: entries.map((entry) => ({ ...entry, integrity: integrityOf(readFileSync(join(HERE, 'dist', entry.url))) })),
+});
 
 export default defineConfig({
   // Relative, so that the folder can be served from any path.
   base: './',
-  build: { target: 'es2022' },
+  build: {
+    target: 'es2022',
+    assetsInlineLimit: 0,
+    chunkSizeWarningLimit: 1_000,
+    rolldownOptions: { checks: { moduleLevelDirective: false } },
+  },
   plugins: [
-    {
-      name: 'content-security-policy',
-      // Vite's development server injects inline styles, which the policy forbids.
-      apply: 'build',
-      transformIndexHtml: () => [
-        { tag: 'meta', attrs: { 'http-equiv': 'Content-Security-Policy', content: POLICY }, injectTo: 'head-prepend' },
-      ],
-    },
-    serviceWorker(),
+    placeholder,
+    contentSecurityPolicy,
+    VitePWA({
+      includeManifestIcons: false,
+      manifest: {
+        name: 'GossipStore board',
+        short_name: 'Board',
+        background_color: '#f7f4ed',
+        theme_color: '#12201f',
+        icons: [
+          { src: 'icon.svg', sizes: 'any', type: 'image/svg+xml' },
+          { src: 'icon-maskable.svg', sizes: 'any', type: 'image/svg+xml', purpose: 'maskable' },
+        ],
+      },
+      workbox: {
+        globPatterns: ['**/*.{html,js,css,svg,woff2,wasm}'],
+        // The engine of a development build has about 10 MB.
+        maximumFileSizeToCacheInBytes: 100 * 1024 * 1024,
+        manifestTransforms: [addIntegrity],
+        ignoreURLParametersMatching: [/.*/],
+        // The docs and the examples lie below the board, and are not its pages.
+        navigateFallback: null,
+        clientsClaim: true,
+        inlineWorkboxRuntime: true,
+      },
+    }),
   ],
 });

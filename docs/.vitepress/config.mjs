@@ -7,6 +7,9 @@ import api from '../api/typedoc-sidebar.json' with { type: 'json' };
 
 const REPOSITORY = 'https://github.com/gossipstore/gossipstore';
 
+/** The path of the site on its host, such as `/gossipstore/`. The docs lie below it. */
+const SITE = `/${process.env.GOSSIPSTORE_BASE ?? ''}/`.replace(/\/+/g, '/');
+
 /** The pages of each section, by their titles. */
 const SECTIONS = {
   Start: {
@@ -15,7 +18,7 @@ const SECTIONS = {
     React: 'start/react',
     'Vue, Svelte and Solid': 'start/frameworks',
     'Bundlers, or none': 'start/loading',
-    Node: 'node',
+    'Node, Bun and Deno': 'node',
     Examples: 'examples',
   },
   Guides: {
@@ -76,15 +79,20 @@ const sidebar = Object.entries(SECTIONS).map(([text, pages]) => ({
 export default defineConfig({
   title: 'GossipStore',
   description: 'A replicated store for web apps: offline first, peer to peer, end-to-end encrypted.',
+  base: `${SITE}docs/`,
   outDir: 'dist',
-  head: [['link', { rel: 'icon', href: '/icon.svg' }]],
+  head: [['link', { rel: 'icon', href: `${SITE}docs/icon.svg` }]],
   // These code themes have enough contrast for their comments.
-  markdown: { config: adaptLinks, theme: { light: 'github-light-high-contrast', dark: 'github-dark-high-contrast' } },
+  markdown: {
+    config: (markdown) => markdown.use(adaptLinks).use(adaptTables),
+    theme: { light: 'github-light-high-contrast', dark: 'github-dark-high-contrast' },
+  },
   vite: { plugins: [llmsTxt({ ignoreFiles: ['api/**'], sidebar })] },
   themeConfig: {
     logo: { src: '/icon.svg', alt: '' },
     search: { provider: 'local' },
     nav: [
+      { text: 'Board', link: '/../', target: '_self' },
       { text: 'Start', link: '/start/five-minutes' },
       { text: 'Guides', link: '/guides/data' },
       { text: 'Concepts', link: '/concepts/gossip' },
@@ -108,6 +116,15 @@ function adaptLinks(markdown) {
       if (file.startsWith('docs')) continue;
       if (!existsSync(resolve(ROOT, file))) throw new Error(`${env.relativePath} has a dead link to ${path}`);
       token.attrSet('href', `${REPOSITORY}/blob/main/${file}${fragment ? `#${fragment}` : ''}`);
+    }
+  });
+}
+
+/** Markdown has no table without headers. An empty header would be read out as one. */
+function adaptTables(markdown) {
+  markdown.core.ruler.push('empty headers', ({ tokens }) => {
+    for (const [index, token] of tokens.entries()) {
+      if (token.type === 'th_open' && !tokens[index + 1].content) token.tag = tokens[index + 2].tag = 'td';
     }
   });
 }

@@ -15,6 +15,9 @@ import { serve } from '../../scripts/serve.mjs';
 
 const HERE = import.meta.dirname;
 
+/** Ends a program that a closed store keeps running. */
+const COMMAND_TIMEOUT_MS = 300_000;
+
 /** Packs the npm package into `folder`, and returns the path of the tarball. */
 export function pack(folder) {
   const name = execFileSync('npm', ['pack', '--silent', PACKAGE_DIST], { cwd: folder, encoding: 'utf8' });
@@ -27,7 +30,7 @@ export class Consumer {
   constructor(project, tarball, versions = {}) {
     this.folder = mkdtempSync(join(tmpdir(), `gossipstore-${project}-`));
     cpSync(join(HERE, project), this.folder, { recursive: true });
-    cpSync(join(HERE, 'visits.js'), join(this.folder, 'visits.js'));
+    for (const name of ['visits.js', 'members.js']) cpSync(join(HERE, name), join(this.folder, name));
     const path = join(this.folder, 'package.json');
     const manifest = JSON.parse(readFileSync(path, 'utf8'));
     Object.assign(manifest.devDependencies ?? {}, versions);
@@ -39,7 +42,13 @@ export class Consumer {
   run(command, ...args) {
     const env = { ...process.env, NEXT_TELEMETRY_DISABLED: '1', NUXT_TELEMETRY_DISABLED: '1' };
     try {
-      return execFileSync(command, args, { cwd: this.folder, env, encoding: 'utf8', stdio: 'pipe' });
+      return execFileSync(command, args, {
+        cwd: this.folder,
+        env,
+        encoding: 'utf8',
+        stdio: 'pipe',
+        timeout: COMMAND_TIMEOUT_MS,
+      });
     } catch (error) {
       throw new Error(`${command} ${args.join(' ')} failed:\n${error.stdout}\n${error.stderr}`);
     }

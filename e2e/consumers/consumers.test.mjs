@@ -8,6 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { isLong } from '../../scripts/form.mjs';
+import { relayBinary } from '../../scripts/paths.mjs';
+import { freePort, startRelay } from '../../scripts/relay.mjs';
 import { Consumer, pack, visitTwice } from './consumer.mjs';
 
 /**
@@ -33,6 +35,8 @@ const CASES = [
   ['Nuxt', 'nuxt', 'start'],
   ['Solid', 'solid', 'dist'],
   ['Node', 'node'],
+  ['Bun', 'bun'],
+  ['Deno', 'deno'],
   ['Jest with jsdom', 'jest'],
   ['Vitest with jsdom', 'vitest'],
   ['abstract-level, by its own tests', 'level'],
@@ -41,13 +45,19 @@ const CASES = [
 
 let folder;
 let tarball;
+let relay;
 
-before(() => {
+before(async () => {
   folder = mkdtempSync(join(tmpdir(), 'gossipstore-pack-'));
   tarball = pack(folder);
+  relay = await startRelay({ binary: relayBinary('dev'), port: await freePort(), identity: join(folder, 'relay.key') });
+  process.env.RELAY = relay.address;
 });
 
-after(() => rmSync(folder, { recursive: true, force: true }));
+after(async () => {
+  await relay.stop();
+  rmSync(folder, { recursive: true, force: true });
+});
 
 const selected = isLong() ? CASES : CASES.slice(0, 1);
 

@@ -21,7 +21,6 @@ test('a newcomer receives 1,000 existing keys', async ({ join }) => {
   expect(await ben.entries()).toEqual(await ada.entries());
   await ben.waitForSync(1);
   await ada.waitForSync(1);
-  await expect(ben.page.locator('#count')).toHaveText('666 of 1000 open');
 });
 
 test('an offline replica does not bring back deleted entries', async ({ join }) => {

@@ -34,7 +34,6 @@ test('concurrent edits are shown in both windows until one window resolves them'
   for (const person of [ada, ben]) {
     expect(await person.versions(person.rows.first())).toEqual(['goat milk', 'oat milk']);
     await expect(person.rows).toHaveCount(1);
-    await expect(person.page.locator('#count')).toContainText('1 in conflict');
   }
   const key = (await ada.rows.first().getAttribute('data-key')) as string;
   const siblings = await Promise.all(
@@ -48,11 +47,10 @@ test('concurrent edits are shown in both windows until one window resolves them'
   // Choose the sibling that `get` does not return, so that both windows must change what they show.
   const shown = (await ada.rows.first().locator('.text').textContent()) as string;
   const chosen = shown === 'oat milk' ? 'goat milk' : 'oat milk';
-  await ada.page.getByRole('button', { name: `Keep ${chosen}`, exact: true }).click();
+  await ada.page.getByRole('button', { name: chosen, exact: true }).click();
   for (const person of [ada, ben]) {
     await expect(person.row(chosen)).toBeVisible();
-    await expect(person.page.locator('.row.conflict')).toHaveCount(0);
-    await expect(person.page.locator('.choice')).toHaveCount(0);
+    await expect(person.page.locator('.version')).toHaveCount(0);
     await expect(person.rows).toHaveCount(1);
   }
 });
@@ -64,21 +62,9 @@ test('choosing the version already shown also resolves the conflict in both wind
   for (const person of [ada, ben]) await person.versions(person.rows.first());
 
   const shown = (await ben.rows.first().locator('.text').textContent()) as string;
-  await ben.page.getByRole('button', { name: `Keep ${shown}`, exact: true }).click();
+  await ben.page.locator('.version').getByText(shown, { exact: true }).click();
   for (const person of [ada, ben]) {
-    await expect(person.page.locator('.row.conflict')).toHaveCount(0);
+    await expect(person.page.locator('.version')).toHaveCount(0);
     await expect(person.row(shown)).toBeVisible();
-  }
-});
-
-test('keeps all versions as separate entries', { tag: '@long' }, async ({ join }) => {
-  const [ada, ben] = await twoInConflict(join);
-  await ada.versions(ada.rows.first());
-  await ada.page.getByRole('button', { name: 'Keep all as separate entries' }).click();
-  for (const person of [ada, ben]) {
-    await expect(person.rows).toHaveCount(2);
-    await expect(person.row('oat milk')).toBeVisible();
-    await expect(person.row('goat milk')).toBeVisible();
-    await expect(person.page.locator('.row.conflict')).toHaveCount(0);
   }
 });

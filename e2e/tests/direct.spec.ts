@@ -22,7 +22,6 @@ test('data is sent directly and not through the relay', { tag: ['@smoke', '@publ
   const [ada, ben] = [await join('Ada'), await join('Ben')];
   await Promise.all([ada.waitForDirect(1), ben.waitForDirect(1)]);
   expect((await ada.status).network).toBe('direct');
-  await expect(ada.badge).toContainText('1 other · direct');
   await exchange([ada, ben], 'milk');
 
   const before = [ada.line.bytes, ben.line.bytes];
@@ -80,15 +79,13 @@ test('a newcomer connects to a peer without a relay through another peer', { tag
   await exchange(people, 'all three');
 });
 
-test('a closed tab disappears from the badge of the others', { tag: '@long' }, async ({ join }) => {
+test('a closed tab disappears from the peers of the others', { tag: '@long' }, async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
   await ada.waitForSync(1);
-  await expect(ada.badge).toContainText('1 other');
   await Promise.all([ada.waitForDirect(1), ben.waitForDirect(1)]);
   await ben.page.close();
   // The closing tab announces it. Waiting for a timeout would take a quarter of a minute.
   await expect(ada.badge).toHaveAttribute('data-peers', '0', { timeout: 5_000 });
-  await expect(ada.badge).toHaveText('Online · nobody else here');
 });
 
 test('without WebRTC all data goes through the relay, and the status says why', async ({ join }) => {
@@ -102,6 +99,4 @@ test('without WebRTC all data goes through the relay, and the status says why', 
   expect([ofAda.network, ofBen.network]).toEqual(['relayed', 'relayed']);
   expect(ofAda.peers[0]?.relayedBecause).toContain('RTCPeerConnection');
   expect(ofBen.peers[0]?.relayedBecause).toBeTruthy();
-  await ada.badge.click();
-  await expect(ada.page.locator('.peer .problem')).toContainText('RTCPeerConnection');
 });

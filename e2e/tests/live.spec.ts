@@ -51,7 +51,7 @@ test('an entry typed in one window appears in another within a second', { tag: '
   await expect(ada.row('milk')).toBeVisible();
 });
 
-test('an edit, a tick and a deletion appear in the other window', async ({ join }) => {
+test('an edit and a deletion appear in the other window', async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
   await ada.waitForSync(1);
   await ada.add('milk');
@@ -61,12 +61,8 @@ test('an edit, a tick and a deletion appear in the other window', async ({ join 
   await expect(ada.row('oat milk')).toBeVisible();
   await expect(ada.rows).toHaveCount(1);
 
-  await ada.row('oat milk').getByRole('checkbox').check();
-  await expect(ben.row('oat milk').getByRole('checkbox')).toBeChecked();
-
   await ben.delete('oat milk');
   await expect(ada.rows).toHaveCount(0);
-  await expect(ada.page.locator('#empty')).toBeVisible();
 });
 
 test('three people who write at the same time end with the same list', { tag: '@long' }, async ({ join }) => {

@@ -40,7 +40,7 @@ const leave = {
   'moves on from': (person: Person) => person.page.goto('about:blank'),
 };
 
-/** Makes a page write during an event, before the demo's own listener closes the store. */
+/** Makes a page write during an event, before the page's own listener closes the store. */
 function writeDuring(event: string): JoinOptions {
   const write = (event: string) =>
     window.addEventListener(event, () => void window.gossipstore?.store.set('last', 'words'));
@@ -61,6 +61,7 @@ for (const [how, go] of Object.entries(leave)) {
     chromiumOnly(browsers);
     const ada = await join('Ada', writeDuring('pagehide'));
     await synced(ada.page);
+    await ada.page.evaluate(() => void navigator.serviceWorker.register('worker.js'));
     await ada.page.waitForFunction(() => navigator.serviceWorker.controller?.state === 'activated');
     const [worker] = ada.page.context().serviceWorkers() as [Worker];
     await worker.evaluate(() =>

@@ -35,7 +35,7 @@ declare global {
   }
 }
 
-/** Opens another store beside the demo's own. */
+/** Opens another store beside the page's own. */
 async function open({ small, large, cacheBytes }: Sizes): Promise<void> {
   const Store = window.gossipstore?.store.constructor as typeof GossipStore;
   window.bounded = await Store.open<Uint8Array>('bounded', { cache: { maxMemoryBytes: cacheBytes } });

@@ -2,40 +2,31 @@
 import type { Page } from '@playwright/test';
 import { expect, PEER_LEFT_EARLY, test } from '../world.ts';
 
-const people = (page: Page) => page.locator('#people .person-name');
+const people = (page: Page) => page.locator('#people li');
 
 async function setName(page: Page, name: string): Promise<void> {
   await page.locator('#own-name').fill(name);
   await page.locator('#own-name').press('Enter');
 }
 
-test('people see the names of the others and which entries they are editing', async ({ join }) => {
+test('people see the names of the others', async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
   await ada.waitForSync(1);
   await expect(people(ada.page)).toHaveText(['Somebody']);
   await expect(people(ben.page)).toHaveText(['Somebody']);
-  await setName(ada.page, '  Ada ');
+  await setName(ada.page, 'Ada');
   await setName(ben.page, 'Ben');
   await expect(people(ada.page)).toHaveText(['Ben']);
   await expect(people(ben.page)).toHaveText(['Ada']);
 
-  await ada.add('milk');
-  await expect(ben.row('milk')).toBeVisible();
-  await ada.row('milk').locator('.text').click();
-  const editing = ben.page.locator('.row .editing');
-  await expect(editing).toHaveText('Ada is editing');
-  await ada.page.locator('.row .editor').press('Escape');
-  await expect(editing).toBeHidden();
-
-  // A newcomer sees all present people. A tab that closes announces it. Names are kept over a
-  // reload.
+  // A newcomer sees all present people. A tab that closes announces it.
   const cat = await join('Cat');
   await expect.poll(async () => (await people(cat.page).allTextContents()).sort()).toEqual(['Ada', 'Ben']);
   await ben.page.close();
   await expect(people(ada.page)).toHaveText(['Somebody']);
   await expect(people(cat.page)).toHaveText(['Ada']);
   await ada.page.reload();
-  await expect(people(cat.page)).toHaveText(['Ada']);
+  await expect(people(cat.page)).toHaveText(['Somebody']);
   await expect(people(ada.page)).toHaveText(['Somebody']);
 });
 

@@ -1,9 +1,9 @@
-// The demo in Safari's engine: what two people do with it through the relay, as WebKitGTK has no
-// WebRTC, and what one does without a network.
+// Safari's engine: what two people do with a list through the relay, as WebKitGTK has no WebRTC,
+// and what one does with the board without a network.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { DEMO_DIST, relayBinary } from '../../scripts/paths.mjs';
+import { DEMO_DIST, relayBinary, TEST_PAGE_DIST } from '../../scripts/paths.mjs';
 import { freePort, startRelay } from '../../scripts/relay.mjs';
 import { serve } from '../../scripts/serve.mjs';
 import { invitationToList, newSecret } from '../invitation.mjs';
@@ -40,7 +40,7 @@ class Relay {
   }
 }
 
-/** Somebody who has the demo open in a browser of their own. */
+/** Somebody who has a page open in a browser of their own. */
 class Person {
   #browser;
 
@@ -106,6 +106,16 @@ class Person {
     return this.waitUntil(`${others} others are in sync`, isInSync, others);
   }
 
+  /** Likes the first card of the board, and waits until this is its number of likes, and saved. */
+  async like(likes) {
+    await this.waitUntil('the board is shown', () => document.querySelector('main button.like') !== null);
+    await this.#browser.click('main button.like');
+    const isSaved = (likes) =>
+      Number(document.querySelector('main .like').textContent) === likes &&
+      !window.gossipstore.store.status.storage.unsaved;
+    await this.waitUntil(`the card has ${likes} likes`, isSaved, likes);
+  }
+
   leave() {
     return this.#browser.goto('about:blank');
   }
@@ -117,10 +127,10 @@ class Person {
   }
 }
 
-/** Starts a relay and serves the demo. Returns the relay and a link to a new list. */
+/** Starts a relay and serves the test page. Returns the relay and a link to a new list. */
 async function newList(t) {
   const relay = await Relay.start(t);
-  const server = await serve(DEMO_DIST);
+  const server = await serve(TEST_PAGE_DIST);
   t.after(() => server.close());
   const invitation = await invitationToList(newSecret(), [relay.address]);
   return { relay, url: `${server.origin}/#join=${invitation}` };
@@ -155,24 +165,23 @@ test('two people share a list through the relay, also after they were apart', TI
   await ben.edit('soy milk');
   await relay.restart();
   for (const person of [ann, ben]) {
-    await person.waitUntil('there is a conflict', () => document.querySelector('#list .row .mark') !== null);
+    await person.waitUntil('there is a conflict', () => document.querySelector('#list .version') !== null);
     await person.waitForSync(1);
   }
 });
 
-test('the page starts and takes entries without a network', TIMEOUT, async (t) => {
+test('the board starts and takes changes without a network', TIMEOUT, async (t) => {
   const server = await serve(DEMO_DIST);
   t.after(() => server.close().catch(() => {}));
-  const ann = await Person.join(t, `${server.origin}/#list=home&relay=`);
-  await ann.add('milk');
+  const ann = await Person.join(t, server.origin);
+  await ann.like(6);
   await ann.waitUntil('the page is cached', async () => {
     await navigator.serviceWorker.ready;
     return navigator.serviceWorker.controller !== null;
   });
   await server.close();
   await ann.reload();
-  await ann.waitForTexts('milk');
-  await ann.add('bread');
+  await ann.like(7);
   await ann.reload();
-  await ann.waitForTexts('milk', 'bread');
+  await ann.like(8);
 });

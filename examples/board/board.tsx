@@ -1,12 +1,12 @@
-// A shared task board. `?ADDRESS` at the end of the page's address names the relay.
+// A shared task board.
 import { between, GossipStore, increment, type Row } from '@gossipstore/core';
 import { useField, useOthers, useRows } from '@gossipstore/core/react';
 import { type DragEvent, StrictMode, useEffect, useState } from 'react';
 import { createRoot } from 'react-dom/client';
+import { relays } from '../settings.js';
 
 const CARD = { title: '', notes: '', assignee: '', done: false, column: '', order: '', likes: 0 };
-const relays = location.search ? [location.search.slice(1)] : undefined;
-const store = await GossipStore.openLink<unknown, string>(location, { name: 'board', relays });
+const store = await GossipStore.openLink<unknown, string>(location, { name: 'tasks', relays });
 const cards = store.collection('cards', { defaults: CARD });
 const comments = store.collection<{ card: string; text: string }>('comments');
 
@@ -37,6 +37,7 @@ function Column({ name }: { name: string }) {
   };
   return (
     <section aria-label={name} onDragOver={(event) => event.preventDefault()} onDrop={(event) => drop(event, end)}>
+      <h2>{name}</h2>
       {here.map((card, at) => (
         <div key={card.id} onDrop={(event) => drop(event, between(here[at - 1]?.order, card.order))}>
           <Card card={card} />

@@ -1,6 +1,6 @@
-// A chat with presence: it lists the people online, and marks those that are typing. `?ADDRESS` at
-// the end of the page's address names the relay.
+// A chat with presence: it lists the people online, and marks those that are typing.
 import { GossipStore } from '@gossipstore/core';
+import { relays } from '../settings.js';
 
 /** The presence of one tab. */
 interface Me {
@@ -12,7 +12,6 @@ const element = <T extends HTMLElement>(id: string) => document.getElementById(i
 const name = element<HTMLInputElement>('name');
 const text = element<HTMLInputElement>('text');
 
-const relays = location.search ? [location.search.slice(1)] : undefined;
 const store = await GossipStore.openLink<unknown, Me>(location, { name: 'chat', relays });
 const messages = store.collection<{ from: string; text: string }>('messages');
 

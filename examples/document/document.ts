@@ -1,5 +1,4 @@
-// A rich document that several people edit with Tiptap. `?ADDRESS` at the end of the page's address
-// names the relay.
+// A rich document that several people edit with Tiptap.
 import { GossipStore } from '@gossipstore/core';
 import { GossipProvider } from '@gossipstore/core/yjs';
 import { Editor } from '@tiptap/core';
@@ -7,11 +6,11 @@ import Collaboration from '@tiptap/extension-collaboration';
 import CollaborationCaret from '@tiptap/extension-collaboration-caret';
 import StarterKit from '@tiptap/starter-kit';
 import { Doc } from 'yjs';
+import { relays } from '../settings.js';
 
 const element = <T extends HTMLElement>(id: string) => document.getElementById(id) as T;
 const name = element<HTMLInputElement>('name');
 
-const relays = location.search ? [location.search.slice(1)] : undefined;
 const store = await GossipStore.openLink(location, { name: 'document', relays });
 const provider = new GossipProvider(store, 'page', new Doc());
 await provider.whenSynced;

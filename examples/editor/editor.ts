@@ -1,15 +1,14 @@
-// A text that several people edit with CodeMirror. `?ADDRESS` at the end of the page's address
-// names the relay.
+// A text that several people edit with CodeMirror.
 import { GossipStore } from '@gossipstore/core';
 import { GossipProvider } from '@gossipstore/core/yjs';
 import { basicSetup, EditorView } from 'codemirror';
 import { yCollab } from 'y-codemirror.next';
 import { Doc, UndoManager } from 'yjs';
+import { relays } from '../settings.js';
 
 const element = <T extends HTMLElement>(id: string) => document.getElementById(id) as T;
 const name = element<HTMLInputElement>('name');
 
-const relays = location.search ? [location.search.slice(1)] : undefined;
 const store = await GossipStore.openLink(location, { name: 'text', relays });
 const { doc, awareness, whenSynced } = new GossipProvider(store, 'page', new Doc());
 await whenSynced;

@@ -1,10 +1,9 @@
-// A poll. Votes are counters, so votes of several people at the same time add up. `?ADDRESS` at the
-// end of the page's address names the relay.
+// A poll. Votes are counters, so votes of several people at the same time add up.
 import { GossipStore, increment } from '@gossipstore/core';
 import { useRows, useValue } from '@gossipstore/core/react';
 import { createRoot } from 'react-dom/client';
+import { relays } from '../settings.js';
 
-const relays = location.search ? [location.search.slice(1)] : undefined;
 const store = await GossipStore.openLink(location, { name: 'poll', relays });
 const options = store.collection('options', { defaults: { text: '', votes: 0 } });
 

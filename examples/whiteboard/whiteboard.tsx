@@ -1,13 +1,13 @@
 // A whiteboard with Excalidraw. Each shape is a row, so one person can move a shape while another
-// colours it. `?ADDRESS` at the end of the page's address names the relay.
+// colours it.
 import '@excalidraw/excalidraw/index.css';
 import { CaptureUpdateAction, Excalidraw, mutateElement } from '@excalidraw/excalidraw';
 import type { ExcalidrawElement as Shape } from '@excalidraw/excalidraw/element/types';
 import type { ExcalidrawImperativeAPI } from '@excalidraw/excalidraw/types';
 import { GossipStore } from '@gossipstore/core';
 import { createRoot } from 'react-dom/client';
+import { relays } from '../settings.js';
 
-const relays = location.search ? [location.search.slice(1)] : undefined;
 const store = await GossipStore.openLink(location, { name: 'whiteboard', relays });
 const shapes = store.collection('shapes');
 

@@ -226,8 +226,8 @@ export class LocalHost implements StoreHost {
     const usesIndexedDb = request.storage === 'indexeddb';
     // Also if the store should be stored and cannot be: the recovery invitation makes it the same
     // store.
-    const recoveryInvitation =
-      usesIndexedDb || request.problem !== undefined ? loadRecoveryInvitation(request.name) : undefined;
+    const isRecoverable = usesIndexedDb || request.problem !== undefined;
+    const recoveryInvitation = isRecoverable ? loadRecoveryInvitation(request.name) : undefined;
     const options = { ...request, recoveryInvitation };
     const { storage, takesOver = false } = request;
     let store: WasmStore;
@@ -264,7 +264,7 @@ export class LocalHost implements StoreHost {
         (error) => this.#fail(toFailure(error)),
       );
     }
-    if (usesIndexedDb) this.#afterLoad(() => this.#saveRecoveryInvitation(request.name));
+    if (isRecoverable) this.#afterLoad(() => this.#saveRecoveryInvitation(request.name));
     if (request.mailbox !== false && !request.isInspection && status.relays.length > 0) {
       this.#afterLoad(() => this.#startMailboxSync(request.referrals ?? []));
     }

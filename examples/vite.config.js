@@ -1,0 +1,28 @@
+import { cpSync, existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { defineConfig } from 'vite';
+
+const HERE = import.meta.dirname;
+const names = readdirSync(HERE).filter((name) => existsSync(join(HERE, name, 'package.json')));
+
+const excalidrawFonts = {
+  name: 'excalidraw-fonts',
+  writeBundle({ dir }) {
+    const fonts = join(HERE, '../node_modules/@excalidraw/excalidraw/dist/prod/fonts');
+    cpSync(fonts, join(dir, 'whiteboard/fonts'), { recursive: true });
+  },
+};
+
+export default defineConfig({
+  base: './',
+  plugins: [excalidrawFonts],
+  build: {
+    target: 'es2022',
+    chunkSizeWarningLimit: 5_000,
+    reportCompressedSize: false,
+    rolldownOptions: {
+      input: ['.', ...names].map((name) => join(HERE, name, 'index.html')),
+      checks: { moduleLevelDirective: false },
+    },
+  },
+});

@@ -1,0 +1,84 @@
+import { CollisionPriority } from '@dnd-kit/abstract';
+import { useDroppable } from '@dnd-kit/react';
+import { useRow, useView } from '@gossipstore/core/react';
+import { Plus } from 'lucide-react';
+import { useMemo, useState } from 'react';
+import { dayOf, placeBetween } from '../data/place.js';
+import { DAYS } from '../data/sample.js';
+import { type CardActions, CardView } from './card.js';
+import { useBoard } from './context.js';
+import type { News } from './news.js';
+import type { Drag } from './presence.js';
+
+/** How many cards a day shows at first. Only these are read from the store. */
+const PAGE_CARDS = 20;
+
+interface Props {
+  readonly day: number;
+  readonly isShown: boolean;
+  readonly openId: string | undefined;
+  /** `by` is set if somebody else drags. */
+  readonly drag: (Drag & { readonly by?: string }) | undefined;
+  readonly news: News;
+  readonly actions: CardActions;
+}
+
+export function Day({ day, isShown, openId, drag, news, actions }: Props) {
+  const board = useBoard();
+  // The view has one card more than is shown, so that a place behind the last one is known.
+  const [{ limit, view }, setWindow] = useState(() => ({
+    limit: PAGE_CARDS,
+    view: board.cardsOf(day, PAGE_CARDS + 1),
+  }));
+  const showUpTo = async (limit: number) => {
+    const view = board.cardsOf(day, limit + 1);
+    await view.ready;
+    setWindow({ limit, view });
+  };
+  const stored = useView(view);
+  const dragged = useRow(board.cards, drag?.id ?? 'none');
+  const slots = stored.slice(0, limit).map((card) => ({ card, place: card.place }));
+  const shown = dragged && drag ? slots.filter(({ card }) => card.id !== drag.id) : slots;
+  if (dragged && drag && dayOf(drag.place) === day) shown.push({ card: dragged, place: drag.place });
+  shown.sort((one, other) => Number(one.place > other.place) - Number(one.place < other.place));
+  const last = shown.at(-1)?.place;
+  const hidden = stored[limit]?.place;
+  const data = useMemo(() => ({ day, before: last, after: hidden }), [day, last, hidden]);
+  const { ref } = useDroppable({ id: `day ${day}`, data, collisionPriority: CollisionPriority.Low });
+  const add = async () => {
+    if (stored.length >= limit) await showUpTo(limit + 1);
+    actions.open(board.cards.insert({ place: placeBetween(day, last, hidden) }));
+  };
+  return (
+    <div ref={ref} className={isShown ? 'day shown' : 'day'} data-day={DAYS[day]}>
+      <h2>
+        {DAYS[day]} <span>{view.total}</span>
+      </h2>
+      {shown.map(({ card, place }, index) => (
+        <CardView
+          key={card.id}
+          card={card}
+          place={place}
+          before={shown[index - 1]?.place}
+          after={shown[index + 1]?.place ?? hidden}
+          index={index}
+          isLast={index === shown.length - 1}
+          isOpen={card.id === openId}
+          isNews={news.has(card.id)}
+          heldBy={card.id === drag?.id ? drag.by : undefined}
+          actions={actions}
+        />
+      ))}
+      <div className="row day-end">
+        <button type="button" className="add" aria-label={`Add a card to ${DAYS[day]}`} onClick={add}>
+          <Plus /> Add a card
+        </button>
+        {hidden && (
+          <button type="button" className="link" onClick={() => showUpTo(limit + PAGE_CARDS)}>
+            Show more
+          </button>
+        )}
+      </div>
+    </div>
+  );
+}

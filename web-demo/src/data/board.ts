@@ -1,0 +1,107 @@
+// The data of a board: its collections, and every change that a person can make.
+import { add, between, type GossipStore, increment, type Row, remove } from '@gossipstore/core';
+import { GossipProvider } from '@gossipstore/core/yjs';
+import { Doc } from 'yjs';
+import * as z from 'zod/mini';
+import { dayOf, Place, placeBetween, rangeOf } from './place.js';
+
+// Any member can write anything, so every collection has a schema.
+const Trip = z.object({ title: z.string() });
+const Card = z.object({
+  title: z.string(),
+  /** The day and the order are one field, so that two concurrent moves never mix. */
+  place: Place,
+  cover: z.string(),
+  tags: z.set(z.string()),
+  likes: z.int(),
+});
+const Item = z.object({ card: z.string(), text: z.string(), done: z.boolean(), order: z.string() });
+const Person = z.object({ name: z.string(), colour: z.int() });
+
+export type Card = Row<z.infer<typeof Card>>;
+export type Item = Row<z.infer<typeof Item>>;
+export type Person = Row<z.infer<typeof Person>>;
+
+/** The id of the only row of `trips`. */
+export const TRIP = 'trip';
+
+/** The names of the visitors, in the order of their arrival. Each can change theirs. */
+const NAMES = ['Ada', 'Ben', 'Cleo', 'Dara', 'Emil', 'Fay', 'Gus', 'Hana'];
+
+export class Board {
+  readonly trips;
+  readonly cards;
+  readonly items;
+  /** The id of a person is the `me` of their device. */
+  readonly people;
+  /** One Yjs document, with a shared text for each card. */
+  readonly notes;
+
+  constructor(readonly store: GossipStore) {
+    const defaults = { title: '', cover: '', tags: new Set<string>(), likes: 0 };
+    this.trips = store.collection('trips', { schema: Trip });
+    this.cards = store.collection('cards', { schema: Card, defaults });
+    this.items = store.collection('items', { schema: Item, defaults: { done: false } });
+    this.people = store.collection('people', { schema: Person });
+    this.notes = new GossipProvider(store, 'notes', new Doc());
+  }
+
+  cardsOf(day: number, limit: number) {
+    return this.cards.view({ where: { place: rangeOf(day) }, orderBy: 'place', limit, count: true });
+  }
+
+  /** The cards that were edited last, whatever the size of the board. */
+  get recentCards() {
+    return this.cards.view({ orderBy: 'updatedAt', reverse: true, limit: 50 });
+  }
+
+  itemsOf(card: string) {
+    return this.items.view({ where: { card }, orderBy: 'order', limit: 100 });
+  }
+
+  /** Gives this device's person the first free name, unless they have one. */
+  async introduce(number?: number) {
+    const colour = number ?? Math.max(2, await this.people.count());
+    // Unlike `insert`, this is no step for `undo`.
+    await this.people.insertMany([{ id: this.store.me, name: NAMES[colour % NAMES.length] as string, colour }]);
+  }
+
+  /** Moves a card so that it has this index in a day, or else to the day's end. */
+  async move(id: string, day: number, index: number) {
+    const cards = await this.cards.find({ where: { place: rangeOf(day) }, orderBy: 'place', limit: index + 2 });
+    const places = cards.filter((card) => card.id !== id).map(({ place }) => place);
+    const at = Math.min(index, places.length);
+    await this.cards.update(id, { place: placeBetween(day, places[at - 1], places[at]) });
+    return at;
+  }
+
+  like(id: string) {
+    return this.cards.update(id, { likes: increment(1) });
+  }
+
+  toggleTag({ id, tags }: Card, tag: string) {
+    return this.cards.update(id, { tags: tags.has(tag) ? remove(tag) : add(tag) });
+  }
+
+  addItem(card: string, text: string) {
+    this.items.insert({ card, text, order: between(this.itemsOf(card).current.at(-1)?.order) });
+  }
+
+  /** Resolves a conflict with a card for each title. The first keeps the likes and the note. */
+  keepAll({ id, place, tags }: Card, [title = '', ...others]: readonly string[]) {
+    return this.store.transaction((tx) => {
+      const cards = tx.collection(this.cards);
+      cards.update(id, { title });
+      for (const title of others) cards.insert({ title, tags, place: placeBetween(dayOf(place), place, place) });
+    });
+  }
+
+  /** Deletes a card with its checklist. Its note stays, so that `undo` brings back all of it. */
+  delete(id: string) {
+    const items = this.itemsOf(id).current;
+    return this.store.transaction((tx) => {
+      tx.collection(this.cards).delete(id);
+      for (const item of items) tx.collection(this.items).delete(item.id);
+    });
+  }
+}

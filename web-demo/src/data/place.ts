@@ -1,0 +1,15 @@
+// The place of a card: the number of its day, a slash and an order key, as in `1/a0V`.
+import { between } from '@gossipstore/core';
+import * as z from 'zod/mini';
+
+export const Place = z.string().check(z.regex(/^[0-2]\/[\dA-Za-z]+$/));
+
+export const dayOf = (place: string): number => Number(place[0]);
+
+/** Returns the range of a day's places, for `where`. */
+export const rangeOf = (day: number) => ({ gte: `${day}/`, lt: `${day + 1}/` });
+
+/** Returns a place between two others of a day. `undefined` stands for the beginning or the end. */
+export function placeBetween(day: number, before?: string, after?: string): string {
+  return `${day}/${between(before?.slice(2), after?.slice(2))}`;
+}

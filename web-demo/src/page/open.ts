@@ -1,0 +1,62 @@
+// Opens the board of the page's address.
+import { GossipStore, GossipStoreError } from '@gossipstore/core';
+import { Board, TRIP } from '../data/board.js';
+import { seed } from '../data/seed.js';
+
+/** The name of the visitor's own store. */
+export const OWN_BOARD = 'board';
+
+/** How long a returning visitor waits for the settings. The store remembers its relays. */
+const SETTINGS_TIMEOUT_MS = 1_000;
+
+/** The file `settings.json` beside the page. */
+export interface Settings {
+  /** They replace those of an invitation, so that a stranger's link cannot choose a server. */
+  readonly relays?: readonly string[];
+  /** The page's address for other devices, if it differs from the one in the address bar. */
+  readonly page?: string;
+}
+
+export async function loadSettings(): Promise<Settings> {
+  const canSkip = navigator.serviceWorker?.controller && !location.hash.includes('join=');
+  try {
+    const response = await fetch('settings.json', {
+      signal: canSkip ? AbortSignal.timeout(SETTINGS_TIMEOUT_MS) : null,
+    });
+    return await response.json();
+  } catch {
+    return {};
+  }
+}
+
+export function openStore(link: string, { relays }: Settings): Promise<GossipStore> {
+  return GossipStore.openLink(link, { name: OWN_BOARD, relays: relays?.length ? relays : undefined });
+}
+
+export async function openBoard(settings: Settings, onError: (error: unknown) => void): Promise<Board> {
+  const store = await openStore(location.href, settings).catch((error) => {
+    if (!(error instanceof GossipStoreError) || error.code !== 'InvalidRelayAddress') throw error;
+    onError(error);
+    return GossipStore.openLink(location, { name: OWN_BOARD, relays: [] });
+  });
+  store.addEventListener('error', ({ error }) => onError(error));
+  const board = new Board(store);
+  if (store.name === OWN_BOARD) {
+    // After a loss of the storage the cards come back from the others.
+    if (!store.status.storage.lost && !(await board.trips.get(TRIP))) await seed(board);
+    await board.introduce(0);
+  } else {
+    // Which name is free is known after the first sync.
+    void store.synced().then(() => board.introduce());
+  }
+  await board.notes.whenSynced;
+  return board;
+}
+
+/** Opens a second replica of a board. It has no relay: its only link is to the first. */
+export async function openSecondReplica({ store }: Board): Promise<Board> {
+  const invitation = await store.invite({ withoutRelays: true });
+  const board = new Board(await GossipStore.join(invitation, { name: `phone of ${store.id}`, relays: [] }));
+  await board.introduce(1);
+  return board;
+}

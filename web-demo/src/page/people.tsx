@@ -1,0 +1,96 @@
+// The people of this board, and the other boards of this browser.
+import { useField, useRow } from '@gossipstore/core/react';
+import { useEffect, useState } from 'react';
+import { Face, useBoard, useNameOf, usePeople, usePresent } from '../board/context.js';
+import { useTripTitle } from '../board/trip-title.js';
+import { Dialog } from './dialog.js';
+import { OWN_BOARD, openStore, type Settings } from './open.js';
+import { load, save } from './saved.js';
+import { describeError } from './words.js';
+
+const FACES_MAX = 5;
+
+/** Returns the titles of this browser's boards by the names of their stores. */
+const loadBoards = () => load<Record<string, string>>('boards', {});
+
+const addressOf = (name: string) => (name === OWN_BOARD ? './' : `#store=${encodeURIComponent(name)}`);
+
+export function People({ settings }: { settings: Settings }) {
+  const { store, people } = useBoard();
+  const [isOpen, setOpen] = useState(false);
+  const present = usePresent();
+  const nameOf = useNameOf();
+  const ids = [...new Set([...present, ...usePeople().map(({ id }) => id)])];
+  const name = useField(people, useRow(people, store.me), 'name');
+  const title = useTripTitle();
+  useEffect(() => {
+    save('boards', { ...loadBoards(), [store.name]: title });
+    document.title = `${title} · GossipStore`;
+  }, [store, title]);
+  return (
+    <>
+      <button type="button" className="faces" aria-label="People and boards" onClick={() => setOpen(true)}>
+        {ids.slice(0, FACES_MAX).map((id) => (
+          <Face key={id} by={id} isAway={!present.includes(id)} />
+        ))}
+      </button>
+      {isOpen && (
+        <Dialog title="People" onClose={() => setOpen(false)}>
+          <ul className="people">
+            <li className="row">
+              <Face by={store.me} />
+              <input className="field grow" aria-label="Your name" maxLength={30} {...name} />
+              <span className="hint">you</span>
+            </li>
+            {ids.slice(1).map((id) => (
+              <li key={id} className="row">
+                <Face by={id} isAway={!present.includes(id)} />
+                <span className="grow">{nameOf(id)}</span>
+                <span className="hint">{present.includes(id) ? 'here' : 'away'}</span>
+              </li>
+            ))}
+          </ul>
+          <Boards current={store.name} settings={settings} />
+        </Dialog>
+      )}
+    </>
+  );
+}
+
+/** An installed app has no address bar, so it needs this way to other boards. */
+function Boards({ current, settings }: { current: string; settings: Settings }) {
+  const [problem, setProblem] = useState('');
+  const others = Object.entries({ ...loadBoards(), [OWN_BOARD]: 'Your own board' }).filter(
+    ([name]) => name !== current,
+  );
+  const join = async (form: FormData) => {
+    const link = String(form.get('link')).trim();
+    if (!link.includes('join=')) return setProblem('This is no invitation. Press Invite on the other device.');
+    try {
+      const store = await openStore(link, settings);
+      await store.close();
+      location.assign(addressOf(store.name));
+    } catch (error) {
+      setProblem(describeError(error));
+    }
+  };
+  return (
+    <>
+      <h3>Other boards</h3>
+      {others.map(([name, title]) => (
+        <a key={name} href={addressOf(name)}>
+          {title}
+        </a>
+      ))}
+      <form className="row" action={join}>
+        <input className="field grow" name="link" aria-label="Invitation link" placeholder="Paste a link" required />
+        <button type="submit" className="button">
+          Join
+        </button>
+      </form>
+      <p className="hint" role="status">
+        {problem}
+      </p>
+    </>
+  );
+}

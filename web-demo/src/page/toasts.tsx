@@ -1,0 +1,63 @@
+// Short messages at the bottom of the page.
+import { GossipStoreError } from '@gossipstore/core';
+import { X } from 'lucide-react';
+import { useSyncExternalStore } from 'react';
+import { describeError } from './words.js';
+
+interface Toast {
+  readonly text: string;
+  /** A toast with an action or a fault stays until it is closed. */
+  readonly action?: { readonly label: string; run(): void };
+  readonly isFault?: boolean;
+}
+
+const DURATION_MS = 6_000;
+const TOASTS_MAX = 3;
+
+let toasts: readonly Toast[] = [];
+const changes = new EventTarget();
+
+function setToasts(next: readonly Toast[]): void {
+  toasts = next;
+  changes.dispatchEvent(new Event('change'));
+}
+
+function subscribe(listener: () => void): () => void {
+  changes.addEventListener('change', listener);
+  return () => changes.removeEventListener('change', listener);
+}
+
+const close = (toast: Toast) => setToasts(toasts.filter((other) => other !== toast));
+
+export function showToast(toast: Toast): void {
+  setToasts([...toasts.filter(({ text }) => text !== toast.text), toast].slice(-TOASTS_MAX));
+  if (!toast.action && !toast.isFault) setTimeout(() => close(toast), DURATION_MS);
+}
+
+/** Says an error in words. The console gets its details. */
+export function showError(error: unknown): void {
+  console.warn(error);
+  // The store retries these by itself, and the status line shows what is still missing.
+  if (error instanceof GossipStoreError && ['SessionFailed', 'MailboxUnreachable'].includes(error.code)) return;
+  showToast({ text: describeError(error), isFault: true });
+}
+
+export function Toasts() {
+  return (
+    <div className="toasts" role="status">
+      {useSyncExternalStore(subscribe, () => toasts).map((toast) => (
+        <p key={toast.text} className={toast.isFault ? 'toast fault' : 'toast'}>
+          <span>{toast.text}</span>
+          {toast.action && (
+            <button type="button" className="button small" onClick={toast.action.run}>
+              {toast.action.label}
+            </button>
+          )}
+          <button type="button" className="icon" aria-label="Close this message" onClick={() => close(toast)}>
+            <X />
+          </button>
+        </p>
+      ))}
+    </div>
+  );
+}

@@ -1,0 +1,108 @@
+// Errors and the status of a store, in words for people who have never heard of replicas.
+import type { ErrorCode, Status } from '@gossipstore/core';
+
+const ASK_AGAIN = 'Ask for a new link.';
+
+const ERRORS: Partial<Record<ErrorCode, string>> = {
+  InvalidInvitation: `This link is incomplete, or was changed on its way. ${ASK_AGAIN}`,
+  InvitationExpired: `This invitation has expired. ${ASK_AGAIN}`,
+  NoSuchStore: 'This address opens a board on another device. Press Invite there, and use that link.',
+  InvalidRelayAddress: 'The address of the relay is not valid, so this board stays on this device.',
+  InvalidRow: 'Somebody wrote something that this version of the board cannot show. It is kept.',
+  ValueCorrupt: 'Somebody sent something that this version of the board cannot read. It is skipped.',
+  NoSuchRow: 'Somebody has just deleted that.',
+  ValueTooLarge: 'That is too long to be saved. Please shorten it.',
+  QuotaExceeded: 'This device has no space left, so the change is not saved yet. Please free some.',
+  NotDurable: 'The browser could not save the change on this device yet.',
+  StorageLost: 'The browser has deleted this board from this device. It comes back from the mailbox and the others.',
+  StorageUnreadable: 'The copy on this device is damaged. Delete the data of this site, and open an invitation again.',
+  VersionMismatch: 'Another tab runs another version of this page. Please reload all its tabs.',
+  Forgotten: 'This board was removed from this device in another tab.',
+  WasmNotFound: 'A part of this page could not be loaded. Check the connection, and reload.',
+  WasmBlocked: 'This browser does not allow WebAssembly, which the board needs.',
+};
+
+export function describeError(error: unknown): string {
+  const { code } = Object(error) as { code: ErrorCode };
+  return ERRORS[code] ?? 'That did not work. Please reload the page: everything that was saved stays.';
+}
+
+export const plural = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
+
+export const listOf = (names: readonly string[]): string => new Intl.ListFormat('en-GB').format(names);
+
+export function timeAgo(elapsedMs: number): string {
+  const minutes = Math.floor(elapsedMs / 60_000);
+  if (!(minutes >= 1)) return 'just now';
+  if (minutes < 60) return `${plural(minutes, 'minute')} ago`;
+  if (minutes < 24 * 60) return `${plural(Math.floor(minutes / 60), 'hour')} ago`;
+  return `${plural(Math.floor(minutes / 24 / 60), 'day')} ago`;
+}
+
+/** One part of the sentence "Your changes are …". */
+export type Whereabouts = readonly [kind: 'saved' | 'encrypted' | 'waiting' | 'fault', text: string];
+
+/** More peers than this are counted and not named. */
+const NAMED_PEERS_MAX = 3;
+
+/** @param behind the people who have left before this device's last change */
+export function describeWhereabouts(
+  { storage, peers, mailboxes }: Status,
+  behind: readonly string[],
+  nameOf: (by: string) => string,
+): Whereabouts[] {
+  const parts: Whereabouts[] = [];
+  if (storage.kind === 'memory') parts.push(['fault', 'only in this tab']);
+  else parts.push(storage.problem ? ['fault', 'not saved on this device'] : ['saved', 'on this device']);
+  // The round trip is that of a device; a person with two links is named once.
+  const known = [...new Map(peers.flatMap((peer) => (peer.by ? [[peer.by, peer] as const] : [])))];
+  for (const [by, { inSync, unresponsive, path, rttMs }] of known.slice(0, NAMED_PEERS_MAX)) {
+    const route = rttMs === undefined ? '' : `, ${path === 'direct' ? 'directly' : 'by relay'}, ${Math.ceil(rttMs)} ms`;
+    parts.push(
+      inSync && !unresponsive ? ['saved', `with ${nameOf(by)}${route}`] : ['waiting', `going to ${nameOf(by)}`],
+    );
+  }
+  const more = known.slice(NAMED_PEERS_MAX).filter(([, { inSync }]) => inSync).length;
+  if (more > 0) parts.push(['saved', `with ${more} more`]);
+  if (mailboxes.some(({ state }) => state === 'saved')) parts.push(['encrypted', 'in the encrypted mailbox']);
+  else if (mailboxes.some(({ state }) => state !== 'waiting')) parts.push(['waiting', 'going to the mailbox']);
+  else if (mailboxes.length > 0) parts.push(['waiting', 'not in the mailbox yet']);
+  if (behind.length > 0)
+    parts.push(['waiting', `not with ${listOf(behind.slice(0, NAMED_PEERS_MAX).map(nameOf))} yet`]);
+  return parts;
+}
+
+export interface Problem {
+  readonly kind: 'offline' | 'waiting' | 'fault';
+  readonly title: string;
+  readonly text: string;
+}
+
+/** Returns the worst lasting problem. */
+export function describeProblem(status: Status, isOnline: boolean): Problem | undefined {
+  const { storage, relays, mailboxes, peers, pending, disconnected } = status;
+  if (storage.problem && storage.kind !== 'memory') {
+    const text = 'Free some space on it, and close other tabs of this page. Keep this one open until then.';
+    return { kind: 'fault', title: 'This device cannot save at the moment.', text };
+  }
+  const isRelayDown = relays.length > 0 && relays.every(({ state, error }) => state !== 'connected' && error);
+  if (storage.kind === 'memory' && !disconnected) {
+    const copy = relays.length > 0 && !isRelayDown ? 'The mailbox keeps a copy.' : 'Keep this tab open.';
+    const text = `${copy} Saving needs https, and the permission to store site data.`;
+    return { kind: 'waiting', title: 'This browser does not save the board.', text };
+  }
+  const kept = pending > 0 ? 'Your changes are saved here, and go out later.' : 'Changes go out later.';
+  if (disconnected || (!isOnline && isRelayDown)) return { kind: 'offline', title: 'Offline. Keep going.', text: kept };
+  if (isRelayDown) {
+    const text = peers.length > 0 ? 'People who are connected still get your changes; the others later.' : kept;
+    return { kind: 'waiting', title: 'The relay cannot be reached. Keep going.', text };
+  }
+  if (status.sync === 'blocked' && mailboxes.length > 0) {
+    const text = 'It may be full. People get your changes while they are online with you.';
+    return { kind: 'waiting', title: 'The mailbox takes no changes at the moment.', text };
+  }
+  if (relays.some(({ clockAheadMs }) => clockAheadMs !== undefined)) {
+    return { kind: 'waiting', title: 'The clock of this device may be wrong.', text: 'Times may be shown wrongly.' };
+  }
+  return undefined;
+}
