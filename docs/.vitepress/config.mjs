@@ -90,6 +90,7 @@ export default defineConfig({
   vite: { plugins: [llmsTxt({ ignoreFiles: ['api/**'], sidebar })] },
   themeConfig: {
     logo: { src: '/icon.svg', alt: '' },
+    outline: [2, 3],
     search: { provider: 'local' },
     nav: [
       { text: 'Board', link: '/../', target: '_self' },

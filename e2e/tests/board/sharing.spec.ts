@@ -102,6 +102,8 @@ test('without https, as with `--lan`, a phone joins, is told that it saves nothi
   await expect(cleo.whereabouts).toContainText(/only in this tab.*with Ada.*in the encrypted mailbox/);
   await cleo.page.reload();
   await expect(cleo.card('Pack light')).toBeVisible();
+  await expect(cleo.root.locator('.faces .face').first()).toHaveAccessibleName('Cleo');
+  await expect(cleo.root.locator('.faces .face')).toHaveCount(3);
 });
 
 test('a full disk is explained, and the change is saved when there is space again', async ({ visit }) => {

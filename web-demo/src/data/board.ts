@@ -59,11 +59,12 @@ export class Board {
     return this.items.view({ where: { card }, orderBy: 'order', limit: 100 });
   }
 
-  /** Gives this device's person the first free name, unless they have one. */
-  async introduce(number?: number) {
-    const colour = number ?? Math.max(2, await this.people.count());
+  /** Gives this device a person, unless it has one: by default, the next free name and colour. */
+  async introduce(person?: { name?: string; colour: number }) {
+    const colour = person?.colour ?? Math.max(2, await this.people.count());
+    const name = person?.name ?? (NAMES[colour % NAMES.length] as string);
     // Unlike `insert`, this is no step for `undo`.
-    await this.people.insertMany([{ id: this.store.me, name: NAMES[colour % NAMES.length] as string, colour }]);
+    await this.people.insertMany([{ id: this.store.me, name, colour }]);
   }
 
   /** Moves a card so that it has this index in a day, or else to the day's end. */

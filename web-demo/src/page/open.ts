@@ -2,6 +2,7 @@
 import { GossipStore, GossipStoreError } from '@gossipstore/core';
 import { Board, TRIP } from '../data/board.js';
 import { seed } from '../data/seed.js';
+import { load, save } from './saved.js';
 
 /** The name of the visitor's own store. */
 export const OWN_BOARD = 'board';
@@ -44,10 +45,14 @@ export async function openBoard(settings: Settings, onError: (error: unknown) =>
   if (store.name === OWN_BOARD) {
     // After a loss of the storage the cards come back from the others.
     if (!store.status.storage.lost && !(await board.trips.get(TRIP))) await seed(board);
-    await board.introduce(0);
+    await board.introduce({ colour: 0 });
   } else {
     // Which name is free is known after the first sync.
-    void store.synced().then(() => board.introduce());
+    void store.synced().then(async () => {
+      // A browser that stores nothing is a new device after each reload, but the same person.
+      await board.introduce(await board.people.get(load(`me ${store.name}`, store.me)));
+      save(`me ${store.name}`, store.me);
+    });
   }
   await board.notes.whenSynced;
   return board;
@@ -57,6 +62,6 @@ export async function openBoard(settings: Settings, onError: (error: unknown) =>
 export async function openSecondReplica({ store }: Board): Promise<Board> {
   const invitation = await store.invite({ withoutRelays: true });
   const board = new Board(await GossipStore.join(invitation, { name: `phone of ${store.id}`, relays: [] }));
-  await board.introduce(1);
+  await board.introduce({ colour: 1 });
   return board;
 }

@@ -20,7 +20,12 @@ export function People({ settings }: { settings: Settings }) {
   const [isOpen, setOpen] = useState(false);
   const present = usePresent();
   const nameOf = useNameOf();
-  const ids = [...new Set([...present, ...usePeople().map(({ id }) => id)])];
+  const all = usePeople();
+  // Earlier devices of one person have the same name and colour.
+  const lookOf = (id: string) => `${nameOf(id)} ${all.find((person) => person.id === id)?.colour}`;
+  const ids = [...new Set([...present, ...all.map(({ id }) => id)])].filter(
+    (id, index, ids) => present.includes(id) || ids.findIndex((other) => lookOf(other) === lookOf(id)) === index,
+  );
   const name = useField(people, useRow(people, store.me), 'name');
   const title = useTripTitle();
   useEffect(() => {
