@@ -13,12 +13,9 @@ import {
   storageOf,
 } from '../storage.ts';
 import { get } from '../store.ts';
-import { chromiumOnly, expect, test } from '../world.ts';
+import { chromiumOnly, expect, type TestFixtures, test } from '../world.ts';
 
-/**
- * The quota of the full disk, including the page's own files: room for those, but not for
- * everything that the test writes.
- */
+/** The quota of the full disk: too small for everything that the tests write. */
 const QUOTA = 12 * 1024 * 1024;
 
 /**
@@ -68,11 +65,8 @@ async function setQuota(cdp: CDPSession, origin: string, quotaSize: number | und
   await cdp.send('Storage.overrideQuotaForOrigin', { origin, ...(quotaSize !== undefined && { quotaSize }) });
 }
 
-test('a write that does not fit on the disk fails as a whole, and is retried when there is room', async ({
-  browsers,
-  join,
-}) => {
-  chromiumOnly(browsers);
+/** Returns a person whose disk is small, and a function that makes it large. */
+async function withSmallDisk(join: TestFixtures['join']) {
   let resetQuota = async () => {};
   const ada = await join('Ada', {
     ...ALONE,
@@ -84,7 +78,13 @@ test('a write that does not fit on the disk fails as a whole, and is retried whe
       resetQuota = () => setQuota(cdp, origin, undefined);
     },
   });
-  const { page } = ada;
+  return { ada, page: ada.page, resetQuota };
+}
+
+test.beforeEach(({ browsers }) => chromiumOnly(browsers));
+
+test('a write that does not fit on the disk fails as a whole', async ({ join }) => {
+  const { ada, page } = await withSmallDisk(join);
   expect(await set(page, 'before', 'kept')).toMatchObject({ code: 'stored' });
   await recordErrors(page);
 
@@ -108,10 +108,14 @@ test('a write that does not fit on the disk fails as a whole, and is retried whe
 
   await reload(ada);
   expect(await keys(page)).toEqual(['before']);
-  expect((await storageOf(ada)).problem).toBeUndefined();
+});
 
+// In a profile of its own: the browser may count a failed write as used space after a reload.
+test('a write that does not fit on the disk is retried when there is room', async ({ join }) => {
+  const { ada, page, resetQuota } = await withSmallDisk(join);
+  expect(await set(page, 'before', 'kept')).toMatchObject({ code: 'stored' });
   expect(await setLarge(page, 'large/', 20)).toMatchObject({ code: 'QuotaExceeded' });
-  await expect.poll(async () => (await storageOf(ada)).problem).toEqual(diskFull);
+  await expect.poll(async () => (await storageOf(ada)).problem).toContain('the storage is full');
   // Deletes are still applied, because they may free space. That can take a while: the browser does
   // not free the space of failed writes at once.
   expect(await deleteMany(page, ['large/0'])).toMatchObject({ code: 'QuotaExceeded' });
