@@ -1,5 +1,5 @@
-import { existsSync } from 'node:fs';
-import { dirname, relative, resolve } from 'node:path';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join, relative, resolve } from 'node:path';
 import { defineConfig } from 'vitepress';
 import llmsTxt from 'vitepress-plugin-llms';
 import { ROOT } from '../../scripts/paths.mjs';
@@ -88,6 +88,7 @@ export default defineConfig({
     theme: { light: 'github-light-high-contrast', dark: 'github-dark-high-contrast' },
   },
   vite: { plugins: [llmsTxt({ ignoreFiles: ['api/**'], sidebar })] },
+  buildEnd: ({ outDir }) => adaptMarkdownCopies(outDir),
   themeConfig: {
     logo: { src: '/icon.svg', alt: '' },
     outline: [2, 3],
@@ -128,4 +129,21 @@ function adaptTables(markdown) {
       if (token.type === 'th_open' && !tokens[index + 1].content) token.tag = tokens[index + 2].tag = 'td';
     }
   });
+}
+
+/** Makes the relative links in the copies for coding assistants lead somewhere on the site. */
+function adaptMarkdownCopies(folder) {
+  for (const name of readdirSync(folder, { recursive: true }).filter((name) => /\.md$|^llms-full/.test(name))) {
+    let page = name;
+    const adapt = (match, url, link) => {
+      if (url) page = url.replace(/^.*?\/docs\//, '');
+      if (url) return match;
+      const file = join('docs', dirname(page), link);
+      return file.startsWith('docs')
+        ? `](${SITE}${file.replace('/public/', '/')}`
+        : `](${REPOSITORY}/blob/main/${file}`;
+    };
+    const text = readFileSync(join(folder, name), 'utf8');
+    writeFileSync(join(folder, name), text.replace(/^url: (\S+)|\]\((?![a-z]+:|[/#])([^)#\s]+)/gm, adapt));
+  }
 }

@@ -14,7 +14,7 @@ function element(tag, properties, ...children) {
 }
 
 function onEnter(input, submit) {
-  input.onkeydown = ({ key }) => key === 'Enter' && submit(input.value);
+  input.addEventListener('keydown', ({ key }) => key === 'Enter' && submit(input.value));
   return input;
 }
 

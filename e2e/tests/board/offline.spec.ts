@@ -209,7 +209,7 @@ test('a new version is loaded in the tab that asks for it, and typed text is kep
   await expect(other.card('Pack light')).toBeVisible();
 });
 
-test('an incomplete new version is not installed', async ({ profile, site, build }) => {
+test('an incomplete new version is not installed', { tag: '@long' }, async ({ profile, site, build }) => {
   const { page } = await install(profile);
   const folder = await build();
   // The server is in the middle of its own update: the new worker is there, but not its page.

@@ -35,7 +35,9 @@ test('the QR code is a link for a week, which works through the mailbox alone', 
   await expect(cleo.card('Pack light')).toBeVisible();
 });
 
-test('a pasted link joins a board beside the own one, and ends the tour of the host', async ({ visit }) => {
+test('a pasted link joins a board beside the own one, and ends the tour of the host', { tag: '@long' }, async ({
+  visit,
+}) => {
   const [ada, cleo] = [await visit(), await visit()];
   await ada.root.getByLabel('Name of the trip').fill('Porto');
   const visited: string[] = [];
@@ -54,6 +56,9 @@ test('a pasted link joins a board beside the own one, and ends the tour of the h
     await cleo.page.getByRole('link', { name: link }).click();
     await expect(cleo.page).toHaveTitle(title);
   }
+  await cleo.page.goto(new URL('/', cleo.page.url()).href);
+  await cleo.page.getByRole('button', { name: 'Go back' }).click();
+  await expect(cleo.page).toHaveTitle(/^Porto/);
 });
 
 test('a bad link is explained, and a link cannot choose a relay', async ({ visit }) => {
@@ -89,9 +94,9 @@ test('a relay that is down or invalid is explained, and the board goes on', asyn
   await other.rename('Pack', 'Pack light');
 });
 
-test('without https, as with `--lan`, a phone joins, is told that it saves nothing, and can reload', async ({
-  visit,
-}) => {
+test('without https, as with `--lan`, a phone joins, is told that it saves nothing, and can reload', {
+  tag: '@long',
+}, async ({ visit }) => {
   const ada = await visit();
   const setUp: Parameters<typeof visit>[0] = {
     setUp: (page) => page.addInitScript(() => Object.defineProperty(window, 'isSecureContext', { value: false })),

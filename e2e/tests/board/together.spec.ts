@@ -104,7 +104,7 @@ test('two titles are both shown, until either person keeps one or both', async (
       await person.root.getByLabel('Name of the trip').blur();
     }
   });
-  await expect(ada.card('Pack late')).toContainText('You and Cleo renamed this while apart.');
+  await expect(ada.card('Pack late')).toContainText('You and Cleo both renamed this.');
   await expect(cleo.card('Pack late')).toContainText('Ada, just now');
   await ada.button('Keep “Pack late”').click();
   await ada.button('Keep “Lisbon early”').click();
@@ -117,21 +117,44 @@ test('two titles are both shown, until either person keeps one or both', async (
   }
 });
 
-test('a card that is renamed while it is deleted can be brought back', async ({ pair }) => {
+test('a card that is edited while it is deleted comes back whole, unless it is erased', async ({ pair }) => {
   const [ada, cleo] = pair;
   await apart(pair, async () => {
-    await ada.delete(DINNER);
-    await cleo.rename(DINNER, 'Dinner at eight');
+    await ada.delete('Pack');
+    await cleo.rename('Pack', 'Pack light');
+    await cleo.button('Pack light').click();
+    await cleo.openCard.getByLabel('Note').pressSequentially('one bag');
+    await cleo.button('Done').click();
   });
-  await expect(ada.root).toContainText('Cleo renamed a card to “Dinner at eight”');
-  await cleo.button('Bring it back').click();
-  for (const person of pair) {
-    await expect(person.card('Dinner at eight')).toBeVisible();
-    await expect(person.button('Bring it back')).toHaveCount(0);
-  }
+  await expect(cleo.page.getByText('Ada deleted “Pack light”.')).toBeVisible();
+  await cleo.page.getByRole('button', { name: 'Bring it back' }).click();
+  for (const person of pair) await expect(person.card('Pack light')).toContainText(/2 of 4.*one bag/);
+
+  await ada.delete('Pack light');
+  await cleo.button('1 deleted card').click();
+  await cleo.button('Erase these for everybody').click();
+  await expect(ada.button('1 deleted card')).toHaveCount(0);
+  await expect.poll(() => ada.page.evaluate(() => window.gossipstore?.store.collection('items').count())).toBe(0);
 });
 
-test('data of a hostile member is shown as text or left out', async ({ pair: [ada, cleo] }) => {
+test('typing goes on while the other moves and deletes the card, and survives a reload', async ({
+  pair: [ada, cleo],
+}) => {
+  await ada.button(DINNER).click();
+  await ada.openCard.getByLabel('Add to the checklist').pressSequentially('Call a ');
+  await cleo.grip(DINNER).press('ArrowRight');
+  await expect(ada.root.getByRole('heading', { name: 'Sunday 5' })).toBeVisible();
+  await ada.page.keyboard.type('ta');
+  await cleo.delete(DINNER);
+  await expect(ada.page.getByText(`Cleo deleted “${DINNER}”.`)).toBeVisible();
+  await ada.page.keyboard.type('xi');
+  await ada.page.reload();
+  await ada.button('1 deleted card').click();
+  await ada.button(`Bring back “${DINNER}”`).click();
+  await expect(cleo.card(DINNER)).toContainText('Call a taxi');
+});
+
+test('data of a hostile member is shown as text or left out', { tag: '@long' }, async ({ pair: [ada, cleo] }) => {
   const markup = '<img src=x onerror=alert(1)>';
   await cleo.page.evaluate(async (markup) => {
     const store = window.gossipstore?.store as NonNullable<typeof window.gossipstore>['store'];

@@ -5,7 +5,7 @@ import { type MouseEvent, useEffect, useRef } from 'react';
 import type { Card } from '../data/board.js';
 import { dayOf } from '../data/place.js';
 import { COVERS, DAYS, TAGS } from '../data/sample.js';
-import { showToast } from '../page/toasts.js';
+
 import { Cover, TITLE_CHARS_MAX } from './card-parts.js';
 import { colourOf, nameOf, useBoard, usePeople } from './context.js';
 
@@ -15,7 +15,7 @@ export const loadNoteEditor = () => import('./note-editor.js');
 export function TitleField({ card, onEnter }: { card: Card; onEnter(): void }) {
   const input = useRef<HTMLInputElement>(null);
   useEffect(() => {
-    // An open card is also mounted anew when somebody moves it, and must not take the focus then.
+    // The card is also mounted anew in another day, where its grip has the focus.
     if (document.activeElement?.matches('body, button')) input.current?.focus();
   }, []);
   return (
@@ -41,7 +41,6 @@ export function CardEditor({ card, onMove, onClose }: { card: Card; onMove(day: 
     currentTarget.closest('.day')?.querySelector<HTMLElement>('.add')?.focus({ preventScroll: true });
     onClose();
     await board.delete(card.id);
-    showToast({ text: `“${card.title || 'New card'}” is deleted.` });
   };
   return (
     <div className="editor">

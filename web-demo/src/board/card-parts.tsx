@@ -3,6 +3,8 @@ import { COVERS, TAGS } from '../data/sample.js';
 
 export const TITLE_CHARS_MAX = 120;
 
+export const titleOf = ({ title }: { title: string }): string => title.slice(0, TITLE_CHARS_MAX).trim() || 'New card';
+
 /** Returns whether a note fits into the line of the tags. */
 export const isShort = (note: string): boolean => note.length <= 20 && !note.includes('\n');
 

@@ -14,7 +14,7 @@ import {
 import type { Card } from '../data/board.js';
 import { dayOf } from '../data/place.js';
 import { CardEditor, TitleField } from './card-editor.js';
-import { Cover, isShort, Tags, TITLE_CHARS_MAX } from './card-parts.js';
+import { Cover, isShort, Tags, titleOf } from './card-parts.js';
 import { Checklist } from './checklist.js';
 import { useBoard, useDelivery, usePerson } from './context.js';
 import { Cursors, cursorHandlers } from './presence.js';
@@ -32,7 +32,8 @@ export interface Slot {
 export interface CardActions {
   /** The card that the keyboard moves. In another day it is a new element, without the focus. */
   readonly focusId: RefObject<string | undefined>;
-  open(id: string | undefined): void;
+  /** An open card stays at its place, also if others move or delete it. */
+  open(card: { id: string; place: string } | undefined): void;
   move(card: Card, day: number, index: number): Promise<void>;
 }
 
@@ -65,7 +66,7 @@ export const CardView = memo((props: Props) => {
   const note = useNote(id);
   const { unsentSince = Infinity } = useDelivery();
   const isUnsent = [card, ...items].some((row) => row.updatedBy === board.store.me && row.updatedAt > unsentSince);
-  const title = card.title.slice(0, TITLE_CHARS_MAX).trim() || 'New card';
+  const title = titleOf(card);
   const titleButton = useRef<HTMLButtonElement>(null);
   const focusTitle = () => requestAnimationFrame(() => titleButton.current?.focus({ preventScroll: true }));
   const close = () => {
@@ -90,7 +91,7 @@ export const CardView = memo((props: Props) => {
           {isOpen ? (
             <TitleField card={card} onEnter={close} />
           ) : (
-            <button type="button" ref={titleButton} aria-expanded="false" onClick={() => actions.open(id)}>
+            <button type="button" ref={titleButton} aria-expanded="false" onClick={() => actions.open({ id, place })}>
               {title}
             </button>
           )}

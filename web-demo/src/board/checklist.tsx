@@ -33,7 +33,7 @@ export function Checklist({ card, items, isEditing }: { card: string; items: rea
   );
 }
 
-/** Its text is added by Enter, and when the card is left or closed. */
+/** Its text is added by Enter, and when the card or the page is left. */
 function NewItem({ card }: { card: string }) {
   const board = useBoard();
   const ref = useRef<HTMLInputElement>(null);
@@ -47,9 +47,13 @@ function NewItem({ card }: { card: string }) {
     // Not before: the new item would move the button that is being clicked.
     const onFocusOut = ({ relatedTarget }: FocusEvent) =>
       relatedTarget && !article.contains(relatedTarget as Node) && add(input);
-    article.addEventListener('focusout', onFocusOut);
+    const listening = new AbortController();
+    article.addEventListener('focusout', onFocusOut, listening);
+    // At `pagehide` it would be too late for the disk.
+    addEventListener('beforeunload', () => add(input), listening);
+    document.addEventListener('visibilitychange', () => add(input), listening);
     return () => {
-      article.removeEventListener('focusout', onFocusOut);
+      listening.abort();
       add(input);
     };
   }, [board, card]);

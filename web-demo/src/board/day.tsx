@@ -16,14 +16,14 @@ const PAGE_CARDS = 20;
 interface Props {
   readonly day: number;
   readonly isShown: boolean;
-  readonly openId: string | undefined;
+  readonly open: Drag | undefined;
   /** `by` is set if somebody else drags. */
   readonly drag: (Drag & { readonly by?: string }) | undefined;
   readonly news: News;
   readonly actions: CardActions;
 }
 
-export function Day({ day, isShown, openId, drag, news, actions }: Props) {
+export function Day({ day, isShown, open, drag, news, actions }: Props) {
   const board = useBoard();
   // The view has one card more than is shown, so that a place behind the last one is known.
   const [{ limit, view }, setWindow] = useState(() => ({
@@ -36,10 +36,12 @@ export function Day({ day, isShown, openId, drag, news, actions }: Props) {
     setWindow({ limit, view });
   };
   const stored = useView(view);
-  const dragged = useRow(board.cards, drag?.id ?? 'none');
-  const slots = stored.slice(0, limit).map((card) => ({ card, place: card.place }));
-  const shown = dragged && drag ? slots.filter(({ card }) => card.id !== drag.id) : slots;
-  if (dragged && drag && dayOf(drag.place) === day) shown.push({ card: dragged, place: drag.place });
+  const slots = new Map(stored.slice(0, limit).map((card) => [card.id, { card, place: card.place }]));
+  // The open card and the dragged one are not shown at their stored places.
+  const [openCard, draggedCard] = [useRow(board.cards, open?.id ?? 'none'), useRow(board.cards, drag?.id ?? 'none')];
+  if (open && openCard) slots.set(open.id, { card: openCard, place: open.place });
+  if (drag && draggedCard) slots.set(drag.id, { card: draggedCard, place: drag.place });
+  const shown = [...slots.values()].filter(({ place }) => dayOf(place) === day);
   shown.sort((one, other) => Number(one.place > other.place) - Number(one.place < other.place));
   const last = shown.at(-1)?.place;
   const hidden = stored[limit]?.place;
@@ -47,7 +49,8 @@ export function Day({ day, isShown, openId, drag, news, actions }: Props) {
   const { ref } = useDroppable({ id: `day ${day}`, data, collisionPriority: CollisionPriority.Low });
   const add = async () => {
     if (stored.length >= limit) await showUpTo(limit + 1);
-    actions.open(board.cards.insert({ place: placeBetween(day, last, hidden) }));
+    const place = placeBetween(day, last, hidden);
+    actions.open({ id: board.cards.insert({ place }), place });
   };
   return (
     <div ref={ref} className={isShown ? 'day shown' : 'day'} data-day={DAYS[day]}>
@@ -63,7 +66,7 @@ export function Day({ day, isShown, openId, drag, news, actions }: Props) {
           after={shown[index + 1]?.place ?? hidden}
           index={index}
           isLast={index === shown.length - 1}
-          isOpen={card.id === openId}
+          isOpen={card.id === open?.id}
           isNews={news.has(card.id)}
           heldBy={card.id === drag?.id ? drag.by : undefined}
           actions={actions}

@@ -7,7 +7,7 @@ import { DAYS } from '../data/sample.js';
 import type { CardActions, Slot } from './card.js';
 import { useBoard } from './context.js';
 import { Day } from './day.js';
-import { DeletedBanner, NewsBanner, useNews } from './news.js';
+import { NewsBanner, useNews } from './news.js';
 import { type Drag, drags, useRemoteDrag } from './presence.js';
 
 /** The whole card can be dragged. A finger has to rest first, unless it is on the grip. */
@@ -27,7 +27,8 @@ export function Days({ partner }: { partner: string | undefined }) {
   const root = useRef<HTMLDivElement>(null);
   // A narrow board shows one day.
   const [shownDay, showDay] = useState(0);
-  const [openId, setOpenId] = useState<string>();
+  const [open, setOpen] = useState<Drag>();
+  const openId = open?.id;
   const [ownDrag, setOwnDrag] = useState<Drag>();
   const [announcement, announce] = useState('');
   const [news, dismissNews] = useNews();
@@ -38,6 +39,8 @@ export function Days({ partner }: { partner: string | undefined }) {
     showDay(dayOf(place));
     requestAnimationFrame(() => scrollToCard(root.current, id));
   };
+
+  const onMoved = (moved: Drag) => setOpen((open) => (open?.id === moved.id ? moved : open));
 
   // The main channel only says that this tab is here.
   useEffect(() => board.store.presence.set(true), [board]);
@@ -57,12 +60,14 @@ export function Days({ partner }: { partner: string | undefined }) {
   const actions = useMemo<CardActions>(
     () => ({
       focusId,
-      open: setOpenId,
+      open: setOpen,
       async move({ id, title }, day, index) {
         if (!DAYS[day]) return;
         focusId.current = id;
         showDay(day);
-        announce(`“${title}” is number ${(await board.move(id, day, index)) + 1} on ${DAYS[day]}.`);
+        const moved = await board.move(id, day, index);
+        onMoved({ id, place: moved.place });
+        announce(`“${title}” is number ${moved.index + 1} on ${DAYS[day]}.`);
       },
     }),
     [board],
@@ -90,13 +95,15 @@ export function Days({ partner }: { partner: string | undefined }) {
       }
       onDragOver={onDragOver}
       onDragEnd={({ canceled }) => {
-        if (ownDrag && !canceled) void board.cards.update(ownDrag.id, { place: ownDrag.place });
         setOwnDrag(undefined);
+        if (!ownDrag || canceled) return;
+        void board.cards.update(ownDrag.id, { place: ownDrag.place });
+        onMoved(ownDrag);
       }}
     >
       <div role="status">
         <NewsBanner news={news} onShow={reveal} onDismiss={dismissNews} />
-        <DeletedBanner />
+
         <p className="visually-hidden">{announcement}</p>
       </div>
       <div className="tabs">
@@ -110,8 +117,7 @@ export function Days({ partner }: { partner: string | undefined }) {
             key={name}
             day={day}
             isShown={day === shownDay}
-            openId={openId}
-            // A card that is being edited here stays where it is.
+            open={open}
             drag={ownDrag ?? (remoteDrag?.id === openId ? undefined : remoteDrag)}
             news={news}
             actions={actions}

@@ -1,13 +1,9 @@
 // What others did while they were apart from this device.
-import type { RowConflict } from '@gossipstore/core';
-import { useStatus } from '@gossipstore/core/react';
 import { Sparkles, X } from 'lucide-react';
 import { use, useEffect, useState } from 'react';
 import type { Card } from '../data/board.js';
-import { placeBetween } from '../data/place.js';
 import { listOf, plural } from '../page/words.js';
-import { TITLE_CHARS_MAX } from './card-parts.js';
-import { BoardContext, useBoard, useNameOf } from './context.js';
+import { BoardContext, useNameOf } from './context.js';
 
 /** A change that arrives this soon after its author was made during their absence. */
 const CATCH_UP_MS = 1_500;
@@ -31,7 +27,9 @@ export function useNews(): [news: News, dismiss: () => void] {
     // The first cards of a board are no news. Nor is an old one that moves up into the view.
     let oldest = Infinity;
     const onCards = (cards: readonly Card[], { changed }: { changed: readonly Card[] }) => {
-      const fresh = changed.filter(({ updatedAt, updatedBy: by }) => updatedAt > oldest && by !== me && !isWatched(by));
+      const fresh = changed.filter(
+        ({ updatedAt, updatedBy: by, deletedBy }) => updatedAt > oldest && !deletedBy && by !== me && !isWatched(by),
+      );
       if (fresh.length > 0) setNews((news) => new Map([...news, ...fresh.map((card) => [card.id, card] as const)]));
       if (cards.length > 0) oldest = view.hasMore ? (cards.at(-1) as Card).updatedAt : 0;
     };
@@ -64,42 +62,6 @@ export function NewsBanner({ news, onShow, onDismiss }: { news: News; onShow(car
       </button>
       <button type="button" className="icon" aria-label="Got it" onClick={onDismiss}>
         <X />
-      </button>
-    </p>
-  );
-}
-
-/** A delete wins over a concurrent rename. This offers the title that would otherwise be lost. */
-export function DeletedBanner() {
-  const { store, cards } = useBoard();
-  const nameOf = useNameOf();
-  const [lost, setLost] = useState<RowConflict<Card>>();
-  // Deleted rows are in no view, so look again whenever an exchange may have ended.
-  const { sync, peers, mailboxes } = useStatus(store);
-  const exchanges = JSON.stringify([sync, peers.map(({ inSync }) => inSync), mailboxes]);
-  useEffect(() => {
-    void cards.conflicts().then((all) => setLost(all.find(({ deleted, fields }) => deleted && fields.title)));
-  }, [cards, exchanges]);
-  const [version] = lost?.fields.title ?? [];
-  if (!lost || typeof version?.value !== 'string') return null;
-  const restore = async () => {
-    const [first] = await cards.find({ orderBy: 'place', limit: 1 });
-    cards.insert(
-      { place: placeBetween(0, undefined, first?.place.startsWith('0') ? first.place : undefined) },
-      lost.id,
-    );
-  };
-  return (
-    <p className="banner waiting">
-      <span className="grow">
-        {version.by === store.me ? 'You' : nameOf(version.by)} renamed a card to “
-        {version.value.slice(0, TITLE_CHARS_MAX)}” while it was deleted elsewhere.
-      </span>
-      <button type="button" className="button small" onClick={restore}>
-        Bring it back
-      </button>
-      <button type="button" className="button small" onClick={() => cards.delete(lost.id)}>
-        Let it go
       </button>
     </p>
   );

@@ -37,7 +37,9 @@ export function Versions({ versions, onKeep, onKeepAll }: Props) {
       <p className="headline">
         <Split /> {all.length === 2 ? 'Two' : all.length} versions. Nothing was lost.
       </p>
-      <p className="hint">{listOf(authors.map(authorOf))} renamed this while apart.</p>
+      <p className="hint">
+        {listOf(authors.map(authorOf))} {authors.length === 2 ? 'both' : 'all'} renamed this.
+      </p>
       {all.map(({ title, by, at }, index) => (
         <div key={`${by} ${at} ${title}`} className="version row">
           <Face by={by} />

@@ -4,6 +4,7 @@ import { GossipProvider } from '@gossipstore/core/yjs';
 import { Doc } from 'yjs';
 import * as z from 'zod/mini';
 import { dayOf, Place, placeBetween, rangeOf } from './place.js';
+import { NAMES } from './sample.js';
 
 // Any member can write anything, so every collection has a schema.
 const Trip = z.object({ title: z.string() });
@@ -14,6 +15,7 @@ const Card = z.object({
   cover: z.string(),
   tags: z.set(z.string()),
   likes: z.int(),
+  deletedBy: z.string(),
 });
 const Item = z.object({ card: z.string(), text: z.string(), done: z.boolean(), order: z.string() });
 const Person = z.object({ name: z.string(), colour: z.int() });
@@ -25,8 +27,7 @@ export type Person = Row<z.infer<typeof Person>>;
 /** The id of the only row of `trips`. */
 export const TRIP = 'trip';
 
-/** The names of the visitors, in the order of their arrival. Each can change theirs. */
-const NAMES = ['Ada', 'Ben', 'Cleo', 'Dara', 'Emil', 'Fay', 'Gus', 'Hana'];
+const queryOf = (day: number) => ({ where: { deletedBy: '', place: rangeOf(day) }, orderBy: 'place' }) as const;
 
 export class Board {
   readonly trips;
@@ -38,7 +39,7 @@ export class Board {
   readonly notes;
 
   constructor(readonly store: GossipStore) {
-    const defaults = { title: '', cover: '', tags: new Set<string>(), likes: 0 };
+    const defaults = { title: '', cover: '', tags: new Set<string>(), likes: 0, deletedBy: '' };
     this.trips = store.collection('trips', { schema: Trip });
     this.cards = store.collection('cards', { schema: Card, defaults });
     this.items = store.collection('items', { schema: Item, defaults: { done: false } });
@@ -47,7 +48,11 @@ export class Board {
   }
 
   cardsOf(day: number, limit: number) {
-    return this.cards.view({ where: { place: rangeOf(day) }, orderBy: 'place', limit, count: true });
+    return this.cards.view({ ...queryOf(day), limit, count: true });
+  }
+
+  get bin() {
+    return this.cards.view({ where: { deletedBy: { gt: '' } }, orderBy: 'deletedBy', limit: 100 });
   }
 
   /** The cards that were edited last, whatever the size of the board. */
@@ -69,11 +74,12 @@ export class Board {
 
   /** Moves a card so that it has this index in a day, or else to the day's end. */
   async move(id: string, day: number, index: number) {
-    const cards = await this.cards.find({ where: { place: rangeOf(day) }, orderBy: 'place', limit: index + 2 });
+    const cards = await this.cards.find({ ...queryOf(day), limit: index + 2 });
     const places = cards.filter((card) => card.id !== id).map(({ place }) => place);
     const at = Math.min(index, places.length);
-    await this.cards.update(id, { place: placeBetween(day, places[at - 1], places[at]) });
-    return at;
+    const place = placeBetween(day, places[at - 1], places[at]);
+    await this.cards.update(id, { place });
+    return { place, index: at };
   }
 
   like(id: string) {
@@ -97,12 +103,20 @@ export class Board {
     });
   }
 
-  /** Deletes a card with its checklist. Its note stays, so that `undo` brings back all of it. */
+  /** A real delete would win over concurrent edits, so a card first goes into the bin. */
   delete(id: string) {
-    const items = this.itemsOf(id).current;
-    return this.store.transaction((tx) => {
-      tx.collection(this.cards).delete(id);
-      for (const item of items) tx.collection(this.items).delete(item.id);
-    });
+    return this.cards.update(id, { deletedBy: this.store.me });
+  }
+
+  restore(id: string) {
+    return this.cards.update(id, { deletedBy: '' });
+  }
+
+  /** Deletes cards for good, with their checklists and notes. */
+  async erase(cards: readonly Card[]) {
+    const items = await Promise.all(cards.map(({ id }) => this.items.find({ where: { card: id } })));
+    for (const note of cards.map(({ id }) => this.notes.doc.getText(id))) note.delete(0, note.length);
+    await this.items.deleteMany(items.flat().map(({ id }) => id));
+    await this.cards.deleteMany(cards.map(({ id }) => id));
   }
 }

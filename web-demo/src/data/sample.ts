@@ -1,6 +1,8 @@
 // The trip with which a new board begins.
 export const TITLE = 'Lisbon, long weekend';
 export const DAYS = ['Friday', 'Saturday', 'Sunday'];
+/** The names of the visitors, in the order of their arrival. Each can change theirs. */
+export const NAMES = ['Ada', 'Ben', 'Cleo', 'Dara', 'Emil', 'Fay', 'Gus', 'Hana'];
 export const TAGS = ['Food', 'Outdoors', 'Sights'];
 export const COVERS = ['tram', 'bridge', 'palace', 'tiles'];
 

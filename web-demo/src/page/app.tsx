@@ -1,6 +1,7 @@
 // The page: the board, and on the visitor's own board the tour with Ben's phone.
 import { Smartphone } from 'lucide-react';
 import { useState } from 'react';
+import { Bin } from '../board/bin.js';
 import { BoardContext } from '../board/context.js';
 import { Days } from '../board/days.js';
 import type { Delivery } from '../board/delivery.js';
@@ -36,6 +37,7 @@ export function App({ board, delivery, settings }: { board: Board; delivery: Del
             <div className="tools">
               <People settings={settings} />
               <UndoButtons />
+              <Bin />
               {isOwn && !isTouring && (
                 <button type="button" className="icon framed" aria-label="Show Ben’s phone" onClick={toggleTour}>
                   <Smartphone />

@@ -6,7 +6,8 @@ import { useTripTitle } from '../board/trip-title.js';
 import { Dialog } from './dialog.js';
 import { OWN_BOARD, openStore, type Settings } from './open.js';
 import { load, save } from './saved.js';
-import { describeError } from './words.js';
+import { showToast } from './toasts.js';
+import { describeError, listOf } from './words.js';
 
 const FACES_MAX = 5;
 
@@ -14,6 +15,19 @@ const FACES_MAX = 5;
 const loadBoards = () => load<Record<string, string>>('boards', {});
 
 const addressOf = (name: string) => (name === OWN_BOARD ? './' : `#store=${encodeURIComponent(name)}`);
+
+/**
+ * The plain address always opens the visitor's own board, which looks like any other new one. So a
+ * guest who arrives there is shown the way back.
+ */
+function offerLastBoard(name: string): void {
+  const last = load('lastBoard', name);
+  save('lastBoard', name);
+  document.querySelector('.site [aria-current]')?.setAttribute('href', location.href);
+  if (name !== OWN_BOARD || last === name) return;
+  const text = `This is your own board. The last one was ${loadBoards()[last]}.`;
+  showToast({ text, stays: true, action: { label: 'Go back', run: () => location.assign(addressOf(last)) } });
+}
 
 export function People({ settings }: { settings: Settings }) {
   const { store, people } = useBoard();
@@ -28,10 +42,12 @@ export function People({ settings }: { settings: Settings }) {
   );
   const name = useField(people, useRow(people, store.me), 'name');
   const title = useTripTitle();
+  const others = listOf(ids.slice(1, FACES_MAX).map(nameOf).sort()) || 'you';
   useEffect(() => {
-    save('boards', { ...loadBoards(), [store.name]: title });
+    save('boards', { ...loadBoards(), [store.name]: `${title}, shared with ${others}` });
     document.title = `${title} · GossipStore`;
-  }, [store, title]);
+  }, [store, title, others]);
+  useEffect(() => offerLastBoard(store.name), [store]);
   return (
     <>
       <button type="button" className="faces" aria-label="People and boards" onClick={() => setOpen(true)}>

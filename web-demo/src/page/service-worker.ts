@@ -16,7 +16,8 @@ export function registerServiceWorker(finishWrites: () => Promise<void>): void {
   };
   const activate = registerSW({
     immediate: true,
-    onNeedRefresh: () => showToast({ text: 'A new version is ready.', action: { label: 'Reload', run: reload } }),
+    onNeedRefresh: () =>
+      showToast({ text: 'A new version is ready.', action: { label: 'Reload', run: reload }, stays: true }),
     onNeedReload() {},
     onRegisterError: () => showToast({ text: 'This browser does not let the page open without a network.' }),
   });

@@ -6,12 +6,14 @@ import { describeError } from './words.js';
 
 interface Toast {
   readonly text: string;
-  /** A toast with an action or a fault stays until it is closed. */
-  readonly action?: { readonly label: string; run(): void };
+
+  readonly action?: { readonly label: string; run(): unknown };
   readonly isFault?: boolean;
+  /** Whether it stays until it is closed. A fault does, too. */
+  readonly stays?: boolean;
 }
 
-const DURATION_MS = 6_000;
+const DURATION_MS = 10_000;
 const TOASTS_MAX = 3;
 
 let toasts: readonly Toast[] = [];
@@ -31,7 +33,7 @@ const close = (toast: Toast) => setToasts(toasts.filter((other) => other !== toa
 
 export function showToast(toast: Toast): void {
   setToasts([...toasts.filter(({ text }) => text !== toast.text), toast].slice(-TOASTS_MAX));
-  if (!toast.action && !toast.isFault) setTimeout(() => close(toast), DURATION_MS);
+  if (!toast.stays && !toast.isFault) setTimeout(() => close(toast), DURATION_MS);
 }
 
 /** Says an error in words. The console gets its details. */
@@ -49,7 +51,7 @@ export function Toasts() {
         <p key={toast.text} className={toast.isFault ? 'toast fault' : 'toast'}>
           <span>{toast.text}</span>
           {toast.action && (
-            <button type="button" className="button small" onClick={toast.action.run}>
+            <button type="button" className="button small" onClick={() => [close(toast), toast.action?.run()]}>
               {toast.action.label}
             </button>
           )}

@@ -1,7 +1,7 @@
 // The tour. A step is ticked when the two stores show that it has happened.
 import { useStatus } from '@gossipstore/core/react';
 import { Check, X } from 'lucide-react';
-import { useEffect, useState } from 'react';
+import { type MouseEvent, useEffect, useState } from 'react';
 import { useBoard, useDelivery, usePeople } from '../board/context.js';
 import type { Board } from '../data/board.js';
 import { load, save } from './saved.js';
@@ -44,7 +44,7 @@ export function Tour({ phone, onEnd }: { phone: Board | undefined; onEnd(): void
   };
   return (
     <section className="tour" aria-label="Tour">
-      <ol>
+      <ol tabIndex={-1}>
         {steps.map((step, index) => (
           <li key={step} className={done.includes(step) ? 'done' : ''} aria-current={step === current && 'step'}>
             <span className="number">{done.includes(step) ? <Check role="img" aria-label="Done" /> : index + 1}</span>
@@ -69,8 +69,13 @@ export function Tour({ phone, onEnd }: { phone: Board | undefined; onEnd(): void
 }
 
 function Action({ label, run }: { label: string; run(): unknown }) {
+  const onClick = ({ currentTarget }: MouseEvent) => {
+    // The button disappears with its step.
+    currentTarget.closest('ol')?.focus({ preventScroll: true });
+    run();
+  };
   return (
-    <button type="button" className="link" onClick={run}>
+    <button type="button" className="link" onClick={onClick}>
       {label}
     </button>
   );
@@ -96,6 +101,6 @@ async function editApart(board: Board, phone: Board): Promise<void> {
   const [here, there] = RENAMES[RENAMES[0].includes(title as never) ? 1 : 0];
   // The visitor may have deleted the card.
   for (const { cards } of [board, phone]) cards.insert({ title: 'Dinner', place: '1/a1' }, id);
-  await board.cards.update(id, { title: here });
-  await Promise.all([phone.cards.update(id, { title: there }), phone.like(id)]);
+  await board.cards.update(id, { title: here, deletedBy: '' });
+  await Promise.all([phone.cards.update(id, { title: there, deletedBy: '' }), phone.like(id)]);
 }

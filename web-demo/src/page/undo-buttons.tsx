@@ -2,13 +2,23 @@ import { useStatus } from '@gossipstore/core/react';
 import { Redo2, Undo2 } from 'lucide-react';
 import { useCallback, useEffect, useReducer } from 'react';
 import { useBoard } from '../board/context.js';
+import { showToast } from './toasts.js';
 
 export function UndoButtons() {
   const { store } = useBoard();
   // Every write changes the status, and with it perhaps `canUndo`.
   useStatus(store);
   const [, render] = useReducer((count: number) => count + 1, 0);
-  const reverse = useCallback((direction: 'undo' | 'redo') => store[direction]().then(render), [store]);
+  const reverse = useCallback(
+    async (direction: 'undo' | 'redo') => {
+      const couldUndo = store.canUndo;
+      await store[direction]();
+      render();
+      if (direction === 'undo' && couldUndo && !store.canRedo)
+        showToast({ text: 'That stays, because somebody else has changed it since.' });
+    },
+    [store],
+  );
   useEffect(() => {
     const onKeyDown = (event: KeyboardEvent) => {
       if (event.key.toLowerCase() !== 'z' || !(event.ctrlKey || event.metaKey)) return;
@@ -27,6 +37,7 @@ export function UndoButtons() {
         type="button"
         className="icon"
         aria-label="Undo"
+        title="Undo your last change of a card. A note has its own undo while it is open."
         aria-disabled={!store.canUndo}
         onClick={() => reverse('undo')}
       >

@@ -10,7 +10,7 @@ const ERRORS: Partial<Record<ErrorCode, string>> = {
   InvalidRelayAddress: 'The address of the relay is not valid, so this board stays on this device.',
   InvalidRow: 'Somebody wrote something that this version of the board cannot show. It is kept.',
   ValueCorrupt: 'Somebody sent something that this version of the board cannot read. It is skipped.',
-  NoSuchRow: 'Somebody has just deleted that.',
+  NoSuchRow: 'That is no longer on the board.',
   ValueTooLarge: 'That is too long to be saved. Please shorten it.',
   QuotaExceeded: 'This device has no space left, so the change is not saved yet. Please free some.',
   NotDurable: 'The browser could not save the change on this device yet.',
