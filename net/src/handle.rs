@@ -21,6 +21,7 @@ use crate::{
         events::{Events, NodeEvent, WatchedPrefixes},
         import,
         local_peers::LocalConnection,
+        trace::TracedMessage,
     },
     runtime::yield_now::YieldNow,
     status::Status,
@@ -408,6 +409,16 @@ impl Handle {
     /// Returns the current status of the node: peers, relays and storage.
     pub fn status(&self) -> Status {
         self.replica.status()
+    }
+
+    /// Begins or ends a trace of all messages. Each then causes [`NodeEvent::StatusChanged`].
+    pub fn set_tracing(&self, is_on: bool) {
+        self.replica.set_tracing(is_on);
+    }
+
+    /// Returns the traced messages since the last call, at most the last 4,096.
+    pub fn take_trace(&self) -> Vec<TracedMessage> {
+        self.replica.take_trace()
     }
 
     /// Reports that the network has changed or is back, or that the machine has resumed. The node

@@ -62,12 +62,14 @@ pub use gossipstore_core::{
 };
 pub use handle::Handle;
 pub use node::Node;
-pub use open::{Opening, open, open_stored};
+pub use open::{Opening, open, open_simulated, open_stored};
 pub use options::{IceServer, Options};
 pub use replica::{
     Executed,
     events::{Events, NodeEvent, WatchedPrefixes, is_watched},
     local_peers::LocalConnection,
+    simulated_node::SimulatedNode,
+    trace::{DotRange, MessageDirection, TracedMessage},
 };
 pub use rescue::rescue;
 pub use runtime::yield_now::YieldNow;

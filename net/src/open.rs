@@ -1,9 +1,12 @@
 //! Opening a store: validate the options, load the replica and start the node.
 
+use std::sync::Arc;
+
 use gossipstore_core::{
     disk::{DiskReader, PreviewStamp, Sizes, StoragePlanner},
     id::{Dot, StoreId},
     replica::{Opened, Opener as Records, Replica},
+    time::Timestamp,
 };
 
 use crate::{
@@ -12,6 +15,7 @@ use crate::{
     membership,
     node::{Node, start},
     options::Options,
+    replica::{SharedReplica, simulated_node::SimulatedNode},
     runtime::clock::Clock,
     status::StorageKind,
     storage::{Storage, loading::Loading, partial_store::PartialStore, takeover::take_over, writer::StorageWriter},
@@ -36,6 +40,26 @@ pub fn open(options: Options) -> Result<(Node, Handle), OpenError> {
     let mut clock = Clock::new();
     let replica = Replica::new(validated.config(), clock.now());
     start(validated, replica, clock, None)
+}
+
+/// Opens a store in memory for a simulation. `seed` takes the place of the system's randomness, so
+/// each replica needs another one. [`SimulatedNode::run`] has to be spawned.
+///
+/// # Errors
+/// Fails like [`open`].
+#[cfg_attr(
+    target_arch = "wasm32",
+    allow(clippy::arc_with_non_send_sync, reason = "a tab has one thread")
+)]
+pub fn open_simulated(options: Options, seed: [u8; 32], now: Timestamp) -> Result<(SimulatedNode, Handle), OpenError> {
+    let membership = membership::in_memory(&options)?;
+    let validated = ValidatedOptions::new(options, membership)?.seeded(seed);
+    let replica = Replica::new(validated.config(), now);
+    let replica = Arc::new(SharedReplica::new(replica, Clock::Simulated(now), None, Vec::new()));
+    Ok((
+        SimulatedNode(Arc::clone(&replica)),
+        Handle::new(replica, validated.invitation),
+    ))
 }
 
 /// Opens a store like [`open`], with its data loaded from `storage` and saved there.

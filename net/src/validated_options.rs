@@ -54,6 +54,12 @@ impl ValidatedOptions {
         })
     }
 
+    /// Replaces all that was drawn at random.
+    pub(crate) fn seeded(self, seed: [u8; 32]) -> Self {
+        let replica = Config::new(self.disk_id, seed).replica;
+        Self { replica, seed, ..self }
+    }
+
     pub(crate) fn config(&self) -> Config {
         let config = Config::new(self.invitation.secret.store(), self.seed);
         // The values that a session brings are in memory in addition to the cache.

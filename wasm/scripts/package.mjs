@@ -83,7 +83,7 @@ async function bundleInto(folder, { engine, debug }) {
   const bundle = (names, options) =>
     build({
       ...{ bundle: true, format: 'esm', target: 'es2022', charset: 'utf8', logLevel: 'warning' },
-      inject: [join(MODULES, 'engine', 'text-coding.js')],
+      inject: ['text-coding.js', 'microtask.js'].map((name) => join(MODULES, 'engine', name)),
       entryPoints: names.map((name) => join(MODULES, name)),
       outdir: folder,
       outbase: MODULES,
@@ -94,14 +94,20 @@ async function bundleInto(folder, { engine, debug }) {
   await bundle(['debug.js']);
   copyFileSync(engine.bindings, join(MODULES, 'gossipstore.js'));
   await bundle(['replicated-store.js', 'lru-cache.js']);
-  // Adapters only use the objects that they are passed, so they need none of the store's code.
+  // Adapters use the objects that they are passed, or import the store's bundle, but never copy it.
   const adapters = readdirSync(join(MODULES, 'adapters')).filter((name) => name.endsWith('.js'));
   await bundle(
     adapters.map((name) => join('adapters', name)),
-    { packages: 'external' },
+    { packages: 'external', plugins: [storeIsExternal] },
   );
   copyFileSync(join(MODULES, 'index.js'), join(folder, 'index.js'));
 }
+
+const storeIsExternal = {
+  name: 'store is external',
+  setup: (build) =>
+    build.onResolve({ filter: /replicated-store\.js$/ }, () => ({ path: '../replicated-store.js', external: true })),
+};
 
 /** Returns the `package.json` for `dist`, without the fields that only the workspace needs. */
 function manifest(profile) {

@@ -17,17 +17,21 @@ import {
   checkText,
 } from './check.js';
 import { fromBytes, toBytes, toSink } from './codec/payload.js';
+import { seedOrderKeys } from './collections/between.js';
 import type { Collection } from './collections/collection.js';
 import { Collections } from './collections/collections.js';
 import type { CollectionOptions } from './collections/row-format.js';
+import { SYSTEM } from './engine/environment.js';
 import { toError, toFailure } from './engine/failure.js';
-import type { HostEvent, StoreHost } from './engine/host.js';
-import { type AcquiredStore, acquire } from './engine/open-stores.js';
+import type { HostEvent, Simulation, StoreHost } from './engine/host.js';
+import { type AcquiredStore, acquire, acquireSimulated } from './engine/open-stores.js';
 import { StatusTracker } from './engine/status-tracker.js';
 import type { StoreState } from './engine/store-state.js';
+import { whenIdle } from './engine/tasks.js';
 import { GossipStoreError } from './errors.js';
 import { eventsOf, StatusEvent, StoreErrorEvent, StoreEventTarget } from './events.js';
 import type { Limits, Status, ValueBytes } from './gossipstore.js';
+import type { Internals } from './internals.js';
 import {
   checkInvite,
   type Invitation,
@@ -60,6 +64,9 @@ import { type KeyQuery, KeyViews } from './views/key-views.js';
 import type { ListView, View } from './views/view.js';
 import { Views } from './views/views.js';
 
+/** How many past errors an inspector can show. */
+const ERRORS_KEPT = 100;
+
 /**
  * A replicated key-value store. Every call works offline. Writes are exchanged with other replicas
  * whenever they are connected.
@@ -83,6 +90,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   readonly #views: Views;
   readonly #keyViews: KeyViews;
   readonly #collections: Collections;
+  readonly #simulation: Simulation | undefined;
   #isClosed = false;
   #closing: Promise<void> | undefined;
 
@@ -101,8 +109,17 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    */
   readonly me: string;
 
-  private constructor({ name }: CheckedOptions, { host, state, place, presence }: AcquiredStore) {
+  /** @internal */
+  readonly internals: Internals;
+
+  private constructor(
+    { name }: CheckedOptions,
+    { host, shared, state, place, presence }: AcquiredStore,
+    simulation?: Simulation,
+  ) {
     super();
+    const environment = simulation?.environment ?? SYSTEM;
+    this.#simulation = simulation;
     const { opened } = state;
     const { limits, me } = opened;
     this.name = name;
@@ -120,7 +137,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     const watched = new WatchedPrefixes((prefixes) => void host.call({ call: 'watch', prefixes }));
     const views = new Views(opened.revision, watched, reportError);
     this.#keyViews = new KeyViews(views, queue);
-    const writer = new Writer(host, queue, views, this.#keyViews, status);
+    const writer = new Writer(host, queue, views, this.#keyViews, status, environment);
     const updates = new Updates(opened, queue, writer, views);
     this.#status = status;
     this.#queue = queue;
@@ -149,6 +166,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     const isInTransaction = () => this.#transactions.isInCallback;
     this.#collections = new Collections({
       me,
+      environment,
       limits,
       queue,
       writer,
@@ -157,6 +175,13 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
       pending,
       isInTransaction,
       reportError,
+    });
+    this.internals = { host, shared, queue, watched, collections: this.#collections, environment, errors: [] };
+    // Hidden from `console.log`, and from tools that copy or observe the store.
+    Object.defineProperty(this, 'internals', { enumerable: false });
+    Object.freeze(this.internals);
+    this.addEventListener('error', ({ error }) => {
+      if (this.internals.errors.push({ at: environment.now(), error }) > ERRORS_KEPT) this.internals.errors.shift();
     });
     host.subscribe((event) => this.#onHostEvent(event));
     const { lost } = opened.status.storage;
@@ -234,9 +259,18 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     return list();
   }
 
-  static async #open<V, P>(checked: CheckedOptions): Promise<GossipStore<V, P>> {
+  /** @internal What a simulated network needs of this bundle. */
+  static readonly simulation = {
+    open: <V, P>(name: string, options: OpenOptions, simulation: Simulation) =>
+      GossipStore.#open<V, P>(checkOpen(name, options), simulation),
+    seedOrderKeys,
+    whenIdle,
+  };
+
+  static async #open<V, P>(checked: CheckedOptions, simulation?: Simulation): Promise<GossipStore<V, P>> {
     try {
-      return new GossipStore<V, P>(checked, await acquire(checked));
+      const acquired = await (simulation ? acquireSimulated(checked, simulation) : acquire(checked));
+      return new GossipStore<V, P>(checked, acquired, simulation);
     } catch (error) {
       throw toError(toFailure(error));
     }
@@ -570,10 +604,11 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   async synced(options?: SyncedOptions): Promise<void> {
     const checked = checkSynced(options);
     await this.#pending.allSettled(checked.signal);
-    await untilSynced(checked, {
+    const synced = untilSynced(checked, {
       call: (request) => this.#queue.call(request),
       subscribe: (listener) => this.#host.subscribe(listener),
     });
+    await (this.#simulation?.run(synced) ?? synced);
     if (this.#views.isEmpty) return;
     // An empty transaction tells the revision that includes what has arrived.
     this.#views.expect(

@@ -40,6 +40,8 @@ pub(super) struct Link {
     pub(super) their_hello: Option<(Tag, Arc<VersionVector>)>,
     /// The vector that our last HELLO announced.
     pub(super) our_hello: Option<(Tag, Arc<VersionVector>)>,
+    /// The vector of the last HELLO that we have begun to answer.
+    pub(super) announced: Option<Arc<VersionVector>>,
     /// The tag and both digests of the last END that we sent.
     pub(super) last_end: Option<(Tag, Digest, u64)>,
     /// Our answer to the peer's HELLO, while it is being sent.
@@ -137,6 +139,7 @@ impl Link {
             vector_query: None,
             their_hello: None,
             our_hello: None,
+            announced: None,
             last_end: None,
             outgoing: None,
             is_drained: true,

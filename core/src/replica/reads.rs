@@ -126,6 +126,11 @@ impl Replica {
         Some(has_all_values && digest == self.digest() && link.content_digest == Some(self.content_digest()))
     }
 
+    /// The version vector that a peer announced when it last asked for events.
+    pub fn announced_by(&self, peer: Peer) -> Option<&VersionVector> {
+        self.links.get(&peer)?.announced.as_deref()
+    }
+
     /// The presences of all open tabs that are known.
     pub fn presences(&self) -> &Presences {
         &self.presences

@@ -5,7 +5,7 @@ use alloc::{
     string::{String, ToString},
 };
 
-use crate::wire::{Frame, Gossip};
+use crate::wire::{Frame, Gossip, kind_name};
 
 /// One line of the trace of a run.
 #[derive(Clone, Copy, Debug)]
@@ -26,25 +26,7 @@ pub type Tracer<'a> = &'a mut dyn FnMut(&Line<'_>);
 /// Returns the kind of a frame, by its name in PROTOCOL.md.
 pub(super) fn kind(frame: &[u8]) -> &'static str {
     match Frame::parse(frame) {
-        Ok(Frame::Hello(_)) => "HELLO",
-        Ok(Frame::Events { .. }) => "EVENTS",
-        Ok(Frame::Body { .. }) => "BODY",
-        Ok(Frame::Leaves { .. }) => "LEAVES",
-        Ok(Frame::End { .. }) => "END",
-        Ok(Frame::Have { .. }) => "HAVE",
-        Ok(Frame::Want { .. }) => "WANT",
-        Ok(Frame::Ask { .. }) => "ASK",
-        Ok(Frame::Choose { .. }) => "CHOOSE",
-        Ok(Frame::Vector { .. }) => "VECTOR",
-        Ok(Frame::Judge { .. }) => "JUDGE",
-        Ok(Frame::Nodes { .. }) => "NODES",
-        Ok(Frame::Expand { .. }) => "EXPAND",
-        Ok(Frame::Nothing(_)) => "NOTHING",
-        Ok(Frame::Equal(_)) => "EQUAL",
-        Ok(Frame::Enough(_)) => "ENOUGH",
-        Ok(Frame::Ack(_)) => "ACK",
-        Ok(Frame::Digest(..)) => "DIGEST",
-        Ok(Frame::Present { .. }) => "PRESENT",
+        Ok(_) => kind_name(frame),
         Err(_) => "no frame",
     }
 }

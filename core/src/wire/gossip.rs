@@ -36,9 +36,14 @@ pub enum Gossip {
     Present(Vec<Presence>),
 }
 
-const TXN: u8 = 16;
-const ANNOUNCE: u8 = 17;
-const PRESENCE: u8 = 20;
+pub(super) const TXN: u8 = 16;
+pub(super) const ANNOUNCE: u8 = 17;
+pub(super) const PRESENCE: u8 = 20;
+
+/// Returns whether the bytes are a gossip message and not a frame. Looks only at their kind.
+pub fn is_gossip(bytes: &[u8]) -> bool {
+    matches!(bytes.first(), Some(&(TXN | ANNOUNCE | PRESENCE)))
+}
 
 impl Gossip {
     /// Encodes the message for a new transaction; see [`TxnWriter::finish`].

@@ -21,7 +21,7 @@ use crate::{
     },
     gossip::payload_of,
     link::liveness::LivenessAction,
-    replica::Outgoing,
+    replica::{Outgoing, trace::MessageDirection},
     transport::{
         address,
         dial_error::{explain_attempt, explain_dial, root_cause},
@@ -226,7 +226,7 @@ impl Node {
     pub(super) fn gossip_to(&mut self, peer: Peer, bytes: Vec<u8>, now: Timestamp) {
         if let Some(member) = self.peers.member(peer) {
             self.replica
-                .update_peer(peer, |linked| linked.bytes_out += bytes.len() as u64);
+                .on_gossip(peer, MessageDirection::Sent, payload_of(&bytes), bytes.len());
             // Presences get no answer.
             let expects_reply = !Gossip::is_presence(payload_of(&bytes));
             if let Some(connection) = self.swarm.behaviour_mut().links.gossip(member, bytes)

@@ -19,7 +19,7 @@ use crate::{
         LinkEvent, framing::ReadError, handler::LinkError, identity, multipath::Route, ping::PingResult,
         rate_limit::Cost,
     },
-    replica::LinkedPeer,
+    replica::{LinkedPeer, trace::MessageDirection},
 };
 
 /// How long a direct connection has to recover before another one is dialled.
@@ -128,9 +128,9 @@ impl Node {
     /// Handles a gossip message, and forwards it if it is new and valid.
     fn on_gossip(&mut self, peer: Peer, bytes: &[u8], now: Timestamp) {
         let length = bytes.len();
-        self.replica
-            .update_peer(peer, |linked| linked.bytes_in += length as u64);
         let message = payload_of(bytes);
+        self.replica
+            .on_gossip(peer, MessageDirection::Received, message, length);
         // A message that is refused here is not remembered, so another member can deliver it.
         if !self.peers.try_charge_gossip(peer, length, now)
             || Gossip::is_presence(message) && !self.peers.try_charge_presence(peer, length, now)

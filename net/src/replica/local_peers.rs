@@ -17,7 +17,7 @@ use gossipstore_core::{
 };
 use libp2p::PeerId;
 
-use super::{LinkedPeer, Outgoing, PathReport, Phase, SharedReplica, State};
+use super::{LinkedPeer, Outgoing, PathReport, Phase, SharedReplica, State, trace::MessageDirection};
 use crate::{error::StoreError, replica::events::NodeEvent, runtime::yield_now::YieldNow};
 
 /// What waits for a replica in this process.
@@ -35,10 +35,21 @@ impl LocalPeer {
         self.wake();
     }
 
-    fn send_gossip(&mut self, message: &[u8]) {
-        if let Some(messages) = &mut self.messages {
-            messages.push_back(message.into());
-            self.wake();
+    /// Returns whether the replica takes gossip.
+    fn send_gossip(&mut self, message: &[u8]) -> bool {
+        let Some(messages) = &mut self.messages else {
+            return false;
+        };
+        messages.push_back(message.into());
+        self.wake();
+        true
+    }
+
+    /// Takes the next gossip message or else frame, and says whether it was the last frame.
+    pub(super) fn pop(&mut self) -> Option<(Vec<u8>, bool)> {
+        match self.messages.as_mut().and_then(VecDeque::pop_front) {
+            Some(message) => Some((message, false)),
+            None => Some((self.frames.pop_front()?, self.frames.is_empty())),
         }
     }
 
@@ -50,15 +61,15 @@ impl LocalPeer {
 }
 
 impl State {
-    /// Registers a replica of this process, and returns its peer number.
-    fn add_local(&mut self, local: LocalPeer) -> Result<Peer, StoreError> {
+    /// Registers a replica of this process, and returns its peer number: `peer`, or a new one.
+    fn add_local(&mut self, peer: Option<Peer>, local: LocalPeer) -> Result<Peer, StoreError> {
         if self.phase != Phase::Open {
             return Err(StoreError::Closed);
         }
         // Members are numbered upwards from 0, so these count downwards from the maximum. No number
         // is used twice, because the task of an earlier link may end after a new one was made.
         self.last_local.0 -= 1;
-        let peer = self.last_local;
+        let peer = peer.unwrap_or(self.last_local);
         self.locals.insert(peer, local);
         Ok(peer)
     }
@@ -67,12 +78,15 @@ impl State {
     /// whether there are any, and it is new to them.
     pub(super) fn gossip_to_locals(&mut self, from: Option<Peer>, message: &[u8]) -> bool {
         let is_new = !self.locals.is_empty() && self.seen_by_locals.insert(message);
-        for (_, local) in self
+        let others = self
             .locals
             .iter_mut()
-            .filter(|(peer, _)| is_new && Some(**peer) != from)
-        {
-            local.send_gossip(message);
+            .filter(|(peer, _)| is_new && Some(**peer) != from);
+        let sent_to: Vec<Peer> = others
+            .filter_map(|(peer, local)| local.send_gossip(message).then_some(*peer))
+            .collect();
+        for peer in sent_to {
+            self.trace(peer, MessageDirection::Sent, message);
         }
         is_new
     }
@@ -89,7 +103,7 @@ impl SharedReplica {
     /// Registers a replica to be imported, and returns its peer number.
     pub(crate) fn begin_import(&self) -> Result<Peer, StoreError> {
         let mut state = self.lock();
-        let peer = state.add_local(LocalPeer::default())?;
+        let peer = state.add_local(None, LocalPeer::default())?;
         state.feed(Input::GuestUp { peer });
         Ok(peer)
     }
@@ -150,9 +164,9 @@ pub struct LocalConnection {
 impl LocalConnection {
     pub(crate) fn new(stores: [Arc<SharedReplica>; 2]) -> Result<Self, StoreError> {
         let [one, other] = &stores;
-        let to_other = one.add_member(other.read(Replica::replica))?;
+        let to_other = one.add_member(None, other.read(Replica::replica))?;
         let to_one = other
-            .add_member(one.read(Replica::replica))
+            .add_member(None, one.read(Replica::replica))
             .inspect_err(|_| one.remove_member(to_other, false))?;
         let peers = [to_other, to_one];
         let stores = stores.each_ref().map(Arc::downgrade);
@@ -209,12 +223,16 @@ impl SharedReplica {
     }
 
     /// Takes a message from a replica in this process, and forwards it if it is new.
-    fn receive_gossip(&self, sender: Peer, bytes: Vec<u8>) {
+    pub(super) fn receive_gossip(&self, sender: Peer, bytes: Vec<u8>) {
         // A replica only sends messages that can be decoded.
         let Ok(message) = Gossip::decode(&bytes) else { return };
         {
             let mut state = self.lock();
-            if !state.locals.contains_key(&sender) || !state.gossip_to_locals(Some(sender), &bytes) {
+            if !state.locals.contains_key(&sender) {
+                return;
+            }
+            state.trace(sender, MessageDirection::Received, &bytes);
+            if !state.gossip_to_locals(Some(sender), &bytes) {
                 return;
             }
             state.gossip_to_network(bytes);
@@ -223,12 +241,17 @@ impl SharedReplica {
         self.receive(sender, Input::Gossiped { peer, message });
     }
 
-    fn add_member(&self, replica: ReplicaId) -> Result<Peer, StoreError> {
-        let peer = self.lock().add_local(LocalPeer {
-            messages: Some(VecDeque::new()),
-            ..LocalPeer::default()
-        })?;
-        let mut linked = LinkedPeer::new(PeerId::random(), PathReport::LOCAL);
+    pub(super) fn add_member(&self, peer: Option<Peer>, replica: ReplicaId) -> Result<Peer, StoreError> {
+        let peer = self.lock().add_local(
+            peer,
+            LocalPeer {
+                messages: Some(VecDeque::new()),
+                ..LocalPeer::default()
+            },
+        )?;
+        // Not random, so that a simulation repeats itself.
+        let id = PeerId::from_bytes(&[&[0, 8], &replica.0[..]].concat()).expect("this is an identity multihash");
+        let mut linked = LinkedPeer::new(id, PathReport::LOCAL);
         linked.replica = Some(replica);
         self.peer_up(peer, linked);
         self.node.wake();
@@ -236,7 +259,7 @@ impl SharedReplica {
     }
 
     /// Does nothing if the member is removed already.
-    fn remove_member(&self, peer: Peer, has_left: bool) {
+    pub(super) fn remove_member(&self, peer: Peer, has_left: bool) {
         let Some(mut local) = self.lock().locals.remove(&peer) else {
             return;
         };
@@ -272,7 +295,7 @@ impl SharedReplica {
 
     /// Takes an input from a replica in this process, unless it was removed. The node then
     /// continues the work.
-    fn receive(&self, peer: Peer, input: Input) {
+    pub(super) fn receive(&self, peer: Peer, input: Input) {
         let bytes = match &input {
             Input::Received { frame, .. } => frame.len(),
             Input::Gossiped { message, .. } => message.memory_bytes(),

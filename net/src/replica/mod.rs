@@ -12,7 +12,9 @@ pub(crate) mod local_peers;
 pub(crate) mod mailboxes;
 mod outgoing;
 mod persistence;
+pub(crate) mod simulated_node;
 mod status;
+pub(crate) mod trace;
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -35,7 +37,12 @@ use web_time::Instant;
 
 pub use self::commands::Executed;
 use self::{
-    commands::Caller, loads::Awaited, local_peers::LocalPeer, mailboxes::MailboxReport, outgoing::OutgoingQueue,
+    commands::Caller,
+    loads::Awaited,
+    local_peers::LocalPeer,
+    mailboxes::MailboxReport,
+    outgoing::OutgoingQueue,
+    trace::{MessageDirection, Trace},
 };
 pub(crate) use self::{
     outgoing::Outgoing,
@@ -136,6 +143,8 @@ struct State {
     is_disconnected: bool,
     /// The tick of the replica for which the node's timer is set.
     armed_timeout: Option<Timestamp>,
+    /// `None` while nobody listens.
+    trace: Option<Trace>,
 }
 
 impl SharedReplica {
@@ -178,6 +187,7 @@ impl SharedReplica {
                 network_changed: false,
                 is_disconnected: false,
                 armed_timeout: None,
+                trace: None,
             }),
             node: AtomicWaker::new(),
         }
@@ -423,13 +433,20 @@ impl State {
         let now = self.clock.now();
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
+            let traced = self.begin_trace(&input);
             self.replica.handle(input, now);
+            if let Some(traced) = traced {
+                self.end_trace(traced);
+            }
             while let Some(output) = self.replica.poll_output() {
                 match output {
-                    Output::Send { peer, frame } => match self.locals.get_mut(&peer) {
-                        Some(local) => local.send(frame),
-                        None => self.outgoing.push(Outgoing::Send { peer, frame }),
-                    },
+                    Output::Send { peer, frame } => {
+                        self.trace(peer, MessageDirection::Sent, &frame);
+                        match self.locals.get_mut(&peer) {
+                            Some(local) => local.send(frame),
+                            None => self.outgoing.push(Outgoing::Send { peer, frame }),
+                        }
+                    }
                     // Peers that are linked later receive the transaction in a session.
                     Output::Broadcast { .. } if self.peers.is_empty() => {}
                     Output::Broadcast { message } => {

@@ -3,28 +3,41 @@
 use gossipstore_core::time::Timestamp;
 use web_time::{Instant, SystemTime, UNIX_EPOCH};
 
+/// The source of a replica's time.
+#[derive(Debug)]
+pub(crate) enum Clock {
+    System(SystemClock),
+    /// Stands still until it is replaced.
+    Simulated(Timestamp),
+}
+
+impl Clock {
+    pub(crate) fn new() -> Self {
+        Self::System(SystemClock {
+            last: wall(),
+            last_instant: Instant::now(),
+        })
+    }
+
+    pub(crate) fn now(&mut self) -> Timestamp {
+        match self {
+            Self::System(clock) => clock.read(wall(), Instant::now()),
+            Self::Simulated(now) => *now,
+        }
+    }
+}
+
 /// Combines the system's wall clock and monotonic clock. The user may set back the wall clock,
 /// which would delay the replica's timers. On some systems the monotonic clock stops while the
 /// machine sleeps. So each reading is the later of two times: the wall clock, and the last reading
 /// plus the time that the monotonic clock measured since.
 #[derive(Debug)]
-pub(crate) struct Clock {
+pub(crate) struct SystemClock {
     last: Timestamp,
     last_instant: Instant,
 }
 
-impl Clock {
-    pub(crate) fn new() -> Self {
-        Self {
-            last: wall(),
-            last_instant: Instant::now(),
-        }
-    }
-
-    pub(crate) fn now(&mut self) -> Timestamp {
-        self.read(wall(), Instant::now())
-    }
-
+impl SystemClock {
     fn read(&mut self, wall: Timestamp, instant: Instant) -> Timestamp {
         let elapsed = instant.saturating_duration_since(self.last_instant);
         let monotonic = self.last + elapsed;
@@ -53,7 +66,7 @@ mod tests {
     #[test]
     fn follows_the_later_of_the_wall_clock_and_the_monotonic_clock() {
         let start = Instant::now();
-        let mut clock = Clock {
+        let mut clock = SystemClock {
             last: Timestamp(10_000),
             last_instant: start,
         };
@@ -75,7 +88,7 @@ mod tests {
     #[test]
     fn adds_up_fractions_of_milliseconds() {
         let start = Instant::now();
-        let mut clock = Clock {
+        let mut clock = SystemClock {
             last: Timestamp(10_000),
             last_instant: start,
         };

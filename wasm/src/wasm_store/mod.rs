@@ -1,7 +1,9 @@
 //! One open store, as the facade uses it.
 
+mod inspection;
 mod presences;
 mod reads;
+mod simulation;
 mod writes;
 
 use std::{
@@ -15,7 +17,9 @@ use futures::StreamExt as _;
 use gossipstore_core::replica::Replica;
 #[cfg(target_arch = "wasm32")]
 use gossipstore_net::Opening;
-use gossipstore_net::{Events, Handle, Node, NodeEvent, PartialStore, WatchedPrefixes, YieldNow, mailbox::Mailboxes};
+use gossipstore_net::{
+    Events, Handle, Node, NodeEvent, PartialStore, SimulatedNode, WatchedPrefixes, YieldNow, mailbox::Mailboxes,
+};
 use js_sys::Promise;
 use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::spawn_local;
@@ -52,6 +56,8 @@ pub struct WasmStore {
     /// The copies at relays, if they are kept.
     #[cfg_attr(not(target_arch = "wasm32"), expect(dead_code, reason = "only pages send requests"))]
     pub(crate) mailboxes: OnceCell<Mailboxes>,
+    /// Set if the store is on a simulated network.
+    simulated: Option<SimulatedNode>,
 }
 
 /// A store that is still being loaded.
@@ -78,14 +84,22 @@ impl WasmStore {
 
     /// Starts the node of a loaded store.
     pub(crate) fn start(node: Node, handle: Handle, listener: EventListener, lost: Option<String>) -> Self {
+        let store = Self::new(handle, listener, lost);
+        spawn_local(node.run());
+        store
+    }
+
+    /// Returns a loaded store whose node does not run yet.
+    fn new(handle: Handle, listener: EventListener, lost: Option<String>) -> Self {
         let watched = WatchedPrefixes::default();
-        run(node, &handle, &watched, listener);
+        forward_events(&handle, &watched, listener);
         Self {
             handle: Rc::new(handle.into()),
             loading: None,
             watched,
             lost,
             mailboxes: OnceCell::new(),
+            simulated: None,
         }
     }
 
@@ -104,7 +118,8 @@ impl WasmStore {
             async move {
                 let (node, loaded) = opening.finish().await?;
                 if !is_superseded.get() {
-                    run(node, &loaded, &watched, listener);
+                    forward_events(&loaded, &watched, listener);
+                    spawn_local(node.run());
                 }
                 // Fails only if it is already set, and this runs once.
                 let _ = handle.set(loaded);
@@ -122,6 +137,7 @@ impl WasmStore {
             watched,
             lost,
             mailboxes: OnceCell::new(),
+            simulated: None,
         }
     }
 
@@ -290,9 +306,9 @@ impl WasmStore {
     }
 }
 
-/// Starts the node, and the task that passes its events to `listener`.
-fn run(node: Node, handle: &Handle, watched: &WatchedPrefixes, listener: EventListener) {
-    // Subscribed before the node starts, so that no event is missed.
+/// Starts the task that passes events to `listener`. Called before the node starts, so that no
+/// event is missed.
+fn forward_events(handle: &Handle, watched: &WatchedPrefixes, listener: EventListener) {
     let mut events = handle.events_under(watched);
     let (handle, watched) = (handle.clone(), watched.clone());
     spawn_local(async move {
@@ -311,7 +327,6 @@ fn run(node: Node, handle: &Handle, watched: &WatchedPrefixes, listener: EventLi
             }
         }
     });
-    spawn_local(node.run());
 }
 
 /// Returns an event without changes when the current task is over. A page may write thousands of

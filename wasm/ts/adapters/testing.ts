@@ -1,7 +1,15 @@
-/** Tests of two people in one process, without a relay. */
+/** `@gossipstore/core/testing`: several members in one process, without a relay. */
 import type { LocalHost } from '../engine/local-host.js';
-import { openStores } from '../engine/registry.js';
 import type { GossipStore } from '../replicated-store.js';
+
+export type { MessageInFlight } from '../simulation/link.js';
+export {
+  createNetwork,
+  type LinkConditions,
+  type MemberOptions,
+  type Network,
+  type NetworkOptions,
+} from '../simulation/network.js';
 
 /**
  * Links two stores of this process as if a network connected them: they exchange data and
@@ -22,12 +30,8 @@ export async function connect<V, P>(one: GossipStore<V, P>, other: GossipStore<V
   return hostOf(one).connect(hostOf(other));
 }
 
-function hostOf<V, P>({ name, id, me }: GossipStore<V, P>): LocalHost {
-  const entry = [...openStores().values()].find(
-    ({ host: { state } }) => state?.opened.store === id && state.opened.me === me,
-  );
-  const host = entry?.host.local;
-  if (host) return host;
-  const problem = entry ? 'is led by another tab' : 'is closed';
+function hostOf<V, P>({ name, internals: { host, shared } }: GossipStore<V, P>): LocalHost {
+  if (shared.local && !host.hasEnded) return shared.local;
+  const problem = host.hasEnded ? 'is closed' : 'is led by another tab';
   throw new Error(`connect: the store \`${name}\` ${problem}; open it with \`storage: 'memory'\``);
 }

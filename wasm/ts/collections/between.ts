@@ -11,6 +11,16 @@ const JITTER_BITS = 20;
 /** Appended to a key, this gives one so close behind it that no other key lies between. */
 const RIGHT_BEHIND = '00000001';
 
+let random = () => Math.random();
+
+/** @internal Lets a simulated network provide the random part of keys, until it is closed. */
+export function seedOrderKeys(source: () => number): () => void {
+  random = source;
+  return () => {
+    if (random === source) random = () => Math.random();
+  };
+}
+
 /**
  * Returns a text that sorts between two of its earlier results, for a field by which rows are
  * ordered: `between(previous?.order, next?.order)`. `undefined` stands for the beginning or the end
@@ -30,7 +40,7 @@ export function between(before?: string, after?: string): string {
     if (low !== null && high !== null && high < low) throw new RangeError(`${high} sorts before ${low}`);
     let key = generateKeyBetween(low, high);
     for (let bit = 0; bit < JITTER_BITS; bit += 1) {
-      if (Math.random() < 0.5) low = key;
+      if (random() < 0.5) low = key;
       else high = key;
       key = generateKeyBetween(low, high);
     }

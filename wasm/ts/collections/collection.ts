@@ -1,7 +1,7 @@
 /** Collections: rows whose fields merge one by one. The rules are in `core/src/rows`. */
 import { checkEntry, checkIterable, invalidOptions } from '../check.js';
 import { toBytes } from '../codec/payload.js';
-import type { Limits } from '../gossipstore.js';
+
 import { type BatchOptions, checkBatch, ListSplitter, writeBatch } from '../operations/batch.js';
 import type { CallQueue } from '../operations/call-queue.js';
 import { Counter } from '../operations/counter.js';
@@ -13,13 +13,13 @@ import type { ListView, View } from '../views/view.js';
 import type { Views } from '../views/views.js';
 import type { Edit } from './edit.js';
 import { FieldEditor } from './field-editor.js';
-import { type InsertOptions, idOf, newId } from './id.js';
+import type { InsertOptions } from './id.js';
 import { increment } from './operators.js';
 import type { RowQuery } from './query.js';
 import type { Row, RowChanges, RowConflict, RowFields } from './row.js';
 import type { RowFormat } from './row-format.js';
 import { RowReads } from './row-reads.js';
-import { type RowWrite, RowWrites, type UpdateMethod } from './row-writes.js';
+import { type RowStore, type RowWrite, RowWrites, type UpdateMethod } from './row-writes.js';
 import { type Change, TransactionCollection, toChange } from './transaction-collection.js';
 
 /** Which rows a view has. */
@@ -38,9 +38,7 @@ export interface RowsView<T> extends ListView<readonly Row<T>[], Row<T>> {
 }
 
 /** The parts of a store that a collection uses. */
-export interface CollectionStore {
-  readonly me: string;
-  readonly limits: Limits;
+export interface CollectionStore extends RowStore {
   readonly queue: CallQueue;
   readonly writer: Writer;
   readonly updates: Updates;
@@ -72,7 +70,7 @@ export class Collection<T extends object = Record<string, unknown>> {
     this.#store = store;
     this.#format = format;
     this.#reads = new RowReads(name, format, store.queue, store.views, (cell) => this.#writes.onRead(cell));
-    this.#writes = new RowWrites(name, format, this.#reads.table, store.me, store.limits);
+    this.#writes = new RowWrites(name, format, this.#reads.table, store);
   }
 
   /**
@@ -84,7 +82,7 @@ export class Collection<T extends object = Record<string, unknown>> {
    * @param options the id, for a row that must have a certain one
    */
   insert(fields: Partial<T>, options?: string | InsertOptions): string {
-    const id = this.#begin('insert', idOf(options));
+    const id = this.#begin('insert', this.#writes.idOf(options));
     this.#store.writer.write(this.#writes.insert('insert', id, fields).write).catch(this.#store.reportError);
     return id;
   }
@@ -126,7 +124,7 @@ export class Collection<T extends object = Record<string, unknown>> {
   ): Promise<string[]> {
     const ids: string[] = [];
     await this.#writeMany('insertMany', checkIterable('insertMany', 'rows', rows), options, (row, index) => {
-      const [id = newId(), fields] = Array.isArray(row)
+      const [id = this.#store.environment.newId(), fields] = Array.isArray(row)
         ? checkEntry('insertMany', row as never, index)
         : [(row as InsertOptions)?.id, row];
       ids.push(this.#writes.checkId('insertMany', id));

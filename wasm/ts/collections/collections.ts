@@ -3,7 +3,9 @@ import { invalidOptions } from '../check.js';
 import type { RowQueryRequest } from '../gossipstore.js';
 import { Collection, type CollectionStore } from './collection.js';
 import { indexRequest } from './query.js';
-import { type CollectionOptions, isName, RowFormat } from './row-format.js';
+import type { Row } from './row.js';
+import { newCell } from './row-cell.js';
+import { type CollectionOptions, fieldsOf, isName, RowFormat } from './row-format.js';
 
 /** The longest name, in characters. It is part of the key of every field. */
 const NAME_LENGTH_MAX = 128;
@@ -15,6 +17,7 @@ export class Collections {
   readonly #store: CollectionStore;
   /** For each name, the collections with different options, the latest first. */
   readonly #byName = new Map<string, { readonly format: RowFormat; readonly collection: unknown }[]>();
+  readonly #raw = new Map<string, Collection>();
   /** The requests that build the declared indexes. */
   readonly #indexes = new Map<string, RowQueryRequest>();
 
@@ -44,6 +47,25 @@ export class Collections {
     const collection = new Collection<T>(name, format, this.#store);
     this.#byName.set(name, [{ format, collection }, ...known].slice(0, FORMATS_MAX));
     return collection;
+  }
+
+  /** The names of the collections that the application has asked for. */
+  get names(): string[] {
+    return [...this.#byName.keys()];
+  }
+
+  /** Returns a collection without options, which later calls of `get` do not return. */
+  raw(name: string): Collection {
+    const collection =
+      this.#raw.get(name) ?? new Collection(name, new RowFormat(name, {}, this.#store.reportError), this.#store);
+    this.#raw.set(name, collection);
+    return collection;
+  }
+
+  /** Returns why the application's collection leaves out a row of `raw`, if it does. */
+  problemOf(name: string, row: Row<object>): string | undefined {
+    const { id, updatedAt, updatedBy } = row;
+    return this.#byName.get(name)?.[0]?.format.problemOf(newCell(id, fieldsOf(row as never), updatedAt, updatedBy));
   }
 
   /** Has a new leader build the declared indexes. */

@@ -149,6 +149,11 @@ export class RowFormat {
     return typeof cell.row === 'string' ? undefined : cell.row;
   }
 
+  /** Returns why a row is left out, if it is. */
+  problemOf(cell: RowCell): string | undefined {
+    return this.quietRowOf(cell) ? undefined : String(cell.row);
+  }
+
   /** Returns the state that a row of `rowOf` shows. */
   cellOf(row: object): RowCell | undefined {
     return this.#cells.get(row);

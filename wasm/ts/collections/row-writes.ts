@@ -2,11 +2,13 @@
 import { checkObject, invalidOptions } from '../check.js';
 import { decodeValue, encodeValue } from '../codec/codec.js';
 import { areEqual } from '../codec/equal.js';
+import type { Environment } from '../engine/environment.js';
 import { GossipStoreError } from '../errors.js';
 import type { EncodedChange, Limits, WriteOperation } from '../gossipstore.js';
 import type { Write } from '../operations/writer.js';
 import type { Table } from '../views/table.js';
 import { applyEdit, type Edit, toEdit } from './edit.js';
+import { type InsertOptions, requestedId } from './id.js';
 import { type FieldSibling, RESERVED_FIELDS } from './row.js';
 import { type Fields, NO_FIELDS, newCell, own, type Result, type RowCell, versionOf, withResults } from './row-cell.js';
 import { fieldsOf, isName, type RowFormat } from './row-format.js';
@@ -19,6 +21,13 @@ export interface RowWrite {
   readonly size: number;
   /** Returns the row after the write, for the later reads of a transaction. */
   apply(cell: RowCell | undefined): RowCell | undefined;
+}
+
+/** The facts of a store that writes depend on. */
+export interface RowStore {
+  readonly me: string;
+  readonly limits: Limits;
+  readonly environment: Environment;
 }
 
 export type UpdateMethod = 'update' | 'upsert';
@@ -34,15 +43,17 @@ export class RowWrites {
   readonly #format: RowFormat;
   readonly #table: Table<RowCell>;
   readonly #me: string;
+  readonly #environment: Environment;
   readonly #idBytesMax: number;
   /** A later update resolves the conflicts that a read has shown, also if no view holds the row. */
   readonly #readVersions = new Map<string, string>();
 
-  constructor(collection: string, format: RowFormat, table: Table<RowCell>, me: string, limits: Limits) {
+  constructor(collection: string, format: RowFormat, table: Table<RowCell>, { me, limits, environment }: RowStore) {
     this.#collection = collection;
     this.#format = format;
     this.#table = table;
     this.#me = me;
+    this.#environment = environment;
     this.#idBytesMax = limits.keyBytes - FIELD_BYTES_MIN - idKey(collection).length;
   }
 
@@ -54,6 +65,12 @@ export class RowWrites {
       'KeyTooLong',
       `${method}: the id has more than ${this.#idBytesMax} bytes of UTF-8; use a shorter one`,
     );
+  }
+
+  /** Returns the id that the second argument of `insert` asks for, or a new one. */
+  idOf(options: string | InsertOptions | undefined): unknown {
+    const id = requestedId(options);
+    return id === undefined ? this.#environment.newId() : id;
   }
 
   /** Notes that the application has read a row. */
@@ -74,7 +91,7 @@ export class RowWrites {
     const inserted = (time: number) => newCell(id, decodeValue(bytes) as Fields, time, this.#me);
     return {
       size: id.length + bytes.length,
-      apply: (cell) => cell ?? inserted(Date.now()),
+      apply: (cell) => cell ?? inserted(this.#environment.now()),
       write: (show, time) => {
         const cell = show && this.#table.hasWindows ? inserted(time) : undefined;
         if (cell) show?.(this.#table, id, (stored) => stored ?? cell);
@@ -159,7 +176,7 @@ export class RowWrites {
     };
     return {
       size: edits.reduce((sum, { name, bytes }) => sum + 2 * id.length + name.length + bytes.length, 0),
-      apply: (cell) => patch(this.#plan(id, edits, orNew(cell, 0), cell).results, Date.now())(cell),
+      apply: (cell) => patch(this.#plan(id, edits, orNew(cell, 0), cell).results, this.#environment.now())(cell),
       write: (show, time): WriteOperation => {
         const shown = show && this.#table.shown(id);
         const { changes, results } = this.#plan(id, edits, show && orNew(shown, time), base ? base() : shown);

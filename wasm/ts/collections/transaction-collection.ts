@@ -1,7 +1,7 @@
 /** The rows of a collection inside a transaction. */
 import type { Transaction } from '../operations/transaction.js';
 import type { Edit } from './edit.js';
-import { type InsertOptions, idOf } from './id.js';
+import type { InsertOptions } from './id.js';
 import { rowRequest } from './query.js';
 import type { Row, RowChanges, RowFields } from './row.js';
 import { type RowCell, toCell } from './row-cell.js';
@@ -46,7 +46,7 @@ export class TransactionCollection<T extends object> {
 
   /** Inserts a row, unless it exists, and returns its id. */
   insert(fields: Partial<T>, options?: string | InsertOptions): string {
-    const id = this.#writes.checkId('insert', idOf(options));
+    const id = this.#writes.checkId('insert', this.#writes.idOf(options));
     const write = this.#writes.insert('insert', id, fields);
     void this.#step('insert', id, () => this.#write(id, write));
     return id;

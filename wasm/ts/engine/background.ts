@@ -5,6 +5,7 @@
  */
 import { takePreconnectedSocket } from './preconnect.js';
 import { importOnServer, isServer } from './server.js';
+import { postTask } from './tasks.js';
 
 /** The function as it was when the package was imported. A test may replace the global one. */
 const realSetTimeout = globalThis.setTimeout;
@@ -21,14 +22,11 @@ export function setTimeout(callback: () => void, delay: number): unknown {
   return timer;
 }
 
-/** In Node, an open port would keep the process running. */
-class ImmediateChannel {
+/** Stands in for the channel by which the engine yields. */
+class TaskChannel {
   readonly port1: { onmessage: (() => void) | null; close(): void } = { onmessage: null, close() {} };
-  readonly port2 = { postMessage: () => immediate?.(() => this.port1.onmessage?.()), close() {} };
+  readonly port2 = { postMessage: () => postTask(() => this.port1.onmessage?.()), close() {} };
 }
-
-const { setImmediate: immediate } = globalThis as { setImmediate?(callback: () => void): void };
-const Channel = immediate ? ImmediateChannel : globalThis.MessageChannel;
 
 /** The class for connections to relays. Node has its own from version 22 on. */
 let Socket = globalThis.WebSocket;
@@ -61,4 +59,4 @@ function openSocket(url: string): WebSocket {
   return socket;
 }
 
-export { Channel as MessageChannel, openSocket as WebSocket };
+export { openSocket as WebSocket, TaskChannel as MessageChannel };

@@ -12,6 +12,7 @@ import type { ErrorCode } from '../errors.js';
 import type {
   CatchUp,
   Changes,
+  DotRange,
   EncodedSiblings,
   EngineEvent,
   Limits,
@@ -22,12 +23,14 @@ import type {
   ScanRequest,
   Status,
   StoreOptions,
+  TracedMessage,
   ValueBytes,
   WriteOutcome,
   WriteRequest,
 } from '../gossipstore.js';
 import type { Place } from '../storage/place.js';
 import type { SharedOptions } from '../tabs/settings.js';
+import type { Environment } from './environment.js';
 
 /**
  * The dots of the siblings that a caller has read, as opaque bytes to pass back when writing. It
@@ -76,6 +79,15 @@ export type WriteReply = WriteOutcome & {
   readonly isPartial?: boolean;
 };
 
+/** What a simulated network gives one of its stores. */
+export interface Simulation {
+  /** 32 bytes, from which the engine draws its random numbers. */
+  readonly seed: Uint8Array;
+  readonly environment: Environment;
+  /** Runs the network until a promise settles. */
+  run<T>(promise: Promise<T>): Promise<T>;
+}
+
 interface PageOptions {
   /** Whether this is the first page of a view, which the next opening should show at once. */
   readonly isFirstPage?: boolean;
@@ -101,6 +113,8 @@ export interface Calls {
       takesOver?: boolean;
       /** Why the store is in memory although that was not asked for. */
       problem?: string | undefined;
+      /** Set for a store on a simulated network. */
+      simulation?: Simulation | undefined;
     };
     /** `store`: the store's id, the same for all members. `me`: see `GossipStore.me`. */
     reply: {
@@ -156,6 +170,12 @@ export interface Calls {
   scan: { request: ScanRequest & PageOptions; reply: Page };
   /** Reads rows. `isExpected` as in `siblings`. */
   query: { request: RowQueryRequest & PageOptions & { isExpected?: boolean }; reply: RowPage };
+  /** The version vector. */
+  vector: { request: object; reply: readonly DotRange[] };
+  /** The live dots of a key. */
+  dots: { request: { key: string }; reply: readonly DotRange[] };
+  /** The names of the collections that have entries. */
+  collections: { request: object; reply: readonly string[] };
   /** Makes an invitation; `expires` is in seconds since 1970. */
   invite: { request: { expires?: number | undefined }; reply: string };
   /** Switches the network off or on again. */
@@ -197,6 +217,9 @@ export const CALL_KINDS = {
   catchUp: 'read',
   scan: 'read',
   query: 'read',
+  vector: 'read',
+  dots: 'read',
+  collections: 'read',
   invite: 'control',
   setDisconnected: 'control',
   eraseMailbox: 'control',
@@ -257,6 +280,7 @@ export type HostEvent =
   /** The outcome of a `write` with this request id. It may not be durable yet. */
   | { readonly event: 'executed'; readonly requestId: RequestId; readonly outcome: WriteOutcome }
   | { readonly event: 'status'; readonly status: Status }
+  | { readonly event: 'trace'; readonly messages: readonly TracedMessage[] }
   | PresenceEvent
   | Extract<EngineEvent, { event: 'progress' }>
   /** An error that belongs to no pending call. */

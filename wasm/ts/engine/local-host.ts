@@ -24,6 +24,7 @@ import { post, UnloadUploader } from './mailbox.js';
 import { onNetworkChange } from './network-changes.js';
 import { offlineStatus } from './offline-status.js';
 import { preconnect } from './preconnect.js';
+import { TRACE } from './prefixes.js';
 import { Preview } from './preview.js';
 import { loadRecoveryInvitation, saveRecoveryInvitation } from './recovery-invitation.js';
 import { StorageQuota } from './storage-quota.js';
@@ -85,6 +86,8 @@ export class LocalHost implements StoreHost {
   /** True for a short time after a status event; further ones wait for its end. */
   #isStatusThrottled = false;
   #isStatusDirty = false;
+  #isTracing = false;
+  #isSimulated = false;
 
   /** @param load loads the engine; tests pass one that fails */
   constructor(load: () => Promise<Bindings> = loadWasm) {
@@ -195,7 +198,14 @@ export class LocalHost implements StoreHost {
         return store.exportFile();
       case 'import':
         return this.#awaitWrite(store.importFile(request.file));
+      case 'vector':
+        return this.#whenDurable(store.vector());
+      case 'dots':
+        return this.#whenDurable(store.dots(request.key));
+      case 'collections':
+        return store.collections();
       case 'watch':
+        this.#setTracing(request.prefixes.includes(TRACE));
         return store.watch(request.prefixes);
       case 'present':
         store.setPresence(request.id, request.value);
@@ -231,7 +241,11 @@ export class LocalHost implements StoreHost {
     const options = { ...request, recoveryInvitation };
     const { storage, takesOver = false } = request;
     let store: WasmStore;
-    if (storage === 'memory') store = WasmStore.open(options, onEvent);
+    this.#isSimulated = request.simulation !== undefined;
+    if (request.simulation) {
+      const { seed, environment } = request.simulation;
+      store = WasmStore.openSimulated(options, seed, environment.now(), onEvent);
+    } else if (storage === 'memory') store = WasmStore.open(options, onEvent);
     else if (storage === 'indexeddb') {
       store = await unlessDefect(WasmStore.openStored(options, takesOver, this.#openAbort.signal, onEvent));
     } else {
@@ -319,6 +333,11 @@ export class LocalHost implements StoreHost {
     else hook();
   }
 
+  #setTracing(isOn: boolean): void {
+    if (isOn !== this.#isTracing) this.#afterLoad(() => this.#store?.setTracing(isOn));
+    this.#isTracing = isOn;
+  }
+
   #startMailboxSync(referrals: readonly string[]): void {
     if (!this.#store) return;
     this.#store.syncMailboxes(post, [...referrals]);
@@ -349,6 +368,11 @@ export class LocalHost implements StoreHost {
     this.#queuedCalls = undefined;
     for (const hook of this.#loadHooks.splice(0)) hook();
     for (const execute of queue ?? []) execute();
+  }
+
+  /** The engine's store, until it is closed. */
+  get engine(): WasmStore | undefined {
+    return this.#store;
   }
 
   get hasEnded(): boolean {
@@ -492,12 +516,17 @@ export class LocalHost implements StoreHost {
     this.#isStatusDirty = true;
     if (this.#isStatusThrottled || !this.#store) return;
     this.#isStatusDirty = false;
-    this.#isStatusThrottled = true;
-    setRealTimeout(() => {
-      this.#isStatusThrottled = false;
-      if (this.#isStatusDirty) this.#emitStatus();
-    }, STATUS_INTERVAL_MS);
+    // A real timer would make two runs of a simulation differ.
+    if (!this.#isSimulated) {
+      this.#isStatusThrottled = true;
+      setRealTimeout(() => {
+        this.#isStatusThrottled = false;
+        if (this.#isStatusDirty) this.#emitStatus();
+      }, STATUS_INTERVAL_MS);
+    }
     try {
+      const messages = this.#isTracing && !this.#queuedCalls ? this.#store.takeTrace() : [];
+      if (messages.length > 0) this.#emit({ event: 'trace', messages });
       this.#emit({ event: 'status', status: this.#readStatus(this.#store) });
     } catch (error) {
       this.#reportUnlessEnded(error);

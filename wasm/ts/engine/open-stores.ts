@@ -6,8 +6,17 @@
 import { Presence } from '../operations/presence.js';
 import type { CheckedOptions } from '../options.js';
 import { type Place, placeOf } from '../storage/place.js';
+import { presenceId, toPresenceId } from '../tabs/presence-id.js';
 import { SharedHost } from '../tabs/shared-host.js';
-import { type Failure, type HostEvent, isNotice, type Reply, type Request, type StoreHost } from './host.js';
+import {
+  type Failure,
+  type HostEvent,
+  isNotice,
+  type Reply,
+  type Request,
+  type Simulation,
+  type StoreHost,
+} from './host.js';
 import { loadWasm } from './load.js';
 import { LocalHost } from './local-host.js';
 import { offlineStatus } from './offline-status.js';
@@ -29,6 +38,8 @@ export interface AcquiredStore {
   /** Status, size and revision, as the host has last reported them. Shared by all openings. */
   readonly state: StoreState;
   readonly place: Place;
+  /** The host that all openings share. */
+  readonly shared: EngineHost;
   /** One object for all openings, because a page is present once. */
   readonly presence: Presence<unknown>;
 }
@@ -46,6 +57,12 @@ export async function acquire(options: CheckedOptions): Promise<AcquiredStore> {
   const id = secret && (await loadWasm()).storeOf(secret);
   const place = placeOf(name, options.storage);
   return share({ call: 'open', ...options, storage: place instanceof Promise ? await place : place, store: id });
+}
+
+/** Opens a store of a simulated network. Its name is not registered, so nothing shares it. */
+export function acquireSimulated(options: CheckedOptions, simulation: Simulation): Promise<AcquiredStore> {
+  const request: OpenRequest = { call: 'open', ...options, storage: 'memory', simulation };
+  return new OpenStore(request, () => {}).acquire(request);
 }
 
 /**
@@ -143,7 +160,7 @@ class OpenStore {
     }
     const { relays, ice, cache, mailbox, referrals } = request;
     if (request !== this.#request) await this.host.call({ call: 'configure', relays, ice, cache, mailbox, referrals });
-    return { host: handle, state, place: request.storage, presence };
+    return { host: handle, state, place: request.storage, shared: this.host, presence };
   }
 
   /** Asks the host for the values of changes under the prefixes of all openings. */
@@ -181,7 +198,9 @@ class OpenStore {
     this.host.subscribe((event) => {
       if (event.event === 'status') problems.update(this.host.hasEnded || this.closing ? undefined : event.status);
     });
-    return { state, presence: new Presence(this.host, state.opened) };
+    const { simulation } = request;
+    const id = simulation ? toPresenceId(simulation.seed) : presenceId(state.opened.store);
+    return { state, presence: new Presence(this.host, state.opened, id) };
   }
 
   async #close(): Promise<string | undefined> {

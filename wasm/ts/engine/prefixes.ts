@@ -1,5 +1,8 @@
 /** The prefixes of watched keys. Those of collections begin with U+0000, as the keys of rows do. */
 
+/** No key has this prefix. To watch it asks for the trace of messages. */
+export const TRACE = '\0\0';
+
 export function collectionPrefix(name: string): string {
   return `\0${name}\0`;
 }

@@ -7,7 +7,7 @@ import type { Calls, StoreHost } from '../engine/host.js';
 import { PresenceTable } from '../engine/presence-table.js';
 import { GossipStoreError } from '../errors.js';
 import type { Limits, ValueBytes } from '../gossipstore.js';
-import { presenceId } from '../tabs/presence-id.js';
+
 import { type EncodedPresence, PresenceChannel } from './presence-channel.js';
 
 /** The name of the channel that `Presence` itself is. */
@@ -34,9 +34,9 @@ export class Presence<P = unknown> extends PresenceChannel<P> {
   #values: Readonly<Record<string, Uint8Array>> = {};
 
   /** @param host an opened host, with its reply to `open` */
-  constructor(host: StoreHost, { limits, presences, store, me }: Calls['open']['reply']) {
+  constructor(host: StoreHost, { limits, presences, me }: Calls['open']['reply'], id: string) {
     super((bytes) => this.#publish(MAIN_CHANNEL, bytes));
-    this.id = presenceId(store);
+    this.id = id;
     this.#me = me;
     this.#host = host;
     this.#limits = limits;

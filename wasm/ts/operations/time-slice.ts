@@ -1,11 +1,10 @@
+import { nextTask } from '../engine/tasks.js';
+
 /**
  * How long a task may block the thread, in milliseconds, before it yields to input and rendering:
  * half a frame at 60 Hz.
  */
 const TIME_SLICE_MS = 8;
-
-/** The function as it was when the package was imported. A test may replace the global one. */
-const { setTimeout } = globalThis;
 
 /** Measures how long some long work has blocked the thread. */
 export class TimeSlice {
@@ -18,7 +17,7 @@ export class TimeSlice {
   /** Yields to the page's other tasks. */
   async yield(): Promise<void> {
     const { scheduler } = globalThis as { scheduler?: { yield?: () => Promise<void> } };
-    await (scheduler?.yield?.() ?? new Promise((resolve) => setTimeout(resolve, 0)));
+    await (scheduler?.yield?.() ?? nextTask());
     this.#startedAt = performance.now();
   }
 }

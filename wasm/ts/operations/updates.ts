@@ -7,7 +7,7 @@ import type { Views } from '../views/views.js';
 import type { CallQueue } from './call-queue.js';
 import type { Transaction, TransactionStore } from './transaction.js';
 import { Transactions } from './transactions.js';
-import { turnTime, type Writer } from './writer.js';
+import type { Writer } from './writer.js';
 
 /**
  * How many updates in a row share one transaction. Each transaction waits for the disk, and a
@@ -53,7 +53,7 @@ export class Updates {
   async add(apply: Update['apply'], isUndoable = true): Promise<void> {
     await new Promise<void>((resolve, reject) => {
       const update = { apply, resolve, reject };
-      const time = turnTime();
+      const time = this.#writer.environment.turnTime();
       const last = this.#waiting;
       const canJoin = last?.count === this.#queue.count && last.time === time && last.isUndoable === isUndoable;
       if (canJoin && last.updates.length < UPDATES_MAX) last.updates.push(update);

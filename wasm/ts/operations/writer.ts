@@ -3,6 +3,7 @@
  * once, the status counts them, and the history records them.
  */
 import { unpack } from '../codec/packed-values.js';
+import type { Environment } from '../engine/environment.js';
 import { rethrow, toError } from '../engine/failure.js';
 import type { ReadSet, Reply, Request, StoreHost, WriteReply, Writes } from '../engine/host.js';
 import type { StatusTracker } from '../engine/status-tracker.js';
@@ -45,6 +46,7 @@ export class Writer {
   readonly #views: Views;
   readonly #keyViews: KeyViews;
   readonly #status: StatusTracker;
+  readonly environment: Environment;
   readonly history = new History();
   /** The field of the latest editor. */
   #edited: EditedField | undefined;
@@ -52,7 +54,15 @@ export class Writer {
   #lastReply: Promise<number> | undefined;
   #written: Promise<void> = Promise.resolve();
 
-  constructor(host: StoreHost, queue: CallQueue, views: Views, keyViews: KeyViews, status: StatusTracker) {
+  constructor(
+    host: StoreHost,
+    queue: CallQueue,
+    views: Views,
+    keyViews: KeyViews,
+    status: StatusTracker,
+    environment: Environment,
+  ) {
+    this.environment = environment;
     this.#host = host;
     this.#queue = queue;
     this.#views = views;
@@ -92,7 +102,7 @@ export class Writer {
   }
 
   /** Commits a transaction that has read and has its turn. Views may show it a little later. */
-  async #commitNow(commit: Commit, time = turnTime(), mayBeUndone = true): Promise<void> {
+  async #commitNow(commit: Commit, time = this.environment.turnTime(), mayBeUndone = true): Promise<void> {
     const { expected, expectedRows = [] } = commit;
     const isUndoable = mayBeUndone && this.#isUndoable(commit);
     if (!this.#isUndoable(commit) && expectedRows.length === 0) {
@@ -130,7 +140,7 @@ export class Writer {
   async reverse(direction: Direction): Promise<void> {
     if (this.#edited) this.#edited.isSuperseded = true;
     const reverse = (undo: Uint8Array[]) =>
-      this.#send({ operations: [{ undo }], isAtomic: true, isUndoable: true, time: Date.now() }, false);
+      this.#send({ operations: [{ undo }], isAtomic: true, isUndoable: true, time: this.environment.now() }, false);
     await this.#queue.exclusive(() => this.history.reverse(direction, reverse));
     await this.#views.settled();
   }
@@ -158,7 +168,7 @@ export class Writer {
         ),
       exclusive: (write) =>
         this.#exclusive(write, (rows) => {
-          const time = Date.now();
+          const time = this.environment.now();
           return this.#send({
             operations: this.#operations(
               rows.map(({ write }) => write),
@@ -203,7 +213,7 @@ export class Writer {
 
   /** Shows writes in the views and sends them. Throws, and changes nothing, if the first does. */
   #show(writes: readonly Write[], options: Options, onReply = throwFirstFailure, isEdit = false): Promise<void> {
-    const time = turnTime();
+    const time = this.environment.turnTime();
     const reply = this.#views.show((show) => {
       const operations = isEdit ? writes.map((write) => write(show, time)) : this.#operations(writes, show, time);
       return this.#queue.write(() => this.#send({ operations, ...options, time }));
@@ -270,15 +280,3 @@ function throwFirstFailure({ failures: [first] }: WriteReply): void {
 }
 
 function ignore(): void {}
-
-let timeOfTurn: number | undefined;
-
-/**
- * Returns the time, the same for all calls of a turn. They become one transaction with this
- * timestamp, so a row that is shown at once has the `updatedAt` that it will be stored with.
- */
-export function turnTime(): number {
-  if (timeOfTurn === undefined) void Promise.resolve().then(() => (timeOfTurn = undefined));
-  timeOfTurn ??= Date.now();
-  return timeOfTurn;
-}

@@ -14,7 +14,7 @@ const storageKey = (store: string) => `gossipstore/tab/${store}`;
 /** Returns this tab's presence id for a store. No other tab has the same one. */
 export function presenceId(store: string): string {
   const saved = takeSavedId(store);
-  const id = saved ?? randomId();
+  const id = saved ?? toPresenceId(crypto.getRandomValues(new Uint8Array(8)));
   if (ids.size === 0) {
     globalThis.window?.addEventListener('pagehide', saveIds);
     // The page returns from the back/forward cache and keeps its ids.
@@ -53,8 +53,7 @@ function storage(): Storage | undefined {
   }
 }
 
-/** Returns 64 random bits in hexadecimal, the format that the engine uses. */
-function randomId(): string {
-  const digits = [...crypto.getRandomValues(new Uint8Array(8))].map((byte) => byte.toString(16).padStart(2, '0'));
-  return digits.join('');
+/** Returns the first 64 bits in hexadecimal, the format that the engine uses. */
+export function toPresenceId(random: Uint8Array): string {
+  return Array.from(random.subarray(0, 8), (byte) => byte.toString(16).padStart(2, '0')).join('');
 }

@@ -1,7 +1,7 @@
 /** Serves the store to the other tabs, in the tab that leads. */
 import type { Failure, HostEvent } from '../engine/host.js';
 import type { LocalHost } from '../engine/local-host.js';
-import { shortestPrefixes } from '../engine/prefixes.js';
+import { shortestPrefixes, TRACE } from '../engine/prefixes.js';
 import { Backlog } from './backlog.js';
 import type { Leadership } from './leadership.js';
 import type { ForwardedRequest, LeaderMessage, TabChannel, ToLeader } from './messages.js';
@@ -239,6 +239,7 @@ export class TabServer {
   }
 
   #sendEvent({ channel, watched }: JoinedTab, event: HostEvent): void {
+    if (event.event === 'trace' && !watched.includes(TRACE)) return;
     channel.send({ type: 'event', event: event.event === 'changed' ? filterByPrefixes(event, watched) : event });
   }
 

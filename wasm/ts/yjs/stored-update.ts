@@ -2,7 +2,7 @@
  * The entries of a Yjs document. An update is stored under `name/ID`. One that is too long for a
  * value is split into `name/ID.1-3`, `name/ID.2-3` and so on.
  */
-import { newId } from '../collections/id.js';
+
 import { Coverage } from './coverage.js';
 
 /** The longest part of an update: half the limit of a value. */
@@ -24,8 +24,7 @@ export class StoredUpdate {
   }
 
   /** Returns the entries for a new update. */
-  static create(prefix: string, update: Uint8Array): StoredUpdate {
-    const id = newId();
+  static create(prefix: string, id: string, update: Uint8Array): StoredUpdate {
     const count = Math.ceil(update.length / PART_BYTES_MAX);
     const toEntry = (_: unknown, i: number) =>
       [`${prefix}${id}.${i + 1}-${count}`, update.subarray(i * PART_BYTES_MAX, (i + 1) * PART_BYTES_MAX)] as const;

@@ -22,7 +22,10 @@ const RETRY_DELAY_MS = 2_000;
 /** The length of an update without content. */
 const EMPTY_UPDATE_BYTES = 2;
 
-export type LogStore = Pick<GossipStore, 'view' | 'setMany' | 'deleteMany' | 'deferWrite' | 'reportError'>;
+export type LogStore = Pick<
+  GossipStore,
+  'view' | 'setMany' | 'deleteMany' | 'deferWrite' | 'reportError' | 'internals'
+>;
 
 export class UpdateLog {
   /** Resolves when the stored updates are in the document. */
@@ -48,7 +51,7 @@ export class UpdateLog {
   #mayReleaseUpdates = false;
   #isFlushDue = false;
   #compaction: Promise<void> | undefined;
-  readonly #updatesMax = UPDATES_MAX + Math.random() * UPDATES_MAX_JITTER;
+  readonly #updatesMax: number;
   /** The error of the last write, if it has failed. */
   #failed: { readonly error: unknown } | undefined;
   #retryTimer: ReturnType<typeof setTimeout> | undefined;
@@ -59,6 +62,7 @@ export class UpdateLog {
     this.#prefix = `${name}/`;
     this.#doc = doc;
     this.#origin = origin;
+    this.#updatesMax = UPDATES_MAX + store.internals.environment.random() * UPDATES_MAX_JITTER;
     this.#view = store.view({ prefix: this.#prefix });
     const content = encodeStateAsUpdate(doc);
     if (content.length > EMPTY_UPDATE_BYTES) this.#unchecked.push(content);
@@ -106,7 +110,7 @@ export class UpdateLog {
     const isNew = ({ id }: StoredUpdate) =>
       !this.#applied.has(id) && !this.#unreadable.has(id) && !this.#writes.has(id);
     this.#apply([...stored.values()].filter(isNew));
-    const candidates = [...gone, ...this.#unchecked.splice(0).map((bytes) => StoredUpdate.create('', bytes))];
+    const candidates = [...gone, ...this.#unchecked.splice(0).map((bytes) => StoredUpdate.create('', '', bytes))];
     if (candidates.length === 0) return;
     const isStored = Coverage.union([...this.#applied.values()].map(({ coverage }) => coverage));
     for (const { bytes } of candidates.filter(({ coverage }) => !isStored(coverage))) {
@@ -162,7 +166,7 @@ export class UpdateLog {
    * Not by `set`, which `store.undo()` would take back: editors have an undo of their own.
    */
   #write(bytes: Uint8Array, onFailed: () => void): Promise<StoredUpdate | undefined> {
-    const update = StoredUpdate.create(this.#prefix, bytes);
+    const update = StoredUpdate.create(this.#prefix, this.#store.internals.environment.newId(), bytes);
     const onStored = () => {
       this.#writes.delete(update.id);
       this.#failed = undefined;

@@ -140,6 +140,7 @@ impl Replica {
             Arc::clone(&ours),
             options,
         ));
+        link.announced = Some(Arc::clone(&vector));
         link.their_hello = Some((request.tag, Arc::clone(&vector)));
         self.check_vector_collision(&vector);
         if !self.is_stored() {

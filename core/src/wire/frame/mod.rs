@@ -31,7 +31,7 @@ use alloc::vec::Vec;
 use super::{
     AUTHOR_BYTES, FRAME_BYTES_MAX, Hello, Presence, WireError,
     bytes::{Reader, Writer},
-    presence,
+    gossip, presence,
 };
 use crate::id::{Digest, PresenceHost, StoreId};
 
@@ -231,6 +231,35 @@ pub(super) const VARINT_BYTES_MAX: usize = 10;
 pub(super) const HEAD_BYTES_MAX: usize = 1 + size_of::<Tag>() + VARINT_BYTES_MAX;
 /// The longest pair of author reference and number, in bytes.
 pub(super) const ITEM_BYTES_MAX: usize = 1 + AUTHOR_BYTES + VARINT_BYTES_MAX;
+
+/// Returns the name that PROTOCOL.md gives a frame or a gossip message. Looks only at its kind.
+pub fn kind_name(bytes: &[u8]) -> &'static str {
+    match bytes.first().copied().unwrap_or_default() {
+        HELLO => "HELLO",
+        EVENTS => "EVENTS",
+        BODY => "BODY",
+        LEAVES => "LEAVES",
+        END => "END",
+        DIGEST => "DIGEST",
+        ACK => "ACK",
+        WANT => "WANT",
+        HAVE => "HAVE",
+        ASK => "ASK",
+        VECTOR => "VECTOR",
+        NODES => "NODES",
+        EXPAND => "EXPAND",
+        JUDGE => "JUDGE",
+        CHOOSE => "CHOOSE",
+        NOTHING => "NOTHING",
+        EQUAL => "EQUAL",
+        PRESENT => "PRESENT",
+        ENOUGH => "ENOUGH",
+        gossip::TXN => "TXN",
+        gossip::ANNOUNCE => "ANNOUNCE",
+        gossip::PRESENCE => "PRESENCE",
+        _ => "unknown",
+    }
+}
 
 impl Frame<'_> {
     /// The most bytes of events, leaves, nodes or choices that fit one frame.

@@ -1,0 +1,98 @@
+//! A node without a network, a timer or a source of randomness. Its owner carries the messages and
+//! sets the clock, so the same calls always give the same result.
+
+use std::{future::poll_fn, sync::Arc, task::Poll};
+
+use gossipstore_core::{
+    id::{Peer, ReplicaId},
+    replica::Input,
+    time::Timestamp,
+    wire::is_gossip,
+};
+
+use super::{
+    Phase, SharedReplica,
+    trace::{MessageDirection, TracedMessage},
+};
+use crate::{error::StoreError, runtime::clock::Clock};
+
+/// The links and the clock of a store that [`open_simulated`](crate::open_simulated) has opened.
+#[derive(Clone, Debug)]
+pub struct SimulatedNode(pub(crate) Arc<SharedReplica>);
+
+impl SimulatedNode {
+    /// Continues long work until the store is closed. It never waits for anything else.
+    pub async fn run(self) {
+        poll_fn(|cx| {
+            self.0.node.register(cx.waker());
+            let mut state = self.0.lock();
+            while state.replica.has_work() {
+                state.feed(Input::Tick);
+            }
+            match state.phase {
+                Phase::Open => Poll::Pending,
+                _ => Poll::Ready(()),
+            }
+        })
+        .await;
+        self.0.on_node_ended();
+    }
+
+    /// Sets the clock, which must not go back.
+    pub fn set_time(&self, now: Timestamp) {
+        self.0.lock().clock = Clock::Simulated(now);
+    }
+
+    /// Does all work that is due. Returns when there will be more.
+    pub fn tick(&self) -> Option<Timestamp> {
+        let mut state = self.0.lock();
+        let now = state.clock.now();
+        if state.replica.poll_timeout().is_some_and(|at| at <= now) {
+            state.feed(Input::Tick);
+        }
+        while state.replica.has_work() {
+            state.feed(Input::Tick);
+        }
+        // Nobody is disconnected for them.
+        state.violations.clear();
+        state.replica.poll_timeout()
+    }
+
+    /// Opens a link to a member. A member should have the same number each time.
+    ///
+    /// # Errors
+    /// Fails if the store is closed.
+    pub fn link(&self, peer: Peer, replica: ReplicaId) -> Result<(), StoreError> {
+        self.0.add_member(Some(peer), replica).map(drop)
+    }
+
+    /// Ends a link, as when a network fails.
+    pub fn unlink(&self, peer: Peer) {
+        self.0.remove_member(peer, false);
+    }
+
+    /// Returns whether a linked member is known to hold the same data.
+    pub fn is_in_sync(&self, peer: Peer) -> bool {
+        self.0.read(|replica| replica.in_sync(peer)) == Some(true)
+    }
+
+    /// Takes the next message for a member, with its description.
+    pub fn send(&self, peer: Peer) -> Option<(TracedMessage, Vec<u8>)> {
+        let mut state = self.0.lock();
+        let (bytes, is_drained) = state.locals.get_mut(&peer)?.pop()?;
+        state.peers.get_mut(&peer)?.bytes_out += bytes.len() as u64;
+        let message = state.describe(peer, MessageDirection::Sent, &bytes);
+        if is_drained {
+            state.feed(Input::Drained { peer });
+        }
+        Some((message, bytes))
+    }
+
+    /// Delivers a message that [`Self::send`] of a linked member has returned.
+    pub fn receive(&self, peer: Peer, bytes: Vec<u8>) {
+        match is_gossip(&bytes) {
+            true => self.0.receive_gossip(peer, bytes),
+            false => self.0.receive(peer, Input::Received { peer, frame: bytes }),
+        }
+    }
+}

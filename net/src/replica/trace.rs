@@ -1,0 +1,173 @@
+//! A trace of the messages between the replica and its peers, for inspectors.
+
+use std::collections::VecDeque;
+
+use gossipstore_core::{
+    causality::VersionVector,
+    id::{AuthorId, Dot, Peer},
+    replica::Input,
+    wire::{Gossip, kind_name},
+};
+use serde::Serialize;
+
+use super::{SharedReplica, State};
+use crate::replica::events::NodeEvent;
+
+/// How many messages wait for their reader. Older ones are dropped.
+const MESSAGES_MAX: usize = 4_096;
+
+/// How many authors the dots of one message name at most.
+const RANGES_MAX: usize = 64;
+
+/// Consecutive events of one author.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
+pub struct DotRange {
+    /// The author, in hexadecimal. A device has a new one after each opening, and when it writes
+    /// offline.
+    pub author: String,
+    /// The `me` of the author's device.
+    pub by: String,
+    /// The number of the first event. An author's events are numbered from 1.
+    pub first: u64,
+    /// The number of the last event.
+    pub last: u64,
+}
+
+impl DotRange {
+    /// Returns the events `first..=last` of an author.
+    pub fn new(author: AuthorId, first: u64, last: u64) -> Self {
+        Self {
+            author: author.to_string(),
+            by: author.replica().to_string(),
+            first,
+            last,
+        }
+    }
+
+    /// Returns the events that `vector` covers and `base` does not.
+    fn between(base: &VersionVector, vector: &VersionVector) -> Vec<Self> {
+        let range = |(author, last)| Self::new(author, base.get(&author) + 1, last);
+        vector.beyond(base).take(RANGES_MAX).map(range).collect()
+    }
+}
+
+/// Whether a message has left or arrived.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
+#[serde(rename_all = "camelCase")]
+pub enum MessageDirection {
+    /// From this device.
+    Sent,
+    /// To this device.
+    Received,
+}
+
+/// A gossip message, or a frame of a session with a member or a mailbox.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
+pub struct TracedMessage {
+    /// When it was sent or received, in milliseconds since 1970.
+    pub at: u64,
+    /// The `me` of the other device. Absent for a mailbox or a file, and for a moment after a link
+    /// has opened.
+    #[cfg_attr(target_arch = "wasm32", tsify(optional))]
+    pub peer: Option<String>,
+    /// Whether it has left or arrived.
+    pub direction: MessageDirection,
+    /// Its name in the protocol. `TXN`, `ANNOUNCE` and `PRESENCE` are gossip. All others belong to
+    /// anti-entropy, such as `DIGEST`, `HELLO`, `EVENTS` and `END`.
+    #[cfg_attr(target_arch = "wasm32", tsify(type = "string"))]
+    pub kind: &'static str,
+    /// Its length, without the overhead of the link.
+    pub bytes: usize,
+    /// The events that it brings, of up to 64 authors. A session has all its events in its `END`,
+    /// where they take effect. A received `END` lists those that were new and visible at once.
+    pub dots: Vec<DotRange>,
+}
+
+/// The messages that were not taken yet.
+#[derive(Debug, Default)]
+pub(super) struct Trace(VecDeque<TracedMessage>);
+
+impl SharedReplica {
+    pub(crate) fn set_tracing(&self, is_on: bool) {
+        let trace = &mut self.lock().trace;
+        *trace = is_on.then(|| trace.take().unwrap_or_default());
+    }
+
+    pub(crate) fn take_trace(&self) -> Vec<TracedMessage> {
+        let trace = &mut self.lock().trace;
+        trace.iter_mut().flat_map(|trace| trace.0.drain(..)).collect()
+    }
+
+    /// Counts a gossip message of a link in the status, and traces it.
+    pub(crate) fn on_gossip(&self, peer: Peer, direction: MessageDirection, message: &[u8], length: usize) {
+        let mut state = self.lock();
+        if let Some(linked) = state.peers.get_mut(&peer) {
+            match direction {
+                MessageDirection::Sent => linked.bytes_out += length as u64,
+                MessageDirection::Received => linked.bytes_in += length as u64,
+            }
+        }
+        state.trace(peer, direction, message);
+    }
+}
+
+impl State {
+    pub(super) fn trace(&mut self, peer: Peer, direction: MessageDirection, bytes: &[u8]) {
+        if self.trace.is_some() {
+            let message = self.describe(peer, direction, bytes);
+            self.record(message);
+        }
+    }
+
+    /// Begins to trace an input that is a frame. [`Self::end_trace`] takes the result.
+    pub(super) fn begin_trace(&mut self, input: &Input) -> Option<(TracedMessage, Option<VersionVector>)> {
+        let (Some(_), Input::Received { peer, frame }) = (&self.trace, input) else {
+            return None;
+        };
+        let message = self.describe(*peer, MessageDirection::Received, frame);
+        let before = (message.kind == "END").then(|| self.replica.vector().clone());
+        Some((message, before))
+    }
+
+    pub(super) fn end_trace(&mut self, (mut message, before): (TracedMessage, Option<VersionVector>)) {
+        if let Some(before) = before {
+            message.dots = DotRange::between(&before, self.replica.vector());
+        }
+        self.record(message);
+    }
+
+    pub(super) fn describe(&mut self, peer: Peer, direction: MessageDirection, bytes: &[u8]) -> TracedMessage {
+        let kind = kind_name(bytes);
+        let dots = match Gossip::decode(bytes) {
+            Ok(Gossip::Txn(txn)) => vec![DotRange::new(txn.author, txn.first, txn.last().n)],
+            Ok(Gossip::Announce(Dot { author, n })) => vec![DotRange::new(author, n, n)],
+            _ => match self.replica.announced_by(peer) {
+                Some(announced) if kind == "END" && direction == MessageDirection::Sent => {
+                    DotRange::between(announced, self.replica.vector())
+                }
+                _ => Vec::new(),
+            },
+        };
+        let replica = self.peers.get(&peer).and_then(|linked| linked.replica);
+        TracedMessage {
+            at: self.clock.now().0,
+            peer: replica.map(|replica| replica.to_string()),
+            direction,
+            kind,
+            bytes: bytes.len(),
+            dots,
+        }
+    }
+
+    fn record(&mut self, message: TracedMessage) {
+        let Some(Trace(messages)) = &mut self.trace else { return };
+        if messages.len() == MESSAGES_MAX {
+            messages.pop_front();
+        }
+        messages.push_back(message);
+        self.subscribers.notify(&NodeEvent::StatusChanged);
+    }
+}

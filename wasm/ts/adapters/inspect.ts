@@ -1,0 +1,117 @@
+/**
+ * `@gossipstore/core/inspect`: a view into the engine, for inspectors and for teaching. It works in
+ * every tab, and costs nothing until it is called.
+ */
+import { collectionPrefix, TRACE } from '../engine/prefixes.js';
+import type { DotRange, TracedMessage } from '../gossipstore.js';
+import type { Collection, GossipStore, GossipStoreError, Row } from '../replicated-store.js';
+
+export type { DotRange, TracedMessage };
+
+// biome-ignore lint/suspicious/noExplicitAny: the types of the application's own data do not matter.
+type Store = GossipStore<any, any>;
+
+/** One event: the `n`th of its author. */
+export interface Dot extends Pick<DotRange, 'author' | 'by'> {
+  readonly n: number;
+}
+
+/** A change that has become visible. */
+export interface ObservedChange {
+  /** Absent for a plain key. */
+  readonly collection?: string;
+  /** The key, or the id of the row. Absent if a collection has changed in too many rows. */
+  readonly key?: string;
+  /** The writer; see `GossipStore.me`. Absent for a delete. */
+  readonly by?: string | undefined;
+}
+
+const toDot = ({ author, by, last }: DotRange): Dot => ({ author, by, n: last });
+
+/**
+ * Returns the version vector: the last event of each author that this replica has. It has all
+ * earlier ones, too. Replicas with equal vectors hold the same data.
+ */
+export async function vector({ internals }: Store): Promise<Dot[]> {
+  return (await internals.queue.call({ call: 'vector' })).map(toDot);
+}
+
+/**
+ * Returns the events that wrote the present values of a key, that of the winner first. A counter
+ * has one for each author. `[collection, id, field]` names a field that was set after its row's
+ * insert.
+ */
+export async function dots(
+  { internals }: Store,
+  key: string | readonly [collection: string, id: string, field: string],
+): Promise<Dot[]> {
+  const stored = typeof key === 'string' ? key : `\0${key.join('\0')}`;
+  return (await internals.queue.call({ call: 'dots', key: stored })).map(toDot);
+}
+
+/**
+ * Calls `listener` with each message to or from another member, and each that is read from a
+ * mailbox, until the returned function is called. Messages are reported in batches, up to 0.1 s
+ * later; of more than 4,096 in that time, the last ones.
+ */
+export function trace({ internals }: Store, listener: (message: TracedMessage) => void): () => void {
+  return all(
+    internals.watched.add(TRACE),
+    internals.host.subscribe((event) => {
+      // An exception of the listener must not reach the host.
+      if (event.event === 'trace') for (const message of event.messages) queueMicrotask(() => listener(message));
+    }),
+  );
+}
+
+/** Returns the names of the collections that have rows, or that the application has asked for. */
+export async function collections({ internals }: Store): Promise<string[]> {
+  return [
+    ...new Set([...(await internals.queue.call({ call: 'collections' })), ...internals.collections.names]),
+  ].sort();
+}
+
+/** Returns a collection as it is stored: without the application's schema, defaults and names. */
+export function storedRows({ internals }: Store, name: string): Collection {
+  return internals.collections.raw(name);
+}
+
+/** Returns why the application's collection leaves out a row of `storedRows`, if it does. */
+export function problemOf({ internals }: Store, collection: string, row: Row<object>): string | undefined {
+  return internals.collections.problemOf(collection, row);
+}
+
+/** Returns the errors of the last 100 `error` events, with their times in milliseconds since 1970. */
+export function pastErrors({ internals }: Store): { readonly at: number; readonly error: GossipStoreError }[] {
+  return [...internals.errors];
+}
+
+/**
+ * Calls `listener` after each change of the store, until the returned function is called. It gets
+ * the changes of plain keys and of the named collections. Unlike a view, this holds no data.
+ */
+export function observe(
+  { internals }: Store,
+  names: readonly string[],
+  listener: (changes: ObservedChange[]) => void,
+): () => void {
+  return all(
+    ...['', ...names.map(collectionPrefix)].map((prefix) => internals.watched.add(prefix)),
+    internals.host.subscribe((event) => {
+      if (event.event === 'reopened') queueMicrotask(() => listener([]));
+      if (event.event !== 'changed') return;
+      const rows = event.collections.flatMap(({ collection, rows, removed, isIncomplete }): ObservedChange[] => [
+        ...rows.map((row) => ({ collection, key: row.id, by: 'by' in row && !row.isDeleted ? row.by : undefined })),
+        ...removed.map((key) => ({ collection, key })),
+        ...(isIncomplete ? [{ collection }] : []),
+      ]);
+      queueMicrotask(() => listener([...event.keys.map((key, i) => ({ key, by: event.by[i] })), ...rows]));
+    }),
+  );
+}
+
+function all(...stops: (() => void)[]): () => void {
+  return () => {
+    for (const stop of stops) stop();
+  };
+}

@@ -1,0 +1,29 @@
+import type { WasmStore } from '../gossipstore.js';
+import type { GossipStore } from '../replicated-store.js';
+
+// biome-ignore lint/suspicious/noExplicitAny: the types of the application's own data do not matter.
+export type Store = GossipStore<any, any>;
+
+/** A store of a simulated network. */
+export class Member {
+  /** The number by which the other engines know it. */
+  readonly number: number;
+  readonly store: Store;
+  /** By how many milliseconds its clock is ahead. */
+  readonly clockOffset: number;
+
+  constructor(number: number, store: Store, clockOffset: number) {
+    this.number = number;
+    this.store = store;
+    this.clockOffset = clockOffset;
+  }
+
+  /** `undefined` when the store is closed. */
+  get engine(): WasmStore | undefined {
+    return this.store.internals.shared.local?.engine;
+  }
+
+  get isOnline(): boolean {
+    return this.engine !== undefined && !this.store.status.disconnected;
+  }
+}
