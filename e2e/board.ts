@@ -163,22 +163,25 @@ export const test = base.extend<{
   },
 });
 
-/** Expects that axe finds nothing in either theme, and that nothing is wider than the window. */
-export async function expectAccessible(page: Page): Promise<void> {
+/**
+ * Expects that axe finds nothing in either theme, and that nothing is wider than the window.
+ * @param part selects the elements that axe checks
+ */
+export async function expectAccessible(page: Page, part = 'html'): Promise<void> {
   await page.evaluate(AXE);
   for (const colorScheme of ['dark', 'light'] as const) {
     await page.emulateMedia({ colorScheme, reducedMotion: 'reduce' });
-    const violations = await page.evaluate(async () => {
+    const violations = await page.evaluate(async (part) => {
       await new Promise(requestAnimationFrame);
       for (const animation of document.getAnimations()) animation.cancel();
-      const { violations } = await (window as unknown as { axe: typeof Axe }).axe.run({
+      const { violations } = await (window as unknown as { axe: typeof Axe }).axe.run(part, {
         resultTypes: ['violations'],
         iframes: false,
       });
       return violations.flatMap(({ id, nodes }) =>
         nodes.map(({ target, failureSummary }) => `${id}: ${target}: ${failureSummary}`),
       );
-    });
+    }, part);
     expect.soft(violations, `${page.url()}, ${colorScheme}`).toEqual([]);
   }
   const overflowing = await page.evaluate(() =>

@@ -247,8 +247,8 @@ export interface TestFixtures {
   /** Returns the fragment of an invitation to the test's list, with these relays. */
   invite: (...relays: string[]) => Promise<string>;
   relay: Relay;
-  /** Whether the relay keeps mailboxes. Tests of the paths between members turn them off. */
-  mailboxes: boolean;
+  /** One option of the relay. Tests of the paths between members pass `--no-mailboxes`. */
+  relayOption: string | undefined;
 }
 
 export interface Settings {
@@ -289,11 +289,11 @@ export const test = base.extend<TestFixtures, Settings & WorkerFixtures>({
     { scope: 'worker' },
   ],
 
-  mailboxes: [true, { option: true }],
+  relayOption: [undefined, { option: true }],
 
-  relay: async ({ mailboxes }, use, info) => {
+  relay: async ({ relayOption }, use, info) => {
     const folder = mkdtempSync(join(tmpdir(), 'gossipstore-relay-'));
-    const relay = new Relay(await freePort(), join(folder, 'relay.key'), mailboxes ? [] : ['--no-mailboxes']);
+    const relay = new Relay(await freePort(), join(folder, 'relay.key'), relayOption ? [relayOption] : []);
     await relay.start();
     await use(relay);
     await relay.stop();

@@ -11,8 +11,11 @@ import {
   DEMO_DIST,
   DOCS_DIST,
   EXAMPLES_DIST,
+  INSPECTOR_DIST,
   INTEROP_DIST,
+  npmBin,
   PACKAGE_DIST,
+  PLAYGROUND_DIST,
   programNames,
   programsFolder,
   ROOT,
@@ -32,7 +35,9 @@ export const WASM_TESTS = [
 ];
 
 /** The folders of the site by their paths. */
-export const SITE = { '/docs': DOCS_DIST, '/examples': EXAMPLES_DIST, '': DEMO_DIST };
+export const SITE = { '/playground': PLAYGROUND_DIST, '/docs': DOCS_DIST, '/examples': EXAMPLES_DIST, '': DEMO_DIST };
+
+const SITE_STYLE = 'web-demo/src/styles/site.css';
 
 /** The parts that can be built, each after those that it needs. Cargo skips unchanged crates. */
 const PARTS = {
@@ -43,10 +48,12 @@ const PARTS = {
   // The same programs with the features of the Rust tests, so that no crate is compiled twice.
   testPrograms: () =>
     run('relay, command line and Rust tests', 'cargo', ['test', '--locked', '--workspace', '--no-run']),
-  demo: () => buildPage('board', 'web-demo', DEMO_DIST),
-  testPage: () => buildPage('test page', 'e2e/page', TEST_PAGE_DIST),
+  inspector: buildInspector,
+  demo: () => buildInspector().then(() => buildPage('board', ['web-demo', 'inspector'], DEMO_DIST)),
+  playground: () => buildPage('playground', ['playground', SITE_STYLE], PLAYGROUND_DIST),
+  testPage: () => buildInspector().then(() => buildPage('test page', ['e2e/page', 'inspector'], TEST_PAGE_DIST)),
   docs: buildDocs,
-  examples: () => buildPage('examples', 'examples', EXAMPLES_DIST),
+  examples: () => buildPage('examples', ['examples', SITE_STYLE], EXAMPLES_DIST),
   site: buildSite,
   interop: buildInterop,
 };
@@ -71,8 +78,17 @@ function cargoBuild(label, profile, ...packages) {
   return run(label, 'cargo', ['build', '--locked', '--profile', profile, ...packages]);
 }
 
-function buildPage(label, folder, output) {
-  const sources = fingerprint([folder, 'tsconfig.base.json'], lastBuilt('package'));
+function buildInspector() {
+  const sources = fingerprint(['inspector', 'tsconfig.base.json'], lastBuilt('package'));
+  return unlessBuilt('inspector', sources, INSPECTOR_DIST, () => {
+    rmSync(INSPECTOR_DIST, { recursive: true, force: true });
+    return run('inspector', npmBin('tsc'), ['--project', 'inspector']);
+  });
+}
+
+/** Builds the page in a folder, which also depends on the other paths. */
+function buildPage(label, [folder, ...others], output) {
+  const sources = fingerprint([folder, ...others, 'tsconfig.base.json'], lastBuilt('package'));
   return unlessBuilt(label, sources, output, () => vite(label, folder));
 }
 
@@ -85,7 +101,7 @@ async function buildSite(profile) {
   const relays = process.env.GOSSIPSTORE_RELAYS?.split(/[\s,]+/).filter(Boolean) ?? [];
   const invalid = relays.find((relay) => !/^(wss?:\/)?\/./.test(relay));
   if (invalid) throw new Failure(`'${invalid}' in GOSSIPSTORE_RELAYS is no relay`, 'use wss://relay.example.org');
-  await build({ profile, parts: ['package', 'demo', 'docs', 'examples'] });
+  await build({ profile, parts: ['package', 'demo', 'playground', 'docs', 'examples'] });
   rmSync(SITE_DIST, { recursive: true, force: true });
   for (const [path, folder] of Object.entries(SITE)) cpSync(folder, join(SITE_DIST, path), { recursive: true });
   writeFileSync(join(SITE_DIST, 'settings.json'), `${JSON.stringify({ relays })}\n`);
@@ -113,7 +129,7 @@ if (isMain(import.meta.url)) {
     const profile = args.includes('--dev') ? 'dev' : 'release';
     const chosen = args.filter((arg) => arg !== '--dev');
     const unknown = chosen.find((name) => !Object.hasOwn(PARTS, name));
-    if (unknown) throw new Failure(`there is no part '${unknown}'`, 'choose from: package, programs, site');
+    if (unknown) throw new Failure(`there is no part '${unknown}'`, 'choose from: package, programs, inspector, site');
     await setup(profile === 'release' ? ['release'] : []);
     heading(profile === 'dev' ? 'Building for development' : 'Building a release (the first time about 15 minutes)');
     await build({ profile, parts: chosen.length > 0 ? chosen : ['package', 'programs', 'site'] });

@@ -2,7 +2,7 @@
 // problems.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { buildAnyPackage } from './build.mjs';
+import { build, buildAnyPackage } from './build.mjs';
 import { dim, Failure, heading, isMain, main, red, run } from './console.mjs';
 import { FUZZ_TARGET } from './fuzz.mjs';
 import { npmBin, PACKAGE_DIST, ROOT, TOOLS_BIN } from './paths.mjs';
@@ -44,6 +44,7 @@ const CHECKS = [
   ],
   ['no circular imports in Rust', process.execPath, [join('scripts', 'modules.mjs')]],
   ['npm package', npmBin('publint'), ['run', PACKAGE_DIST, '--strict', '--pack', 'npm']],
+  ['npm package of the inspector', npmBin('publint'), ['run', 'inspector', '--strict', '--pack', 'npm']],
   ['docs without dead links', process.execPath, [join('scripts', 'build.mjs'), '--dev', 'docs']],
   // `require` is not supported. The wasm files have no types.
   [
@@ -59,7 +60,7 @@ const CHECKS = [
       'gossipstore_debug.wasm',
     ],
   ],
-  ...['wasm', 'web-demo', 'examples', 'bench', 'e2e', 'interop']
+  ...['wasm', 'web-demo', 'playground', 'inspector', 'examples', 'bench', 'e2e', 'interop']
     .filter((folder) => existsSync(join(ROOT, folder, 'tsconfig.json')))
     .map((folder) => [`tsc ${folder}`, npmBin('tsc'), ['--noEmit', '-p', folder]]),
 ];
@@ -94,6 +95,7 @@ async function lint() {
   // The demo and the end-to-end tests are checked against the types of the built package, like any
   // project that uses it.
   await buildAnyPackage();
+  await build({ profile: 'dev', parts: ['inspector'] });
   heading('Linting');
   const failed = [];
   for (const [label, command, commandArgs, remedy] of CHECKS) {

@@ -65,10 +65,10 @@ if (isMain(import.meta.url)) {
     // Imported late, because it needs an npm package.
     const { serve } = await import('./serve.mjs');
     const settings = { relays: [`ws://${lan ?? 'localhost'}:${relayPort}`], page: lan && `http://${lan}:${pagePort}/` };
-    // The board does not wait for the docs and the examples. Requests for them do.
+    // The board does not wait for the other parts. Requests for them do.
     const site = { ...SITE };
     let last = Promise.resolve();
-    for (const part of ['docs', 'examples']) {
+    for (const part of ['playground', 'docs', 'examples']) {
       const built = last.then(() => build({ profile: 'dev', parts: [part] }));
       site[`/${part}`] = built.then(() => SITE[`/${part}`]);
       last = site[`/${part}`].catch((error) => console.error(error.message));

@@ -14,7 +14,7 @@ import { BARE_TARGET } from './versions.mjs';
 /** Ends a runner that hangs. Several times the longest duration, with compilation. */
 const SHORT_FORM_TIMEOUT_MS = 30 * 60_000;
 
-const PAGES_AND_RELAY = ['package', 'testPrograms', 'demo', 'testPage', 'examples'];
+const PAGES_AND_RELAY = ['package', 'testPrograms', 'demo', 'testPage', 'playground', 'examples'];
 
 /**
  * The kinds in the order in which they run: those that fail quickly come first. `tools` are set up
@@ -62,7 +62,7 @@ export const KINDS = {
   consumers: {
     title: 'in other tools',
     tools: ['chromium'],
-    parts: ['package', 'testPrograms'],
+    parts: ['package', 'testPrograms', 'inspector'],
     run: () => nodeTests(['e2e/consumers']),
   },
   // Safari's engine. Debian packages it for Linux. It needs a screen.

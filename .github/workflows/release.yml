@@ -23,16 +23,16 @@ jobs:
           registry-url: https://registry.npmjs.org
       - name: Compare the tag with the versions of the packages
         run: |
-          for manifest in wasm/package.json relay/npm/package.json; do
+          for manifest in wasm/package.json relay/npm/package.json inspector/package.json create/package.json; do
             test "v$(jq -r .version "$manifest")" = "$GITHUB_REF_NAME"
           done
-      - run: npm run build -- package
+      - run: npm run build -- package inspector
       - run: npm test -- --published
       - run: brew install cargo-zigbuild dpkg mingw-w64
       - run: npm run release
       # The launcher of the relay depends on the packages with the programs.
       - run: |
-          for package in relay/npm/dist/relay-* relay/npm/dist/relay wasm/dist; do
+          for package in relay/npm/dist/relay-* relay/npm/dist/relay wasm/dist inspector create; do
             npm publish "./$package" --provenance --access public
           done
       - run: gh release create "$GITHUB_REF_NAME" relay/dist/* --notes "See CHANGELOG.md."

@@ -38,6 +38,7 @@ const SECTIONS = {
     'Several stores': 'guides/several-stores',
     'Large data': 'guides/large-data',
     'Test your app': 'guides/testing',
+    Inspector: 'guides/inspector',
     Debugging: 'guides/debugging',
     LRUCache: 'guides/lru-cache',
   },
@@ -87,6 +88,7 @@ export default defineConfig({
     config: (markdown) => markdown.use(adaptLinks).use(adaptTables),
     theme: { light: 'github-light-high-contrast', dark: 'github-dark-high-contrast' },
   },
+  vue: { template: { compilerOptions: { isCustomElement: (tag) => tag.startsWith('gossipstore-') } } },
   vite: { plugins: [llmsTxt({ ignoreFiles: ['api/**'], sidebar })] },
   buildEnd: ({ outDir }) => adaptMarkdownCopies(outDir),
   themeConfig: {
@@ -95,6 +97,7 @@ export default defineConfig({
     search: { provider: 'local' },
     nav: [
       { text: 'Board', link: '/../', target: '_self' },
+      { text: 'Playground', link: '/../playground/', target: '_self' },
       { text: 'Start', link: '/start/five-minutes' },
       { text: 'Guides', link: '/guides/data' },
       { text: 'Concepts', link: '/concepts/gossip' },

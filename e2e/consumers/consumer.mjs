@@ -18,10 +18,20 @@ const HERE = import.meta.dirname;
 /** Ends a program that a closed store keeps running. */
 const COMMAND_TIMEOUT_MS = 300_000;
 
-/** Packs the npm package into `folder`, and returns the path of the tarball. */
-export function pack(folder) {
-  const name = execFileSync('npm', ['pack', '--silent', PACKAGE_DIST], { cwd: folder, encoding: 'utf8' });
+/** Packs an npm package into `folder`, and returns the path of the tarball. */
+export function pack(folder, source = PACKAGE_DIST) {
+  const name = execFileSync('npm', ['pack', '--silent', source], { cwd: folder, encoding: 'utf8' });
   return join(folder, name.trim());
+}
+
+/** Runs a command and returns its output. The error of a failed one has all that it printed. */
+export function runIn(cwd, command, ...args) {
+  const env = { ...process.env, NEXT_TELEMETRY_DISABLED: '1', NUXT_TELEMETRY_DISABLED: '1' };
+  try {
+    return execFileSync(command, args, { cwd, env, encoding: 'utf8', stdio: 'pipe', timeout: COMMAND_TIMEOUT_MS });
+  } catch (error) {
+    throw new Error(`${command} ${args.join(' ')} failed:\n${error.stdout}\n${error.stderr}`);
+  }
 }
 
 /** A copy of a project, with the package installed. */
@@ -30,7 +40,7 @@ export class Consumer {
   constructor(project, tarball, versions = {}) {
     this.folder = mkdtempSync(join(tmpdir(), `gossipstore-${project}-`));
     cpSync(join(HERE, project), this.folder, { recursive: true });
-    for (const name of ['visits.js', 'members.js']) cpSync(join(HERE, name), join(this.folder, name));
+    for (const name of ['visits.js', 'members.js', 'network.js']) cpSync(join(HERE, name), join(this.folder, name));
     const path = join(this.folder, 'package.json');
     const manifest = JSON.parse(readFileSync(path, 'utf8'));
     Object.assign(manifest.devDependencies ?? {}, versions);
@@ -40,18 +50,7 @@ export class Consumer {
   }
 
   run(command, ...args) {
-    const env = { ...process.env, NEXT_TELEMETRY_DISABLED: '1', NUXT_TELEMETRY_DISABLED: '1' };
-    try {
-      return execFileSync(command, args, {
-        cwd: this.folder,
-        env,
-        encoding: 'utf8',
-        stdio: 'pipe',
-        timeout: COMMAND_TIMEOUT_MS,
-      });
-    } catch (error) {
-      throw new Error(`${command} ${args.join(' ')} failed:\n${error.stdout}\n${error.stderr}`);
-    }
+    return runIn(this.folder, command, ...args);
   }
 
   /** Serves the built page, from `folder` or by the project's own server. */

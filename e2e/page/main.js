@@ -96,4 +96,4 @@ showStatus(store);
 addEventListener('pagehide', () => void store.close());
 addEventListener('pageshow', ({ persisted }) => persisted && location.reload());
 
-window.gossipstore = { store, GossipStore };
+window.gossipstore = { store, GossipStore, loadInspector: () => import('@gossipstore/inspector') };

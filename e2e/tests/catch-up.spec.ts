@@ -2,7 +2,7 @@
 // deleted ones back.
 import { expect, RELAY_NOT_REACHED, test } from '../world.ts';
 
-test.use({ mailboxes: false });
+test.use({ relayOption: '--no-mailboxes' });
 
 test('a newcomer receives 1,000 existing keys', async ({ join }) => {
   const ada = await join('Ada');

@@ -2,7 +2,7 @@
 // stay connected without the relay.
 import { expect, type Person, RELAY_NOT_REACHED, test } from '../world.ts';
 
-test.use({ mailboxes: false });
+test.use({ relayOption: '--no-mailboxes' });
 
 /**
  * The most bytes that an idle connection to the relay carries: pings, and renewals of the

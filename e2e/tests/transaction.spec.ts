@@ -1,7 +1,7 @@
 // Transactions become visible as a whole, whether they arrive through gossip or in a session.
 import { expect, test } from '../world.ts';
 
-test.use({ mailboxes: false });
+test.use({ relayOption: '--no-mailboxes' });
 
 const KEYS = Array.from({ length: 50 }, (_, n) => `together/${String(n).padStart(2, '0')}`);
 const ROUNDS = 8;

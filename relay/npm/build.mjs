@@ -47,6 +47,6 @@ export function packRelay(programs) {
   });
   const optional = Object.keys(programs).map((platform) => [`@gossipstore/relay-${platform}`, version]);
   const manifest = { ...launcher, optionalDependencies: Object.fromEntries(optional) };
-  const files = { 'relay.mjs': join(HERE, 'relay.mjs'), 'README.md': join(HERE, 'README.md') };
+  const files = Object.fromEntries([...launcher.files, 'README.md'].map((name) => [name, join(HERE, name)]));
   return [pack('relay', manifest, files), ...folders];
 }

@@ -55,8 +55,11 @@ describe('a simulated network', () => {
     await late.collection('cards').upsert('a', { title: 'second' });
     network.link(ada, late);
     await network.settle();
-    const { title, conflicts } = (await late.collection('cards').get('a')) ?? {};
-    expect([title, conflicts?.title?.map(({ at }) => at - Date.UTC(2030, 0))]).toEqual(['first', [0, -86_340_000]]);
+    const row = await late.collection('cards').get('a');
+    expect([row?.title, row?.conflicts.title?.map(({ at }) => at - Date.UTC(2030, 0))]).toEqual([
+      'first',
+      [0, -86_340_000],
+    ]);
   });
 
   it('follows `disconnect` and `close`, and expires presences in virtual time', async () => {
@@ -140,7 +143,9 @@ async function record(seed: number): Promise<string> {
 describe('a seed', () => {
   it.each([1, 2, 3, 4, 5])('%i replays exactly, with or without fake timers', async (seed) => {
     const first = await record(seed);
-    vi.useFakeTimers({ toFake: ['setTimeout', 'setInterval', 'setImmediate', 'queueMicrotask', 'Date', 'performance'] });
+    vi.useFakeTimers({
+      toFake: ['setTimeout', 'setInterval', 'setImmediate', 'queueMicrotask', 'Date', 'performance'],
+    });
     expect((await record(seed)) === first).toBe(true);
     expect((await record(seed + 100)) === first).toBe(false);
   });
@@ -148,7 +153,9 @@ describe('a seed', () => {
   /** A sample app: each member sells a ticket at some time of the day. Returns the count. */
   async function sell(network: Network, sellOne: (store: GossipStore) => Promise<void>): Promise<unknown> {
     const stores = [await network.add(), await network.add()];
-    await network.run(Promise.all(stores.map((store) => network.sleep(network.random() * 1_000).then(() => sellOne(store)))));
+    await network.run(
+      Promise.all(stores.map((store) => network.sleep(network.random() * 1_000).then(() => sellOne(store)))),
+    );
     await network.settle();
     return stores[0]?.get('sold').finally(() => network.close());
   }
@@ -198,6 +205,7 @@ describe('`/inspect`', () => {
     const count = messages.length;
     await ada.set('lunch', 'soup');
     await network.settle();
+    // @ts-expect-error: only the inside shows that the engine has stopped recording.
     expect([messages.length, ada.internals.shared.local?.engine?.takeTrace()]).toEqual([count, []]);
   });
 });

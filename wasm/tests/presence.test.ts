@@ -44,7 +44,7 @@ beforeEach(() => {
     status: {} as never,
     presences: encodePresences({ ada: { name: 'Ada' } }),
   };
-  presence = new Presence(host, opened);
+  presence = new Presence(host, opened, 'tab');
 });
 
 it('shows tabs that are present, and reports when tabs arrive, change or leave', () => {
@@ -156,7 +156,7 @@ it('shows a value of a newer version as unreadable', () => {
     status: {} as never,
     presences: [['eve', bytes]] as const,
   };
-  const [eve] = new Presence(host, opened).others;
+  const [eve] = new Presence(host, opened, 'tab').others;
   expect(eve?.value).toBeInstanceOf(UnreadableValue);
 });
 

@@ -4,6 +4,7 @@ import { createRoot } from 'react-dom/client';
 import { loadNoteEditor } from './board/card-editor.js';
 import { Delivery } from './board/delivery.js';
 import { App } from './page/app.js';
+import { loadInspector } from './page/inspect-button.js';
 import { loadSettings, openBoard } from './page/open.js';
 import { registerServiceWorker } from './page/service-worker.js';
 import { showError } from './page/toasts.js';
@@ -35,7 +36,9 @@ try {
     if (storage.problem && pending > 0) event.preventDefault();
   });
   // Loaded now, because a later update of the page removes this version's files.
-  void loadNoteEditor().finally(() => registerServiceWorker(() => store.close()));
+  void Promise.allSettled([loadNoteEditor(), loadInspector()]).finally(() =>
+    registerServiceWorker(() => store.close()),
+  );
 } catch (error) {
   console.warn(error);
   root.render(

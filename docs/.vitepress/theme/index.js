@@ -1,7 +1,7 @@
 import '@fontsource-variable/fraunces';
 import '@fontsource-variable/inter';
 import '@fontsource-variable/jetbrains-mono';
-import { onContentUpdated } from 'vitepress';
+import { onContentUpdated, withBase } from 'vitepress';
 import theme from 'vitepress/theme-without-fonts';
 import './style.css';
 
@@ -14,4 +14,11 @@ function mendRoles() {
   }
 }
 
-export default { extends: theme, setup: () => onContentUpdated(() => requestAnimationFrame(mendRoles)) };
+function onPageShown() {
+  requestAnimationFrame(mendRoles);
+  // The site has the playground beside the docs. Only pages that embed it load the engine.
+  if (document.querySelector('gossipstore-playground'))
+    void import(/* @vite-ignore */ withBase('/../playground/element.js'));
+}
+
+export default { extends: theme, setup: () => onContentUpdated(onPageShown) };

@@ -81,7 +81,9 @@ export function problemOf({ internals }: Store, collection: string, row: Row<obj
   return internals.collections.problemOf(collection, row);
 }
 
-/** Returns the errors of the last 100 `error` events, with their times in milliseconds since 1970. */
+/**
+ * Returns the errors of the last 100 `error` events, with their times in milliseconds since 1970.
+ */
 export function pastErrors({ internals }: Store): { readonly at: number; readonly error: GossipStoreError }[] {
   return [...internals.errors];
 }

@@ -81,6 +81,11 @@ export class Network {
     return this.#links.flatMap(({ messages }) => messages);
   }
 
+  /** Whether all linked members know that they are in sync, and no message or `sleep` is left. */
+  get isSettled(): boolean {
+    return this.#sleepers.length === 0 && this.#links.every(({ isSettled }) => isSettled);
+  }
+
   /** Opens another member of the network's store. It has the others' data after `settle`. */
   async add<V = unknown, P = unknown>(name?: string, options: MemberOptions = {}): Promise<GossipStore<V, P>> {
     const { links, clockOffset = 0, ...unknown } = options;
@@ -164,12 +169,11 @@ export class Network {
   }
 
   /**
-   * Lets time pass until all linked members are in sync, and no message or `sleep` is left. Rejects
+   * Lets time pass until `isSettled`. Rejects
    * if that takes ten virtual minutes after the last `sleep`.
    */
   settle(): Promise<void> {
-    const isSettled = () => this.#sleepers.length === 0 && this.#links.every(({ isSettled }) => isSettled);
-    return this.#runUntil(isSettled, 'the members keep writing');
+    return this.#runUntil(() => this.isSettled, 'the members keep writing');
   }
 
   /**

@@ -8,6 +8,7 @@ import type { Delivery } from '../board/delivery.js';
 import { ProblemBanner, WhereaboutsLine } from '../board/status.js';
 import { TripTitle } from '../board/trip-title.js';
 import type { Board } from '../data/board.js';
+import { InspectButton } from './inspect-button.js';
 import { Invite } from './invite.js';
 import { OWN_BOARD, type Settings } from './open.js';
 import { People } from './people.js';
@@ -43,6 +44,7 @@ export function App({ board, delivery, settings }: { board: Board; delivery: Del
                   <Smartphone />
                 </button>
               )}
+              <InspectButton />
               <Invite page={settings.page} />
             </div>
             <WhereaboutsLine />

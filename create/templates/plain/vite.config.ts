@@ -1,0 +1,4 @@
+import { relay } from '@gossipstore/relay/vite';
+import { defineConfig } from 'vite';
+
+export default defineConfig({ plugins: [relay()] });

@@ -1,0 +1,14 @@
+import { type GossipStore, increment } from '@gossipstore/core';
+
+/** The data of the app. The fields of a row merge one by one, and likes add up. */
+export function listOf(store: GossipStore) {
+  const items = store.collection('items', { defaults: { text: '', done: false, likes: 0 } });
+  return {
+    /** The live rows, in the order in which they were added. */
+    view: items.view(),
+    add: (text: string) => items.insert({ text }),
+    setDone: (id: string, done: boolean) => items.update(id, { done }),
+    like: (id: string) => items.update(id, { likes: increment(1) }),
+    remove: (id: string) => items.delete(id),
+  };
+}

@@ -1,0 +1,237 @@
+// The inspector, beside the page of the tests and under the strictest Content Security Policy.
+import type { GossipStore } from '@gossipstore/core';
+import type * as Inspector from '@gossipstore/inspector';
+import type { Page } from '@playwright/test';
+import { expectAccessible, test as siteTest } from '../board.ts';
+import { RELAY_NOT_REACHED } from '../browsers.ts';
+import { chromiumOnly, expect, type JoinOptions, test } from '../world.ts';
+
+const POLICY = [
+  "default-src 'none'",
+  "script-src 'self' 'wasm-unsafe-eval'",
+  "connect-src 'self' ws://127.0.0.1:* http://127.0.0.1:*",
+  'img-src data:',
+  "require-trusted-types-for 'script'",
+].join('; ');
+
+const MARKUP = '<img src=x onerror=alert(1)>';
+
+/** The globals of the page. `remove` is the result of `inspect`. */
+declare const gossipstore: { store: GossipStore; loadInspector(): Promise<typeof Inspector>; remove(): void };
+
+const STRICT: JoinOptions = {
+  expectedErrors: [RELAY_NOT_REACHED],
+  setUp: async (page, origin) => {
+    await page.context().grantPermissions(['clipboard-read', 'clipboard-write', 'local-network-access']);
+    await page.context().route(`${origin}/`, async (route) => {
+      const response = await route.fetch();
+      await route.fulfill({ response, headers: { ...response.headers(), 'content-security-policy': POLICY } });
+    });
+  },
+};
+
+test.beforeEach(({ browsers }) => chromiumOnly(browsers));
+
+async function inspect(page: Page) {
+  await page.evaluate(async () => {
+    gossipstore.remove = (await gossipstore.loadInspector()).inspect(gossipstore.store, { open: true });
+  });
+  const panel = page.getByRole('complementary', { name: 'GossipStore inspector' });
+  const button = (name: string | RegExp) => panel.getByRole('button', { name, exact: true });
+  return { panel, button, rows: panel.locator('tbody tr'), problems: panel.locator('.problem') };
+}
+
+test('a follower tab shows values as text, edits them, and resolves a conflict', async ({ join }) => {
+  const ada = await join('Ada', STRICT);
+  const follower = await ada.newTab();
+  const { panel, button, rows } = await inspect(follower);
+  await ada.page.evaluate(
+    (text) => gossipstore.store.collection(text).upsert(text, { [text]: 1, title: text }),
+    MARKUP,
+  );
+  const row = () => ada.page.evaluate((text) => gossipstore.store.collection(text).get(text), MARKUP);
+  await expect(rows).toContainText([MARKUP]);
+  await button(MARKUP).click();
+  await panel.getByLabel('title').fill('"Lisbon"');
+  await button('Save').click();
+  await expect.poll(row).toMatchObject({ title: 'Lisbon', [MARKUP]: 1 });
+
+  await expect(rows).toContainText(['Lisbon']);
+  await button(MARKUP).click();
+  await button('Make a conflict').click();
+  await button('Change title for everybody?').click();
+  await button('Conflicts 1').click({ timeout: 45_000 });
+  await button('Keep "Lisbon (peer)"').click();
+  await expect.poll(row).toMatchObject({ title: 'Lisbon (peer)' });
+  await expect(panel).toContainText('There are no conflicts');
+
+  await button('Network').click();
+  await expect(panel).toContainText('this tab (follower)');
+  await expect(panel).toContainText('in sync');
+  await button('Activity').click();
+  await expect(panel).toContainText(/TXN to \S+, \d+ B, this device #\d/);
+  await panel.getByRole('switch', { name: 'Offline' }).click();
+  await expect.poll(async () => (await ada.status).disconnected).toBe(true);
+
+  await button('Data').click();
+  await button(MARKUP).click();
+  await button('Delete').dblclick();
+  await expect(panel.locator('img')).toHaveCount(0);
+  expect(await row()).toBeDefined();
+  await button('Delete for everybody?').click();
+  await expect.poll(row).toBeUndefined();
+});
+
+test('no tab and no report has the secret, and the report has no data or address', async ({ join, relay }) => {
+  const { page, line } = await join('Ada', STRICT);
+  const secret = Buffer.alloc(32, 'a secret of 32 bytes');
+  const invitation = await page.evaluate(
+    async ([bytes, relay]) => {
+      const { GossipStore: Store } = gossipstore as unknown as { GossipStore: typeof GossipStore };
+      gossipstore.store = await Store.open('private', { secret: Uint8Array.from(bytes), relays: [relay] });
+      await gossipstore.store.set('hidden key', 'hidden value');
+      await gossipstore.store.synced();
+      return gossipstore.store.invite();
+    },
+    [[...secret], relay.address(line.port)] as const,
+  );
+  const { panel, button } = await inspect(page);
+  await button('Add a peer').click();
+  await expect(panel).toContainText('hidden value');
+  await panel.getByLabel('Store').selectOption('private');
+  let shown = '';
+  for (const tab of ['Data', 'Conflicts', 'Network', 'Activity', 'Storage']) {
+    await button(tab).click();
+    await expect(panel.getByRole('region', { name: tab })).toBeVisible();
+    shown += await panel.innerHTML();
+  }
+  await button('Copy report').click();
+  await expect(panel).toContainText('The report is copied');
+  const report = await page.evaluate(() => navigator.clipboard.readText());
+  expect(JSON.parse(report)).toMatchObject({ keys: 1, relays: [{ state: 'connected' }] });
+  expect(report).not.toMatch(/hidden|127\.0\.0\.1|12D3|private/);
+  const forms = (['hex', 'base64', 'base64url', 'latin1'] as const).map((encoding) => secret.toString(encoding));
+  for (const text of [...forms, `${[...secret]}`, invitation.slice(-40)])
+    expect(shown + report).not.toContain(text.slice(0, 12));
+});
+
+test('a relay that is down is named with its remedy, until it is back', async ({ join, relay }) => {
+  const { page } = await join('Ada', STRICT);
+  const { button, problems } = await inspect(page);
+  await relay.stop();
+  await expect(problems).toHaveText(/The relay .* cannot be reached.*npx @gossipstore\/relay/, { timeout: 45_000 });
+  await button('Close the inspector').click();
+  await expect(button(/GossipStore .*1 problem/)).toBeFocused();
+  await relay.start();
+  await expect(button(/GossipStore +saved$/)).toBeVisible({ timeout: 45_000 });
+});
+
+test('a row that does not fit its schema is named, shown and repaired', async ({ join }) => {
+  const { page } = await join('Ada', STRICT);
+  const cards = await page.evaluateHandle(async () => {
+    await gossipstore.store.collection('cards', {}).upsert('boat', { likes: 'many' });
+    const validate = (value: unknown) =>
+      typeof (value as { likes: unknown }).likes === 'number'
+        ? { value: value as Record<string, unknown> }
+        : { issues: [{ message: 'expected a number', path: ['likes'] }] };
+    const view = gossipstore.store
+      .collection('cards', { schema: { '~standard': { version: 1, vendor: 'test', validate } } })
+      .view();
+    await view.ready;
+    return view;
+  });
+  const { panel, button, rows, problems } = await inspect(page);
+  await expect(problems).toHaveText(/A row does not fit its schema.*boat.*likes.*expected a number/s);
+  await button('Show the row').click();
+  await expect(rows).toHaveText([/does not fit/]);
+  await button('boat').click();
+  await panel.getByLabel('likes').fill('3');
+  await button('Save').click();
+  await expect.poll(() => cards.evaluate(({ current }) => current)).toMatchObject([{ id: 'boat', likes: 3 }]);
+  await expect(problems).toHaveCount(0);
+});
+
+test.describe(() => {
+  test.use({ relayOption: '--max-mailbox-mib=1' });
+
+  test('a full mailbox is named with its remedy', async ({ join }) => {
+    const { page } = await join('Ada', { ...STRICT, expectedErrors: [/status of 507/] });
+    const { problems } = await inspect(page);
+    await page.evaluate(() =>
+      gossipstore.store.setMany(
+        Array.from({ length: 30 }, (_, n) => [`${n}`, crypto.getRandomValues(new Uint8Array(65_536))]),
+      ),
+    );
+    await expect(problems).toHaveText(/The mailbox at .* is full.*--max-mailbox-mib/s, { timeout: 45_000 });
+  });
+});
+
+test('a removed inspector leaves no listener, timer or peer', async ({ join }) => {
+  const { page } = await join('Ada', STRICT);
+  const { panel, button } = await inspect(page);
+  await button('Add a peer').click();
+  await expect(panel).toContainText('1 peer');
+  await panel.getByLabel('Store').selectOption({ index: 0 });
+  await button('Activity').click();
+  const element = await page.evaluateHandle(
+    () => new WeakRef(document.querySelector('gossipstore-inspector') as object),
+  );
+  // Playwright holds the elements that it has last looked for.
+  await page.locator('#new-text').click();
+  await page.evaluate(() => {
+    gossipstore.remove();
+    gossipstore.remove = () => {};
+  });
+  await expect.poll(() => page.evaluate(() => gossipstore.store.status.peers)).toEqual([]);
+  const isCollected = () => page.requestGC().then(() => element.evaluate((element) => !element.deref()));
+  await expect.poll(isCollected).toBe(true);
+});
+
+test('of 100,000 rows it reads a page, and blocks the app only briefly', { tag: ['@long', '@alone'] }, async ({
+  join,
+}) => {
+  test.slow();
+  const { page } = await join('Ada', STRICT);
+  await page.evaluate(async () => {
+    await gossipstore.store.disconnect();
+    const rows = Array.from(
+      { length: 100_000 },
+      (_, n) => [`${n}`.padStart(6, '0'), { title: `card ${n}`, n }] as const,
+    );
+    await gossipstore.store.collection('cards').insertMany(rows);
+  });
+  const tasks = await page.evaluateHandle(() => {
+    const tasks: number[] = [];
+    new PerformanceObserver((list) => tasks.push(...list.getEntries().map(({ duration }) => duration))).observe({
+      type: 'longtask',
+    });
+    return tasks;
+  });
+  const startedAt = Date.now();
+  const { panel, button, rows } = await inspect(page);
+  await expect(rows).toHaveCount(50);
+  const openedMs = Date.now() - startedAt;
+  await expect(panel).toContainText('100,000 rows');
+  await button('Next page').click();
+  await expect(rows.first()).toContainText('card 50');
+  await panel.getByLabel('Filter').fill('09999');
+  await expect(rows).toHaveCount(10);
+  await page.evaluate(() => gossipstore.store.collection('cards').update('099999', { title: 'changed' }));
+  await expect(rows.last()).toContainText('changed');
+  console.log(`first page after ${openedMs} ms; tasks above 50 ms: ${(await tasks.jsonValue()).join(', ') || 'none'}`);
+});
+
+siteTest('the board has a button for it, and axe finds nothing in any tab', async ({ visit }) => {
+  const { page } = await visit();
+  await page.getByRole('button', { name: 'Inspect' }).click();
+  const panel = page.getByRole('complementary', { name: 'GossipStore inspector' });
+  const button = (name: string) => panel.getByRole('button', { name, exact: true });
+  await button('tram').click();
+  await expectAccessible(page, 'gossipstore-inspector');
+  await button('Make a conflict').click();
+  await panel.getByRole('button', { name: /for everybody/ }).click();
+  for (const tab of ['Conflicts 1', 'Network', 'Activity', 'Storage', 'Close the inspector']) {
+    await button(tab).click();
+    await expectAccessible(page, 'gossipstore-inspector');
+  }
+});

@@ -1,0 +1,208 @@
+// Rows and keys, a page at a time.
+import type { Row } from '@gossipstore/core';
+import { problemOf, storedRows } from '@gossipstore/core/inspect';
+import { html, nothing } from 'lit';
+import { keyed } from 'lit/directives/keyed.js';
+import { fromJson, plural, show, time, toJson } from './format.js';
+import { type Pane, type Shell, table, textOf } from './pane.js';
+import type { Session } from './session.js';
+import type { Store } from './store.js';
+
+const PAGE_ENTRIES = 50;
+const COLUMNS_MAX = 12;
+const FLASH_MS = 1_200;
+
+/** A row, or a plain key as a row with the field `value`. */
+interface Entry {
+  readonly id: string;
+  readonly fields: Readonly<Record<string, unknown>>;
+  readonly by: string | undefined;
+  readonly at: number | undefined;
+  readonly row?: Row<Record<string, unknown>>;
+  readonly problem?: string | undefined;
+}
+
+export class DataPane implements Pane {
+  readonly #session: Session;
+  readonly #shell: Shell;
+  /** The empty name stands for the plain keys. */
+  #collection: string | undefined;
+  #filter = '';
+  /** The last entry of each earlier page. */
+  #pages: Entry[] = [];
+  #entries: readonly Entry[] = [];
+  #total = 0;
+  /** As it was when it was selected, so that changes do not disturb the typing. */
+  #selected: Entry | undefined;
+
+  constructor(session: Session, shell: Shell) {
+    this.#session = session;
+    this.#shell = shell;
+  }
+
+  select(collection: string, filter: string): void {
+    this.#collection = collection;
+    this.#filter = filter;
+    this.#pages = [];
+    this.#entries = [];
+    this.#selected = undefined;
+  }
+
+  async load(): Promise<void> {
+    this.#collection ??= this.#session.collections[0];
+    const [collection, filter, after] = [this.#collection, this.#filter, this.#pages.at(-1)];
+    const [entries, total] = await (collection ? this.#loadRows(collection, after) : this.#loadKeys(after));
+    if (collection !== this.#collection || filter !== this.#filter || after !== this.#pages.at(-1)) return;
+    this.#entries = entries;
+    this.#total = total;
+  }
+
+  render() {
+    const { run } = this.#shell;
+    const collection = this.#collection ?? '';
+    const entries = this.#entries.slice(0, PAGE_ENTRIES);
+    const columns = [...new Set(entries.flatMap(({ fields }) => Object.keys(fields)))].slice(0, COLUMNS_MAX);
+    const option = (name: string) =>
+      html`<option value=${name} .selected=${name === collection}>${name || 'Plain keys'}</option>`;
+    return html`<div class="bar">
+        <select aria-label="Collection" @change=${(event: Event) => run(() => this.select(textOf(event), ''))}>${[...this.#session.collections, ''].map(option)}</select>
+        <input type="search" class="grow" aria-label="Filter" placeholder=${collection ? 'Start of an id, or field=value' : 'Start of a key'}
+          .value=${this.#filter} @input=${(event: Event) => run(() => this.select(collection, textOf(event)))} />
+        <span class="soft">${plural(this.#total, collection ? 'row' : 'key')} in all</span>
+        <button aria-label="Previous page" ?disabled=${this.#pages.length === 0} @click=${() => run(() => void this.#pages.pop())}>‹</button>
+        <button aria-label="Next page" ?disabled=${this.#entries.length <= PAGE_ENTRIES} @click=${() => run(() => void this.#pages.push(entries.at(-1) as Entry))}>›</button>
+      </div>
+      ${this.#selected ? keyed(this.#selected, this.#editor(this.#selected)) : nothing}
+      ${table(
+        [collection ? 'id' : 'key', ...columns, 'by', 'at'],
+        entries.map((entry) => this.#line(entry, columns)),
+        'There is nothing here.',
+      )}`;
+  }
+
+  #edit(entry: Entry | undefined): void {
+    this.#selected = entry;
+    this.#shell.update();
+  }
+
+  #line(entry: Entry, columns: readonly string[]) {
+    const { id, fields, by, at, problem, row } = entry;
+    const changedAt = this.#session.changedAt.get(`${this.#collection ?? ''}\0${id}`) ?? -Infinity;
+    return html`<tr class=${performance.now() - changedAt < FLASH_MS ? 'flash' : ''}>
+      <th scope="row"><button class="link" @click=${() => this.#edit(entry)}>${id.slice(0, 60)}</button>
+        ${problem ? html`<span class="fault">does not fit</span>` : nothing}</th>
+      ${columns.map((name) => html`<td class=${row && Object.hasOwn(row.conflicts, name) ? 'waiting' : ''}>${Object.hasOwn(fields, name) ? show(fields[name], 60) : ''}</td>`)}
+      <td class="soft">${this.#session.nameOf(by)}</td><td class="soft">${at === undefined ? '' : time(at)}</td>
+    </tr>`;
+  }
+
+  #editor(entry: Entry) {
+    const { run, confirm } = this.#shell;
+    const isReadOnly = this.#session.kind === 'export';
+    const fields = Object.entries(entry.fields).map(([name, value]) => ({ name, value, json: toJson(value) }));
+    const save = (event: SubmitEvent) => {
+      event.preventDefault();
+      const form = new FormData(event.target as HTMLFormElement);
+      run(async () => {
+        const texts = fields.map((field, index) => ({ ...field, text: form.get(`${index}`) as string | null }));
+        const changed = texts.filter(({ text, json }) => text !== null && text !== json);
+        const added = String(form.get('name') ?? '')
+          ? [{ name: String(form.get('name')), text: String(form.get('value')) }]
+          : [];
+        const values = [...changed, ...added].map(({ name, text }) => [
+          name,
+          text?.trim() ? fromJson(text) : undefined,
+        ]);
+        if (values.length > 0) await this.#write(this.#session.store, entry.id, Object.fromEntries(values));
+        this.#selected = undefined;
+      });
+    };
+    const text = fields.find(({ value }) => typeof value === 'string');
+    return html`<form class="box" aria-label="Edit" @submit=${save}>
+      <b>${entry.id}</b> ${entry.problem ? html`<p class="fault">The app does not see this row, because ${entry.problem}.</p>` : nothing}
+      ${fields.map(
+        ({ name, value, json }, index) => html`<label class="field"><span>${name}</span>
+          ${json === undefined || isReadOnly ? html`<output>${show(value, 2_000)}</output>` : html`<input name=${index} value=${json} spellcheck="false" />`}</label>`,
+      )}
+      ${entry.row && !isReadOnly ? html`<p class="field"><input name="name" aria-label="New field" placeholder="new field" /><input name="value" aria-label="Its value as JSON" placeholder="JSON" /></p>` : nothing}
+      <p class="bar">
+        ${
+          isReadOnly
+            ? nothing
+            : html`<button class="primary">Save</button>
+          ${confirm('Delete', 'Delete for everybody?', () => this.#delete(entry.id))}
+          ${text ? confirm('Make a conflict', `Change ${text.name} for everybody?`, () => this.#makeConflict(entry.id, text.name, text.value as string)) : nothing}`
+        }
+        <button type="button" @click=${() => run(() => navigator.clipboard.writeText(toJson(entry.fields) ?? show(entry.fields, 1e6)).then(() => 'Copied.'))}>Copy</button>
+        <button type="button" @click=${() => this.#edit(undefined)}>Close</button>
+      </p>
+    </form>`;
+  }
+
+  #write(store: Store, id: string, fields: Record<string, unknown>): Promise<void> {
+    if (this.#collection) return storedRows(store, this.#collection).update(id, fields);
+    if (fields.value === undefined) throw new Error('a key needs a value; use Delete to remove it');
+    return store.set(id, fields.value);
+  }
+
+  async #delete(id: string): Promise<void> {
+    const { store } = this.#session;
+    await (this.#collection ? storedRows(store, this.#collection).delete(id) : store.delete(id));
+    this.#selected = undefined;
+  }
+
+  /** Writes a field here and at a peer that is offline for that moment. */
+  async #makeConflict(id: string, name: string, text: string): Promise<string> {
+    const peer = await this.#shell.peer();
+    await peer.synced({ signal: AbortSignal.timeout(15_000) });
+    await peer.disconnect();
+    try {
+      await this.#write(this.#session.store, id, { [name]: `${text} (here)` });
+      await this.#write(peer, id, { [name]: `${text} (peer)` });
+    } finally {
+      await peer.reconnect();
+    }
+    this.#selected = undefined;
+    return 'See Conflicts.';
+  }
+
+  async #loadRows(name: string, after: Entry | undefined): Promise<[Entry[], number]> {
+    const { store } = this.#session;
+    const rows = storedRows(store, name);
+    const [, field, text] = /^([^=]+)=(.+)$/.exec(this.#filter) ?? [];
+    const prefix = field || this.#filter.endsWith('=') ? '' : this.#filter;
+    const where = field
+      ? { [field]: looseJson(text as string) }
+      : prefix
+        ? { id: { gte: prefix, lt: `${prefix}\u{10FFFF}` } }
+        : undefined;
+    const found = await rows.find({ where, after: after?.row, limit: PAGE_ENTRIES + 1 });
+    const entries = found.map((row) => {
+      const { id, updatedAt: at, updatedBy: by, conflicts: _, ...fields } = row;
+      return { id, fields, by, at, row, problem: problemOf(store, name, row) };
+    });
+    return [entries, await rows.count()];
+  }
+
+  async #loadKeys(after: Entry | undefined): Promise<[Entry[], number]> {
+    const { store } = this.#session;
+    const entries: Promise<Entry>[] = [];
+    for await (const id of store.keys({ prefix: this.#filter, gt: after?.id, limit: PAGE_ENTRIES + 1 })) {
+      entries.push(
+        store
+          .getSiblings(id)
+          .then(({ values: [winner] }) => ({ id, fields: { value: winner?.value }, by: winner?.by, at: winner?.at })),
+      );
+    }
+    return [await Promise.all(entries), store.size];
+  }
+}
+
+/** In a filter, a text needs no quotes. */
+function looseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return text;
+  }
+}

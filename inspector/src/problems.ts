@@ -1,0 +1,95 @@
+// What is wrong with a store, and what to do about it.
+import type { Status } from '@gossipstore/core';
+import { pastErrors, problemOf, storedRows } from '@gossipstore/core/inspect';
+import { hostOf } from './format.js';
+import type { Store } from './store.js';
+
+export interface Problem {
+  readonly title: string;
+  readonly text: string;
+  /** A page of the docs. */
+  readonly page: string;
+  /** The row that it is about. */
+  readonly row?: { readonly collection: string; readonly id: string } | undefined;
+}
+
+export const DOCS = 'https://github.com/gossipstore/gossipstore/blob/main/docs/';
+
+/** Returns the lasting problems of the status, and the errors after a time. */
+export function problemsOf(store: Store, since: number): Problem[] {
+  const errors = new Map(
+    pastErrors(store)
+      .filter(({ at }) => at > since)
+      .map(({ error }) => [error.code, error]),
+  );
+  // The status says these, for as long as they last.
+  for (const code of ['SessionFailed', 'MailboxUnreachable', 'QuotaExceeded', 'NotDurable'] as const)
+    errors.delete(code);
+  return [
+    ...lastingProblems(store.status),
+    ...Array.from(errors.values(), ({ code, message }) => {
+      const [, id, collection] = /^the row (.+?) of (.+?) is not shown/.exec(message) ?? [];
+      const row = id && collection ? { id, collection } : undefined;
+      return { title: row ? 'A row does not fit its schema' : code, text: message, page: 'errors.md', row };
+    }),
+  ];
+}
+
+/** Returns whether a problem is about a row that fits its schema now, or is deleted. */
+export async function isRepaired(store: Store, { row }: Problem): Promise<boolean> {
+  if (!row) return false;
+  const stored = await storedRows(store, row.collection).get(row.id);
+  return !stored || problemOf(store, row.collection, stored) === undefined;
+}
+
+function* lastingProblems({ relays, mailboxes, storage, disconnected }: Status): Iterable<Problem> {
+  if (storage.problem)
+    yield { title: 'Writes are not stored on this device', text: storage.problem, page: 'guides/offline.md' };
+  if (disconnected) return;
+  for (const { address, state, error, clockAheadMs } of relays) {
+    const host = hostOf(address);
+    if (error && state !== 'connected') {
+      const text = `${error}. Start it with \`npx @gossipstore/relay\`, or correct \`relays\`. Writes are sent when it is back`;
+      yield { title: `The relay ${host} cannot be reached`, text: text.replaceAll(address, host), page: 'deploy.md' };
+    } else if (error) yield { title: `The relay ${host} refuses this device`, text: error, page: 'relay.md' };
+    if (clockAheadMs !== undefined) {
+      const text = `it is ${Math.round(-clockAheadMs / 60_000)} minutes ahead of ${host}. Correct one of the two`;
+      yield { title: 'The clock of this device may be wrong', text, page: 'concepts/siblings.md' };
+    }
+    const refusal = mailboxes.find(({ relay }) => relay === address)?.error;
+    if (refusal && state === 'connected') {
+      const isFull = refusal.includes('mailbox is full');
+      const remedy = isFull ? ' Delete data, or start the relay with a higher `--max-mailbox-mib`.' : '';
+      const text = `${refusal}.${remedy} Until it takes writes again, only members who are online get them`;
+      yield {
+        title: `The mailbox at ${host} is ${isFull ? 'full' : 'not up to date'}`,
+        text,
+        page: 'relay.md#mailboxes',
+      };
+    }
+  }
+}
+
+/** Returns a report for a bug tracker. It has only numbers, flags and fixed words. */
+export function report(store: Store): string {
+  const { sync, role, network, disconnected, pending, refused, storage, peers, relays, mailboxes } = store.status;
+  const { problem, lost, ...numbers } = storage;
+  const facts = {
+    browser: navigator.userAgent,
+    status: { sync, role, network, disconnected, pending, refused },
+    keys: store.size,
+    storage: { ...numbers, hasProblem: problem !== undefined, wasLost: lost !== undefined },
+    peers: peers.map(({ path, rttMs, inSync, unresponsive, bytesIn, bytesOut }) => ({
+      path,
+      rttMs,
+      inSync,
+      unresponsive,
+      bytesIn,
+      bytesOut,
+    })),
+    relays: relays.map(({ state, error, clockAheadMs }) => ({ state, hasError: error !== undefined, clockAheadMs })),
+    mailboxes: mailboxes.map(({ state, error }) => ({ state, hasError: error !== undefined })),
+    errors: pastErrors(store).map(({ at, error }) => `${new Date(at).toISOString()} ${error.code}`),
+  };
+  return JSON.stringify(facts, undefined, 2);
+}
