@@ -4,7 +4,7 @@ import type * as Inspector from '@gossipstore/inspector';
 import type { Page } from '@playwright/test';
 import { expectAccessible, test as siteTest } from '../board.ts';
 import { RELAY_NOT_REACHED } from '../browsers.ts';
-import { chromiumOnly, expect, type JoinOptions, test } from '../world.ts';
+import { chromiumOnly, expect, test } from '../world.ts';
 
 const POLICY = [
   "default-src 'none'",
@@ -19,30 +19,22 @@ const MARKUP = '<img src=x onerror=alert(1)>';
 /** The globals of the page. `remove` is the result of `inspect`. */
 declare const gossipstore: { store: GossipStore; loadInspector(): Promise<typeof Inspector>; remove(): void };
 
-const STRICT: JoinOptions = {
-  expectedErrors: [RELAY_NOT_REACHED],
-  setUp: async (page, origin) => {
-    await page.context().grantPermissions(['clipboard-read', 'clipboard-write', 'local-network-access']);
-    await page.context().route(`${origin}/`, async (route) => {
-      const response = await route.fetch();
-      await route.fulfill({ response, headers: { ...response.headers(), 'content-security-policy': POLICY } });
-    });
-  },
-};
-
 test.beforeEach(({ browsers }) => chromiumOnly(browsers));
 
 async function inspect(page: Page) {
-  await page.evaluate(async () => {
+  await page.evaluate(async (content) => {
+    document.head.append(
+      Object.assign(document.createElement('meta'), { httpEquiv: 'content-security-policy', content }),
+    );
     gossipstore.remove = (await gossipstore.loadInspector()).inspect(gossipstore.store, { open: true });
-  });
+  }, POLICY);
   const panel = page.getByRole('complementary', { name: 'GossipStore inspector' });
   const button = (name: string | RegExp) => panel.getByRole('button', { name, exact: true });
   return { panel, button, rows: panel.locator('tbody tr'), problems: panel.locator('.problem') };
 }
 
 test('a follower tab shows values as text, edits them, and resolves a conflict', async ({ join }) => {
-  const ada = await join('Ada', STRICT);
+  const ada = await join('Ada');
   const follower = await ada.newTab();
   const { panel, button, rows } = await inspect(follower);
   await ada.page.evaluate(
@@ -82,8 +74,24 @@ test('a follower tab shows values as text, edits them, and resolves a conflict',
   await expect.poll(row).toBeUndefined();
 });
 
+test('an edit keeps a counter a counter, and overwrites nothing that has changed meanwhile', async ({ join }) => {
+  const { page } = await join('Ada');
+  const visit = () => page.evaluate(() => gossipstore.store.counter('visits').increment(3));
+  await visit();
+  const { panel, button } = await inspect(page);
+  await button('visits').click();
+  await visit();
+  for (const notice of [/value has changed meanwhile/, /^$/]) {
+    await panel.getByLabel('value').fill('10');
+    await button('Save').click();
+    await expect(panel.locator('[role=status]')).toHaveText(notice);
+  }
+  await visit();
+  expect(await page.evaluate(() => gossipstore.store.get('visits'))).toBe(13);
+});
+
 test('no tab and no report has the secret, and the report has no data or address', async ({ join, relay }) => {
-  const { page, line } = await join('Ada', STRICT);
+  const { page, line } = await join('Ada');
   const secret = Buffer.alloc(32, 'a secret of 32 bytes');
   const invitation = await page.evaluate(
     async ([bytes, relay]) => {
@@ -116,7 +124,7 @@ test('no tab and no report has the secret, and the report has no data or address
 });
 
 test('a relay that is down is named with its remedy, until it is back', async ({ join, relay }) => {
-  const { page } = await join('Ada', STRICT);
+  const { page } = await join('Ada', { expectedErrors: [RELAY_NOT_REACHED] });
   const { button, problems } = await inspect(page);
   await relay.stop();
   await expect(problems).toHaveText(/The relay .* cannot be reached.*npx @gossipstore\/relay/, { timeout: 45_000 });
@@ -127,9 +135,9 @@ test('a relay that is down is named with its remedy, until it is back', async ({
 });
 
 test('a row that does not fit its schema is named, shown and repaired', async ({ join }) => {
-  const { page } = await join('Ada', STRICT);
+  const { page } = await join('Ada');
   const cards = await page.evaluateHandle(async () => {
-    await gossipstore.store.collection('cards', {}).upsert('boat', { likes: 'many' });
+    for (const id of ['boat', 'tram']) await gossipstore.store.collection('cards', {}).upsert(id, { likes: 'many' });
     const validate = (value: unknown) =>
       typeof (value as { likes: unknown }).likes === 'number'
         ? { value: value as Record<string, unknown> }
@@ -141,13 +149,17 @@ test('a row that does not fit its schema is named, shown and repaired', async ({
     return view;
   });
   const { panel, button, rows, problems } = await inspect(page);
-  await expect(problems).toHaveText(/A row does not fit its schema.*boat.*likes.*expected a number/s);
-  await button('Show the row').click();
-  await expect(rows).toHaveText([/does not fit/]);
-  await button('boat').click();
-  await panel.getByLabel('likes').fill('3');
-  await button('Save').click();
-  await expect.poll(() => cards.evaluate(({ current }) => current)).toMatchObject([{ id: 'boat', likes: 3 }]);
+  for (const repaired of [1, 2]) {
+    await expect(problems).toHaveText(/A row does not fit its schema.*likes.*expected a number/s);
+    await button('Show the row').click();
+    await expect(rows).toHaveText([/does not fit/]);
+    const id = `${await rows.getByRole('button').textContent()}`;
+    await button(id).click();
+    await panel.getByLabel('likes').fill('3');
+    await button('Save').click();
+    await expect.poll(() => cards.evaluate(({ current }) => current.length)).toBe(repaired);
+    await expect(problems.filter({ hasText: id })).toHaveCount(0);
+  }
   await expect(problems).toHaveCount(0);
 });
 
@@ -155,7 +167,7 @@ test.describe(() => {
   test.use({ relayOption: '--max-mailbox-mib=1' });
 
   test('a full mailbox is named with its remedy', async ({ join }) => {
-    const { page } = await join('Ada', { ...STRICT, expectedErrors: [/status of 507/] });
+    const { page } = await join('Ada', { expectedErrors: [/status of 507/] });
     const { problems } = await inspect(page);
     await page.evaluate(() =>
       gossipstore.store.setMany(
@@ -167,7 +179,7 @@ test.describe(() => {
 });
 
 test('a removed inspector leaves no listener, timer or peer', async ({ join }) => {
-  const { page } = await join('Ada', STRICT);
+  const { page } = await join('Ada');
   const { panel, button } = await inspect(page);
   await button('Add a peer').click();
   await expect(panel).toContainText('1 peer');
@@ -191,7 +203,7 @@ test('of 100,000 rows it reads a page, and blocks the app only briefly', { tag: 
   join,
 }) => {
   test.slow();
-  const { page } = await join('Ada', STRICT);
+  const { page } = await join('Ada');
   await page.evaluate(async () => {
     await gossipstore.store.disconnect();
     const rows = Array.from(

@@ -1,5 +1,5 @@
 // Rows and keys, a page at a time.
-import type { Row } from '@gossipstore/core';
+import type { GossipStoreError, Row } from '@gossipstore/core';
 import { problemOf, storedRows } from '@gossipstore/core/inspect';
 import { html, nothing } from 'lit';
 import { keyed } from 'lit/directives/keyed.js';
@@ -106,16 +106,23 @@ export class DataPane implements Pane {
       run(async () => {
         const texts = fields.map((field, index) => ({ ...field, text: form.get(`${index}`) as string | null }));
         const changed = texts.filter(({ text, json }) => text !== null && text !== json);
-        const added = String(form.get('name') ?? '')
-          ? [{ name: String(form.get('name')), text: String(form.get('value')) }]
-          : [];
-        const values = [...changed, ...added].map(({ name, text }) => [
-          name,
-          text?.trim() ? fromJson(text) : undefined,
-        ]);
-        if (values.length > 0) await this.#write(this.#session.store, entry.id, Object.fromEntries(values));
+        const name = String(form.get('name') ?? '');
+        if (name && Object.hasOwn(entry.fields, name)) throw new Error(`there is a field ${name} already`);
+        const values = [...changed, ...(name ? [{ name, text: form.get('value') }] : [])].map(
+          ({ name, text }) => [name, text === 'undefined' ? undefined : fromJson(String(text))] as const,
+        );
+        await this.#checkUnchanged(
+          entry,
+          values.map(([name]) => name),
+        );
+        if (values.length > 0) await this.#write(this.#session.store, entry, Object.fromEntries(values));
         this.#selected = undefined;
       });
+    };
+    const copy = async () => {
+      const json = toJson(entry.fields);
+      await navigator.clipboard.writeText(json ?? show(entry.fields, 1e6));
+      return json ? 'Copied as JSON.' : 'Copied as it is shown. JSON cannot express all of it.';
     };
     const text = fields.find(({ value }) => typeof value === 'string');
     return html`<form class="box" aria-label="Edit" @submit=${save}>
@@ -124,24 +131,53 @@ export class DataPane implements Pane {
         ({ name, value, json }, index) => html`<label class="field"><span>${name}</span>
           ${json === undefined || isReadOnly ? html`<output>${show(value, 2_000)}</output>` : html`<input name=${index} value=${json} spellcheck="false" />`}</label>`,
       )}
-      ${entry.row && !isReadOnly ? html`<p class="field"><input name="name" aria-label="New field" placeholder="new field" /><input name="value" aria-label="Its value as JSON" placeholder="JSON" /></p>` : nothing}
+      ${
+        entry.row && !isReadOnly
+          ? html`<p class="field"><input name="name" aria-label="New field" placeholder="new field" /><input name="value" aria-label="Its value as JSON" placeholder="JSON" /></p>
+        <p class="soft">Values are JSON. <code>undefined</code> removes a field.</p>`
+          : nothing
+      }
       <p class="bar">
         ${
           isReadOnly
             ? nothing
             : html`<button class="primary">Save</button>
           ${confirm('Delete', 'Delete for everybody?', () => this.#delete(entry.id))}
-          ${text ? confirm('Make a conflict', `Change ${text.name} for everybody?`, () => this.#makeConflict(entry.id, text.name, text.value as string)) : nothing}`
+          ${text ? confirm('Make a conflict', `Change ${text.name} for everybody?`, () => this.#makeConflict(entry, text.name)) : nothing}`
         }
-        <button type="button" @click=${() => run(() => navigator.clipboard.writeText(toJson(entry.fields) ?? show(entry.fields, 1e6)).then(() => 'Copied.'))}>Copy</button>
+        <button type="button" @click=${() => run(copy)}>Copy</button>
         <button type="button" @click=${() => this.#edit(undefined)}>Close</button>
       </p>
     </form>`;
   }
 
-  #write(store: Store, id: string, fields: Record<string, unknown>): Promise<void> {
+  /** Throws, and shows the present values, if these fields have changed since they were shown. */
+  async #checkUnchanged(entry: Entry, names: readonly string[]): Promise<void> {
+    const { store } = this.#session;
+    const { id, fields } = entry;
+    const row = this.#collection ? await storedRows(store, this.#collection).get(id) : { value: await store.get(id) };
+    const present = (name: string) => (row as Entry['fields'] | undefined)?.[name];
+    const changed = names.filter((name) => toJson(present(name)) !== toJson(fields[name]));
+    if (changed.length === 0) return;
+    this.#selected = {
+      ...entry,
+      fields: { ...fields, ...Object.fromEntries(changed.map((name) => [name, present(name)])) },
+    };
+    throw new Error(
+      `${changed.join(', ')} has changed meanwhile, so nothing was written; the form shows the new value`,
+    );
+  }
+
+  async #write(store: Store, { id, fields: before }: Entry, fields: Entry['fields']): Promise<void> {
     if (this.#collection) return storedRows(store, this.#collection).update(id, fields);
     if (fields.value === undefined) throw new Error('a key needs a value; use Delete to remove it');
+    try {
+      // A counter reads like a number, and `set` would turn it into one.
+      if (Number.isInteger(before.value) && Number.isInteger(fields.value))
+        return await store.counter(id).increment(Number(fields.value) - Number(before.value));
+    } catch (error) {
+      if ((error as GossipStoreError).code !== 'NotACounter') throw error;
+    }
     return store.set(id, fields.value);
   }
 
@@ -152,13 +188,14 @@ export class DataPane implements Pane {
   }
 
   /** Writes a field here and at a peer that is offline for that moment. */
-  async #makeConflict(id: string, name: string, text: string): Promise<string> {
+  async #makeConflict(entry: Entry, name: string): Promise<string> {
     const peer = await this.#shell.peer();
     await peer.synced({ signal: AbortSignal.timeout(15_000) });
     await peer.disconnect();
     try {
-      await this.#write(this.#session.store, id, { [name]: `${text} (here)` });
-      await this.#write(peer, id, { [name]: `${text} (peer)` });
+      await this.#checkUnchanged(entry, [name]);
+      await this.#write(this.#session.store, entry, { [name]: `${entry.fields[name]} (here)` });
+      await this.#write(peer, entry, { [name]: `${entry.fields[name]} (peer)` });
     } finally {
       await peer.reconnect();
     }
@@ -169,8 +206,9 @@ export class DataPane implements Pane {
   async #loadRows(name: string, after: Entry | undefined): Promise<[Entry[], number]> {
     const { store } = this.#session;
     const rows = storedRows(store, name);
-    const [, field, text] = /^([^=]+)=(.+)$/.exec(this.#filter) ?? [];
-    const prefix = field || this.#filter.endsWith('=') ? '' : this.#filter;
+    const isId = this.#filter.includes('=') && (await rows.get(this.#filter)) !== undefined;
+    const [, field, text] = (!isId && /^([^=]+)=(.+)$/.exec(this.#filter)) || [];
+    const prefix = field || (!isId && this.#filter.endsWith('=')) ? '' : this.#filter;
     const where = field
       ? { [field]: looseJson(text as string) }
       : prefix

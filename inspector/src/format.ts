@@ -54,6 +54,11 @@ export function toJson(value: unknown): string | undefined {
 }
 
 export function fromJson(text: string): unknown {
+  const inexact = text
+    .replace(/"(\\.|[^"\\])*"/g, '')
+    .match(/(?<![.\d])\d{16,}/g)
+    ?.find((digits) => `${Number(digits)}` !== digits);
+  if (inexact) throw new Error(`a number cannot hold ${inexact} exactly`);
   try {
     return JSON.parse(text);
   } catch {

@@ -105,11 +105,15 @@ export class Inspector extends LitElement {
     const conflicts = panes.Conflicts.conflicts.length;
     const counts = { peer: peers.length, 'unsent write': pending, conflict: conflicts, problem: problems.length };
     const facts = Object.entries(counts).flatMap(([noun, count]) => (count > 0 ? plural(count, noun) : []));
-    const state = html`<i class="light ${problems.length > 0 ? 'fault' : sync === 'saved' ? 'good' : 'waiting'}"></i> ${[disconnected ? 'offline' : sync, ...facts].join(' · ')}`;
+    const state = html`<i class="light ${problems.length > 0 ? 'fault' : sync === 'saved' ? 'good' : 'waiting'}"></i> ${session.kind === 'export' ? 'read-only' : [disconnected ? 'offline' : sync, ...facts].join(' · ')}`;
     if (!isOpen) {
       return html`<aside aria-label="GossipStore inspector"><button class="pill toggle" aria-expanded="false" @click=${this.#toggle}><b>GossipStore</b> ${state}</button></aside>`;
     }
     const { run } = this.#shell;
+    const addPeer = async () => {
+      this.#show(this.#add(await session.openPeer(), 'peer'));
+      return 'The peer ends with this page, but the status counts it as a copy.';
+    };
     const copyReport = () =>
       navigator.clipboard
         .writeText(report(store))
@@ -129,7 +133,7 @@ export class Inspector extends LitElement {
             ? nothing
             : html`
           <button role="switch" aria-checked=${disconnected === true} @click=${() => run(() => (disconnected ? store.reconnect() : store.disconnect()))}>Offline</button>
-          <button @click=${() => run(async () => this.#show(this.#add(await session.openPeer(), 'peer')))}>Add a peer</button>`
+          <button @click=${() => run(addPeer)}>Add a peer</button>`
         }
         <button @click=${() => run(copyReport)}>Copy report</button>
         <span class="grow soft" role="status">${this.#notice}</span>

@@ -13,6 +13,8 @@ export interface Problem {
   readonly row?: { readonly collection: string; readonly id: string } | undefined;
 }
 
+const RECHECKED_ROWS_MAX = 10_000;
+
 export const DOCS = 'https://github.com/gossipstore/gossipstore/blob/main/docs/';
 
 /** Returns the lasting problems of the status, and the errors after a time. */
@@ -26,7 +28,7 @@ export function problemsOf(store: Store, since: number): Problem[] {
   for (const code of ['SessionFailed', 'MailboxUnreachable', 'QuotaExceeded', 'NotDurable'] as const)
     errors.delete(code);
   return [
-    ...lastingProblems(store.status),
+    ...(errors.has('Forgotten') ? [] : lastingProblems(store.status)),
     ...Array.from(errors.values(), ({ code, message }) => {
       const [, id, collection] = /^the row (.+?) of (.+?) is not shown/.exec(message) ?? [];
       const row = id && collection ? { id, collection } : undefined;
@@ -35,11 +37,22 @@ export function problemsOf(store: Store, since: number): Problem[] {
   ];
 }
 
-/** Returns whether a problem is about a row that fits its schema now, or is deleted. */
-export async function isRepaired(store: Store, { row }: Problem): Promise<boolean> {
-  if (!row) return false;
-  const stored = await storedRows(store, row.collection).get(row.id);
-  return !stored || problemOf(store, row.collection, stored) === undefined;
+/**
+ * Returns the problem of a row as it is now. If that row was repaired or deleted, it returns that
+ * of the next row which does not fit, among the first 10,000.
+ */
+export async function recheck(store: Store, problem: Problem): Promise<Problem | undefined> {
+  if (!problem.row) return problem;
+  const { collection, id } = problem.row;
+  const rows = storedRows(store, collection);
+  const named = await rows.get(id);
+  if (named && problemOf(store, collection, named)) return problem;
+  for (const row of await rows.find({ limit: RECHECKED_ROWS_MAX })) {
+    const reason = problemOf(store, collection, row);
+    const text = `the row ${row.id} of ${collection} is not shown, because ${reason}`;
+    if (reason) return { ...problem, text, row: { collection, id: row.id } };
+  }
+  return undefined;
 }
 
 function* lastingProblems({ relays, mailboxes, storage, disconnected }: Status): Iterable<Problem> {
@@ -49,7 +62,7 @@ function* lastingProblems({ relays, mailboxes, storage, disconnected }: Status):
   for (const { address, state, error, clockAheadMs } of relays) {
     const host = hostOf(address);
     if (error && state !== 'connected') {
-      const text = `${error}. Start it with \`npx @gossipstore/relay\`, or correct \`relays\`. Writes are sent when it is back`;
+      const text = `${error.replace('it cannot be reached: ', '')}. Start it with \`npx @gossipstore/relay\`, or correct \`relays\`. Writes are sent when it is back`;
       yield { title: `The relay ${host} cannot be reached`, text: text.replaceAll(address, host), page: 'deploy.md' };
     } else if (error) yield { title: `The relay ${host} refuses this device`, text: error, page: 'relay.md' };
     if (clockAheadMs !== undefined) {
@@ -60,7 +73,7 @@ function* lastingProblems({ relays, mailboxes, storage, disconnected }: Status):
     if (refusal && state === 'connected') {
       const isFull = refusal.includes('mailbox is full');
       const remedy = isFull ? ' Delete data, or start the relay with a higher `--max-mailbox-mib`.' : '';
-      const text = `${refusal}.${remedy} Until it takes writes again, only members who are online get them`;
+      const text = `${refusal.replace('the mailbox is full: ', '')}.${remedy} Until it takes writes again, only members who are online get them`;
       yield {
         title: `The mailbox at ${host} is ${isFull ? 'full' : 'not up to date'}`,
         text,

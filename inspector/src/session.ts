@@ -10,7 +10,7 @@ import {
 } from '@gossipstore/core/inspect';
 import { connect } from '@gossipstore/core/testing';
 import { bytes, plural } from './format.js';
-import { isRepaired, type Problem, problemsOf } from './problems.js';
+import { type Problem, problemsOf, recheck } from './problems.js';
 import type { Store } from './store.js';
 
 export interface Activity {
@@ -36,8 +36,8 @@ export class Session {
   readonly changedAt = new Map<string, number>();
   /** Errors up to this time were dismissed. */
   errorsSeenAt = 0;
-  /** The texts of the problems whose rows were repaired. */
-  #repaired: readonly string[] = [];
+  /** By the text of a reported problem: the one that is left of it, if any. */
+  readonly #rechecked = new Map<string, Problem | undefined>();
   readonly #onChange: () => void;
   readonly #listening = new AbortController();
   #stopRecording: (() => void) | undefined;
@@ -54,7 +54,7 @@ export class Session {
   }
 
   get problems(): Problem[] {
-    return problemsOf(this.store, this.errorsSeenAt).filter(({ text }) => !this.#repaired.includes(text));
+    return problemsOf(this.store, this.errorsSeenAt).flatMap((problem) => this.#latestOf(problem) ?? []);
   }
 
   /** Names a device by its `me`. */
@@ -66,10 +66,10 @@ export class Session {
    * Reads the names of the collections, and records changes and messages only while it is shown.
    */
   async refresh(isShown: boolean): Promise<void> {
-    const repaired: string[] = [];
-    for (const problem of problemsOf(this.store, this.errorsSeenAt))
-      if (await isRepaired(this.store, problem)) repaired.push(problem.text);
-    this.#repaired = repaired;
+    for (const problem of problemsOf(this.store, this.errorsSeenAt)) {
+      const latest = this.#latestOf(problem);
+      if (latest?.row) this.#rechecked.set(problem.text, await recheck(this.store, latest));
+    }
     const names = await collections(this.store);
     const isSame = names.join('\0') === this.collections.join('\0');
     this.collections = names;
@@ -112,6 +112,10 @@ export class Session {
     this.#listening.abort();
     this.#stopRecording?.();
     if (this.kind !== 'app') void this.store.close();
+  }
+
+  #latestOf(problem: Problem): Problem | undefined {
+    return this.#rechecked.has(problem.text) ? this.#rechecked.get(problem.text) : problem;
   }
 
   #onChanges(changes: readonly ObservedChange[]): void {

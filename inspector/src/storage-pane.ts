@@ -40,7 +40,9 @@ export class StoragePane implements Pane {
       if (file) run(async () => add(await Session.openExport(file), 'export'));
     };
     const question =
-      pending > 0 ? 'Delete from this device, and lose the writes that have no copy?' : 'Delete from this device?';
+      pending > 0
+        ? 'Delete from this device, and lose the writes that have no copy?'
+        : 'Delete from this device? A peer that was added here keeps no copy.';
     const forget = () => store.forget({ discard: pending > 0 }).then(() => 'The store is deleted. Reload the page.');
     return html`<table><tbody>${Object.entries(facts).map(([name, fact]) => html`<tr><th scope="row">${name}</th><td>${fact}</td></tr>`)}</tbody></table>
       <p class="bar"><button @click=${() => run(download)}>Export</button> ${kind === 'app' ? confirm('Forget', question, forget) : nothing}</p>

@@ -105,9 +105,9 @@ class Playground extends LitElement {
       <div class="outcome">
         <p role="status">${outcome ?? (step > 0 ? 'Watch the dots…' : nothing)}</p>
         <button class="button primary" @click=${() => (next ? player.next() : this.#open({ scene: player.name, layout: player.world.layout }))}>
-          ${next ? (step > 0 ? `Next: ${next.title.toLowerCase()}` : next.title) : 'Start again'}
+          ${next ? (step > 0 ? `Next: ${next.title.toLowerCase()}` : next.title) : 'Start over'}
         </button>
-        ${beforeStep ? html`<button class="button" @click=${() => again(beforeStep)}>Again</button>` : nothing}
+        ${beforeStep ? html`<button class="button" @click=${() => again(beforeStep)}>Repeat</button>` : nothing}
       </div>
     </div>`;
   }
@@ -119,11 +119,11 @@ class Playground extends LitElement {
     const scenes = Object.entries(scenesOf(world.layout));
     return html`<div class="results">
       <div class="score">
-        <p><b>${score.made.toLocaleString('en')}</b> writes made</p>
+        <p><b>${score.made.toLocaleString('en')}</b> ${score.made === 1 ? 'write' : 'writes'} made</p>
         <p><b class="good">${score.lost}</b> lost here</p>
         <p><b class="bad">${score.lostIfLastWon}</b> lost if the last write won</p>
       </div>
-      <pre><small>The same in your code</small>${scene.steps[Math.max(0, step - 1)]?.code}</pre>
+      <pre><small>This step in your code</small>${scene.steps[Math.max(0, step - 1)]?.code}</pre>
       ${
         this.hasAttribute('page')
           ? html`<label class="button">Scene <select @change=${choose}>

@@ -30,7 +30,7 @@ export function scenesOf(layout: Layout): Record<string, Scene> {
     {
       title: 'Write a value',
       term: 'gossip',
-      actions: [...mendAll, ['write', 'A', 'lunch', 'soup']],
+      actions: [...mendAll, ['loss', 0], ['write', 'A', 'lunch', 'soup']],
       outcome:
         'Each write is a dot in its author’s colour. Ada told her neighbours, and they told theirs. No server took part. That is gossip.',
       code: "await ada.set('lunch', 'soup')",

@@ -21,7 +21,9 @@ const SCISSORS = html`<svg viewBox="0 0 24 24" aria-hidden="true">
   <circle cx="5" cy="6" r="3" /><circle cx="5" cy="18" r="3" /><path d="M7.5 8 21 19M7.5 16 21 5" />
 </svg>`;
 
-const CAPTION = html`<b>Version vector:</b> a dot for each write, a column for each author. A hollow dot is missing.`;
+const CAPTION = html`<small>
+  <b>Version vector:</b> a dot for each write, a column for each author. A hollow dot is missing.
+</small>`;
 
 /** The stage scales with its font size. */
 const em = (pixels: number) => `${pixels / 14}em`;
@@ -95,7 +97,7 @@ function card(
       <small>${lacks === 0 ? '✓ has everything' : `lacks ${lacks} write${lacks === 1 ? '' : 's'}`}</small></p>
     <dl>
       <dt>lunch</dt><dd data-key="lunch">${text('lunch')}</dd>
-      <dt>likes</dt><dd data-key="likes"><button title="Add a like at ${name}" @click=${() => controls.act(['like', person])}><span class="likes">${likes}</span> <span class="none">+1</span></button></dd>
+      <dt>likes</dt><dd data-key="likes"><button title="Add a like at ${name}" @click=${() => controls.act(['like', person])}><span class="likes">${likes}</span> <span class="plus">like</span></button></dd>
       <dt>room</dt><dd data-key="room">${text('room')}</dd>
     </dl>
     <div class="vector" role="img" aria-label="Version vector: ${Object.entries(counts)

@@ -47,6 +47,14 @@ describe('a simulated network', () => {
     expect(await cy.get('lunch')).toBe('soup');
   });
 
+  it('does not wait for ever beside a loop of sleeps', async () => {
+    const { network } = await open();
+    void (async () => {
+      for (let beats = 0; beats < 1_000; beats += 1) await network.sleep(10_000);
+    })();
+    await expect(network.settle()).rejects.toThrow('a loop keeps calling `sleep`');
+  });
+
   it('gives each member its own clock, which picks the winner and drops nothing', async () => {
     const { network, ada } = await open();
     const late = await network.add('late', { clockOffset: -86_400_000, links: [] });

@@ -32,8 +32,8 @@ const toDot = ({ author, by, last }: DotRange): Dot => ({ author, by, n: last })
  * Returns the version vector: the last event of each author that this replica has. It has all
  * earlier ones, too. Replicas with equal vectors hold the same data.
  */
-export async function vector({ internals }: Store): Promise<Dot[]> {
-  return (await internals.queue.call({ call: 'vector' })).map(toDot);
+export async function vector(store: Store): Promise<Dot[]> {
+  return (await store.internals.queue.call({ call: 'vector' })).map(toDot);
 }
 
 /**
@@ -42,11 +42,11 @@ export async function vector({ internals }: Store): Promise<Dot[]> {
  * insert.
  */
 export async function dots(
-  { internals }: Store,
+  store: Store,
   key: string | readonly [collection: string, id: string, field: string],
 ): Promise<Dot[]> {
   const stored = typeof key === 'string' ? key : `\0${key.join('\0')}`;
-  return (await internals.queue.call({ call: 'dots', key: stored })).map(toDot);
+  return (await store.internals.queue.call({ call: 'dots', key: stored })).map(toDot);
 }
 
 /**
@@ -54,10 +54,10 @@ export async function dots(
  * mailbox, until the returned function is called. Messages are reported in batches, up to 0.1 s
  * later; of more than 4,096 in that time, the last ones.
  */
-export function trace({ internals }: Store, listener: (message: TracedMessage) => void): () => void {
+export function trace(store: Store, listener: (message: TracedMessage) => void): () => void {
   return all(
-    internals.watched.add(TRACE),
-    internals.host.subscribe((event) => {
+    store.internals.watched.add(TRACE),
+    store.internals.host.subscribe((event) => {
       // An exception of the listener must not reach the host.
       if (event.event === 'trace') for (const message of event.messages) queueMicrotask(() => listener(message));
     }),
@@ -65,27 +65,27 @@ export function trace({ internals }: Store, listener: (message: TracedMessage) =
 }
 
 /** Returns the names of the collections that have rows, or that the application has asked for. */
-export async function collections({ internals }: Store): Promise<string[]> {
+export async function collections(store: Store): Promise<string[]> {
   return [
-    ...new Set([...(await internals.queue.call({ call: 'collections' })), ...internals.collections.names]),
+    ...new Set([...(await store.internals.queue.call({ call: 'collections' })), ...store.internals.collections.names]),
   ].sort();
 }
 
 /** Returns a collection as it is stored: without the application's schema, defaults and names. */
-export function storedRows({ internals }: Store, name: string): Collection {
-  return internals.collections.raw(name);
+export function storedRows(store: Store, name: string): Collection {
+  return store.internals.collections.raw(name);
 }
 
 /** Returns why the application's collection leaves out a row of `storedRows`, if it does. */
-export function problemOf({ internals }: Store, collection: string, row: Row<object>): string | undefined {
-  return internals.collections.problemOf(collection, row);
+export function problemOf(store: Store, collection: string, row: Row<object>): string | undefined {
+  return store.internals.collections.problemOf(collection, row);
 }
 
 /**
  * Returns the errors of the last 100 `error` events, with their times in milliseconds since 1970.
  */
-export function pastErrors({ internals }: Store): { readonly at: number; readonly error: GossipStoreError }[] {
-  return [...internals.errors];
+export function pastErrors(store: Store): { readonly at: number; readonly error: GossipStoreError }[] {
+  return [...store.internals.errors];
 }
 
 /**
@@ -93,13 +93,13 @@ export function pastErrors({ internals }: Store): { readonly at: number; readonl
  * the changes of plain keys and of the named collections. Unlike a view, this holds no data.
  */
 export function observe(
-  { internals }: Store,
+  store: Store,
   names: readonly string[],
   listener: (changes: ObservedChange[]) => void,
 ): () => void {
   return all(
-    ...['', ...names.map(collectionPrefix)].map((prefix) => internals.watched.add(prefix)),
-    internals.host.subscribe((event) => {
+    ...['', ...names.map(collectionPrefix)].map((prefix) => store.internals.watched.add(prefix)),
+    store.internals.host.subscribe((event) => {
       if (event.event === 'reopened') queueMicrotask(() => listener([]));
       if (event.event !== 'changed') return;
       const rows = event.collections.flatMap(({ collection, rows, removed, isIncomplete }): ObservedChange[] => [

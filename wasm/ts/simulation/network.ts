@@ -19,7 +19,7 @@ export interface NetworkOptions extends LinkConditions {
 }
 
 export interface MemberOptions {
-  /** The members that it is linked to. Default: all. */
+  /** The members that it is linked to. Default: all, also across a partition. */
   links?: readonly Store[] | undefined;
   /** By how many milliseconds its clock is ahead; negative: behind. */
   clockOffset?: number | undefined;
@@ -40,6 +40,7 @@ const WAIT_MS_MAX = 10 * 60_000;
  * By default a message takes 5 to 50 ms, and none is lost.
  */
 export function createNetwork(options: NetworkOptions = {}): Network {
+  if (typeof options !== 'object') throw invalid('createNetwork', 'pass an object, such as `{ seed: 1 }`');
   return new Network(options);
 }
 
@@ -59,6 +60,7 @@ export class Network {
   readonly #sleepers: { readonly until: number; wake(): void }[] = [];
   #now = 0;
   #added = 0;
+  #isClosed = false;
   /** The last step. Steps of overlapping calls take turns. */
   #turn: Promise<unknown> = Promise.resolve();
 
@@ -67,7 +69,7 @@ export class Network {
     this.seed = seed;
     this.random = seededRandom(seed, 'test');
     this.#randomOfLinks = seededRandom(seed, 'links');
-    this.configure(conditions);
+    Object.assign(this.#conditions, checked('createNetwork', conditions));
     this.#unseedOrderKeys = GossipStore.simulation.seedOrderKeys(seededRandom(seed, 'order keys'));
   }
 
@@ -90,6 +92,7 @@ export class Network {
   async add<V = unknown, P = unknown>(name?: string, options: MemberOptions = {}): Promise<GossipStore<V, P>> {
     const { links, clockOffset = 0, ...unknown } = options;
     refuseOptions('add', unknown);
+    if (this.#isClosed) throw new GossipStoreError('Closed', 'add: the network is closed');
     if (!Number.isInteger(clockOffset) || clockOffset < -START_MS)
       throw invalid('add', '`clockOffset` is a whole number of milliseconds');
     const neighbours = links?.map((store) => this.#memberOf(store));
@@ -142,6 +145,7 @@ export class Network {
 
   /** Cuts all links between the groups. The members that are not named form one more group. */
   partition(...groups: readonly (readonly Store[])[]): void {
+    if (!groups.every(Array.isArray)) throw invalid('partition', 'each group is an array of members');
     const members = groups.map((group) => group.map((store) => this.#memberOf(store)));
     const groupOf = (member: Member) => members.findIndex((group) => group.includes(member));
     for (const link of this.#links) link.isCut ||= groupOf(link.ends[0]) !== groupOf(link.ends[1]);
@@ -169,11 +173,16 @@ export class Network {
   }
 
   /**
-   * Lets time pass until `isSettled`. Rejects
-   * if that takes ten virtual minutes after the last `sleep`.
+   * Lets time pass until `isSettled`. Rejects if that takes ten virtual minutes after the end of
+   * the sleeps that have begun.
    */
   settle(): Promise<void> {
-    return this.#runUntil(() => this.isSettled, 'the members keep writing');
+    const end = this.#endOfSleeps();
+    return this.#runUntil(
+      () => this.isSettled,
+      () => end,
+      'the members keep writing, or a loop keeps calling `sleep`',
+    );
   }
 
   /**
@@ -181,10 +190,15 @@ export class Network {
    * members and for `sleep`. Rejects if it takes ten virtual minutes after the last `sleep`.
    */
   async run<T>(promise: Promise<T>): Promise<T> {
+    if (typeof promise?.then !== 'function') throw invalid('run', 'pass a promise, not a function');
     let isDone = false;
     const onDone = () => (isDone = true);
     promise.then(onDone, onDone);
-    await this.#runUntil(() => isDone, 'a link that it waits for may be cut, or it waits for a real timer');
+    await this.#runUntil(
+      () => isDone,
+      () => this.#endOfSleeps(),
+      'a link that it waits for may be cut, or it waits for real work',
+    );
     return promise;
   }
 
@@ -199,16 +213,21 @@ export class Network {
 
   /** Closes all members. */
   async close(): Promise<void> {
+    this.#isClosed = true;
     this.#unseedOrderKeys();
     await Promise.all(this.#members.map(({ store }) => store.close()));
   }
 
-  async #runUntil(isDone: () => boolean, reason: string): Promise<void> {
+  #endOfSleeps(): number {
+    return this.#sleepers.at(-1)?.until ?? 0;
+  }
+
+  async #runUntil(isDone: () => boolean, busyUntil: () => number, reason: string): Promise<void> {
     for (let deadline = this.#now + WAIT_MS_MAX; ; ) {
       let wasDone = false;
       const limit = () => {
         wasDone = isDone();
-        deadline = Math.max(deadline, (this.#sleepers.at(-1)?.until ?? 0) + WAIT_MS_MAX);
+        deadline = Math.max(deadline, busyUntil() + WAIT_MS_MAX);
         return wasDone ? undefined : deadline;
       };
       if (await this.#step(limit)) continue;
@@ -294,7 +313,7 @@ function refuseOptions(method: string, unknown: object): void {
 
 function checkedTime(method: string, ms: number): number {
   if (Number.isFinite(ms) && ms >= 0) return Math.round(ms);
-  throw invalid(method, `${String(ms)} is no number of milliseconds`);
+  throw invalid(method, `${typeof ms === 'string' ? `the text '${ms}'` : String(ms)} is no number of milliseconds`);
 }
 
 /** Returns the conditions that are given. */
