@@ -26,6 +26,7 @@ export class Line {
   #fault: { readonly kind: LineFault; readonly dice?: Dice | undefined } | undefined;
   #opened = 0;
   #bytes = 0;
+  #stallAt = Number.POSITIVE_INFINITY;
 
   private constructor(private readonly target: number) {}
 
@@ -66,7 +67,14 @@ export class Line {
     this.inject('cut');
   }
 
+  /** Restores the line, until it has forwarded so many `bytes` in all. Then it stalls. */
+  stallAt(bytes: number): void {
+    this.restore();
+    this.#stallAt = bytes;
+  }
+
   restore(): void {
+    this.#stallAt = Number.POSITIVE_INFINITY;
     this.#fault = undefined;
     for (const { sockets } of this.#connections) for (const socket of sockets) socket.resume();
   }
@@ -99,6 +107,7 @@ export class Line {
       }
       this.#bytes += chunk.length;
       to.write(chunk);
+      if (this.#bytes > this.#stallAt) this.inject('stall');
     });
     from.on('end', () => connection.isSilent || to.end());
     // `close` follows, which closes the other end.

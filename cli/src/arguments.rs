@@ -1,8 +1,9 @@
 //! The command line.
 
-use std::path::PathBuf;
+use std::{path::PathBuf, time::Duration};
 
-use clap::{Parser, Subcommand};
+use clap::{Args, Parser, Subcommand};
+use gossipstore_core::replica::Operation;
 
 /// A member of a GossipStore without a browser. Values are read and written as JSON.
 ///
@@ -54,7 +55,7 @@ pub(crate) struct Arguments {
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Keeps a full replica in a file and serves it to other members, until it is stopped.
+    /// Keeps a full replica, with all its files, in a file and serves it to other members, until it is stopped.
     Replicate {
         /// The invitation or link. Only the first start needs it. Prefer the variable
         /// GOSSIPSTORE_INVITATION: other users of this machine can see arguments.
@@ -69,6 +70,8 @@ pub(crate) enum Command {
         key: String,
         #[arg(allow_negative_numbers = true)]
         json: String,
+        #[command(flatten)]
+        expiry: Expiry,
     },
     /// Deletes a key.
     Delete { key: String },
@@ -85,10 +88,28 @@ pub(crate) enum Command {
     /// Reads and writes the rows of a collection.
     #[command(subcommand)]
     Rows(RowsCommand),
+    /// Stores and reads files, as the values of keys or of fields.
+    #[command(subcommand)]
+    Files(FilesCommand),
     /// Writes a backup, in the format of the package's export().
-    Export { backup: PathBuf },
+    Export {
+        backup: PathBuf,
+        /// Leaves out the bytes of files.
+        #[arg(long)]
+        no_files: bool,
+        /// Goes on if no mailbox and no member has a file, and prints its name.
+        #[arg(long)]
+        skip_missing_files: bool,
+    },
     /// Merges a backup into the store.
     Import { backup: PathBuf },
+    /// Makes the store read like a backup, for all members, by writing the difference.
+    Restore {
+        backup: PathBuf,
+        /// Leaves the keys and rows that the backup lacks.
+        #[arg(long)]
+        keep_new_keys: bool,
+    },
     /// Prints members, relays, mailboxes and storage as JSON.
     Status,
 }
@@ -108,7 +129,72 @@ pub(crate) enum RowsCommand {
         /// Creates the row if it does not exist.
         #[arg(long)]
         upsert: bool,
+        #[command(flatten)]
+        expiry: Expiry,
     },
     /// Deletes a row.
     Delete { collection: String, id: String },
+}
+
+#[derive(Subcommand)]
+pub(crate) enum FilesCommand {
+    /// Stores a file.
+    Put {
+        #[command(flatten)]
+        place: Place,
+        path: PathBuf,
+        /// The media type, such as image/jpeg.
+        #[arg(long = "type", value_name = "TYPE", default_value = "")]
+        media_type: String,
+        #[command(flatten)]
+        expiry: Expiry,
+    },
+    /// Writes the bytes of a stored file to a path, such as /dev/stdout.
+    Get {
+        #[command(flatten)]
+        place: Place,
+        path: PathBuf,
+    },
+}
+
+/// A key, or a field of a row.
+#[derive(Args)]
+pub(crate) struct Place {
+    /// The key, or with --row the field.
+    pub(crate) key: String,
+    /// The row that has the field. put creates it if it does not exist.
+    #[arg(long, num_args = 2, value_names = ["COLLECTION", "ID"])]
+    pub(crate) row: Vec<String>,
+}
+
+#[derive(Args)]
+pub(crate) struct Expiry {
+    /// Lets the value, or a row that is created, expire after this time: 500ms, 90s, 15m, 12h or 30d.
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    ttl: Option<Duration>,
+}
+
+impl Expiry {
+    pub(crate) fn apply_to(&self, operation: Operation) -> Operation {
+        match self.ttl {
+            Some(ttl) => Operation::Expiring(ttl, operation.into()),
+            None => operation,
+        }
+    }
+}
+
+fn parse_duration(text: &str) -> Result<Duration, &'static str> {
+    let units = [
+        ("ms", 1),
+        ("s", 1_000),
+        ("m", 60_000),
+        ("h", 3_600_000),
+        ("d", 86_400_000),
+    ];
+    let ms = units
+        .into_iter()
+        .find_map(|(unit, ms): (_, u64)| text.strip_suffix(unit)?.parse::<u64>().ok()?.checked_mul(ms));
+    ms.filter(|ms| *ms > 0)
+        .map(Duration::from_millis)
+        .ok_or("expected a whole number from 1 and a unit, such as 90s")
 }

@@ -3,6 +3,7 @@
 
 use ciborium::Value as Cbor;
 use data_encoding::BASE64;
+use gossipstore_core::files::Reference;
 use serde_json::{Value as Json, json};
 
 const SAFE_INTEGER_MAX: f64 = 9_007_199_254_740_991.0;
@@ -15,7 +16,8 @@ pub(crate) fn encode(value: Json) -> Vec<u8> {
 }
 
 /// Returns a value as JSON. Types that JSON lacks become `{"$tag":…,"value":…}` with their CBOR
-/// tag. Bytes, and values that are not CBOR, become `{"$bytes":…}` in base64.
+/// tag. Bytes, and values that are not CBOR, become `{"$bytes":…}` in base64. A file becomes
+/// `{"$file":…}` with its name, type, size and time.
 pub(crate) fn decode(bytes: &[u8]) -> Json {
     to_json(ciborium::from_reader(bytes).unwrap_or_else(|_| Cbor::Bytes(bytes.into())))
 }
@@ -58,7 +60,9 @@ fn to_json(value: Cbor) -> Json {
         }
         Cbor::Float(number) => number.into(),
         Cbor::Bytes(bytes) => json!({ "$bytes": BASE64.encode(&bytes) }),
-        Cbor::Tag(tag, value) => json!({ "$tag": tag, "value": to_json(*value) }),
+        Cbor::Tag(tag, value) => {
+            describe_file(tag, &value).unwrap_or_else(|| json!({ "$tag": tag, "value": to_json(*value) }))
+        }
         Cbor::Array(items) => items.into_iter().map(to_json).collect(),
         Cbor::Map(pairs) if pairs.iter().all(|(key, _)| key.is_text()) => pairs
             .into_iter()
@@ -70,4 +74,22 @@ fn to_json(value: Cbor) -> Json {
             .collect(),
         _ => Json::Null,
     }
+}
+
+/// Describes a file without its key, which would let readers of the output decrypt it.
+fn describe_file(tag: u64, value: &Cbor) -> Option<Json> {
+    let [class, Cbor::Bytes(fields), name, media_type, modified] = &value.as_array()?[..] else {
+        return None;
+    };
+    let file = Reference::from_fields(fields).filter(|_| tag == 27 && class.as_text() == Some("File"))?;
+    let [name, media_type, modified] = [name, media_type, modified].map(|value| to_json(value.clone()));
+    Some(json!({ "$file": { "name": name, "type": media_type, "size": file.size, "lastModified": modified } }))
+}
+
+/// Returns the encoded value of one of the fields of a row.
+pub(crate) fn field(fields: &[u8], name: &str) -> Option<Vec<u8>> {
+    let fields = ciborium::from_reader::<Cbor, _>(fields).ok()?.into_map().ok()?;
+    let (_, value) = fields.into_iter().find(|(field, _)| field.as_text() == Some(name))?;
+    let mut bytes = Vec::new();
+    ciborium::into_writer(&value, &mut bytes).ok().map(|()| bytes)
 }

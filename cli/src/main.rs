@@ -1,26 +1,27 @@
 //! The command `gossipstore`: a member of a store for servers and scripts (`docs/command-line.md`).
 
 mod arguments;
+mod backup;
+mod files;
 mod json;
 mod member;
+mod output;
 mod rows;
 
 use std::{
     error::Error,
-    fs,
     io::{self, Write as _},
-    path::Path,
     process::ExitCode,
 };
 
 use clap::Parser as _;
 use futures::StreamExt as _;
-use gossipstore_core::replica::{Key, Operation, Scan, Write};
+use gossipstore_core::replica::{Key, Operation, Restored, Scan, Write};
 use gossipstore_net::{Handle, NodeEvent, is_watched};
-use tempfile::NamedTempFile;
 
 use crate::{
     arguments::{Arguments, Command, RowsCommand},
+    backup::Backup,
     member::{Member, summary},
 };
 
@@ -79,7 +80,7 @@ async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
             };
             writeln!(io::stdout(), "{}", json::decode(&value))?;
         }
-        Command::Set { key, json } => {
+        Command::Set { key, json, expiry } => {
             let value = serde_json::from_str(&json)
                 .map_err(|error| format!("the value is not JSON ({error}); write a text as '\"milk\"'"))?;
             let put = Write::Put {
@@ -88,7 +89,7 @@ async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
                 context: None,
             };
             member.sync_before_write().await?;
-            member.write(Operation::Key(put)).await?;
+            member.write(expiry.apply_to(Operation::Key(put))).await?;
         }
         Command::Delete { key } => {
             let delete = Write::Delete {
@@ -107,18 +108,37 @@ async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
             member.sync().await?;
             watch(store, &prefix).await?;
         }
-        Command::Export { backup } => {
+        Command::Files(command) => return files::execute(command, member).await,
+        Command::Export {
+            backup,
+            no_files,
+            skip_missing_files,
+        } => {
             member.sync().await?;
             if member.is_blank() {
                 return Err("no mailbox and no member has data of this store; no backup was written".into());
             }
-            replace_file(&backup, &store.export().await?)
-                .map_err(|error| format!("cannot write {}: {error}", backup.display()))?;
+            backup::export(store, &backup, !no_files, skip_missing_files).await?;
         }
         Command::Import { backup } => {
-            let bytes = fs::read(&backup).map_err(|error| format!("cannot read {}: {error}", backup.display()))?;
-            store.import(bytes).await?;
-            member.sync().await?;
+            let mut backup = Backup::open(&backup)?;
+            backup.add_files(store).await?;
+            store.import(backup.snapshot()?).await?;
+            backup.add_files(store).await?;
+            member.sync_after_write().await?;
+        }
+        Command::Restore { backup, keep_new_keys } => {
+            let mut backup = Backup::open(&backup)?;
+            member.sync_before_write().await?;
+            backup.add_files(store).await?;
+            let Restored { written, deleted } = store.restore(backup.snapshot()?, keep_new_keys).await?;
+            backup.add_files(store).await?;
+            writeln!(
+                io::stdout(),
+                "{}",
+                serde_json::json!({ "written": written, "deleted": deleted })
+            )?;
+            member.sync_after_write().await?;
         }
         Command::Status => {
             let synced = member.sync().await;
@@ -178,21 +198,6 @@ async fn report_status(store: &Handle) {
             None => return,
         }
     }
-}
-
-/// Writes a file so that a failure leaves the previous one intact.
-fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    // A device or a link, such as /dev/stdout, must not be replaced.
-    if path.symlink_metadata().is_ok_and(|metadata| !metadata.is_file()) {
-        return fs::write(path, bytes);
-    }
-    // A new file under a random name, which only its owner can read. An existing one could be
-    // another user's link.
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-    let mut file = NamedTempFile::new_in(folder.unwrap_or(Path::new(".")))?;
-    file.write_all(bytes)?;
-    file.as_file().sync_all()?;
-    Ok(file.persist(path).map(drop)?)
 }
 
 async fn stop_signal() -> io::Result<()> {

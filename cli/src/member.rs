@@ -10,12 +10,15 @@ use std::{
 use futures::StreamExt as _;
 use gossipstore_core::replica::{Operation, WriteBatch};
 use gossipstore_net::{
-    Handle, Invitation, MailboxState, OpenError, Options, Status,
+    FileLimit, FilesStatus, Handle, Invitation, MailboxState, OpenError, Options, Status,
     mailbox::{Mailboxes, NativeHttpClient, Referrals},
     storage::RedbStorage,
 };
 
-use crate::{Result, arguments::Arguments};
+use crate::{
+    Result,
+    arguments::{Arguments, Command},
+};
 
 /// The store's name in its file. It is always the same, so that the file alone opens the store.
 const STORE_NAME: &str = "store";
@@ -46,6 +49,9 @@ impl Member {
             None if has_joined => Options::new(STORE_NAME),
             None => return Err("no store is named; set GOSSIPSTORE_INVITATION to an invitation or link".into()),
         };
+        if matches!(arguments.command, Command::Replicate { .. }) {
+            options.files = FileLimit::All;
+        }
         if !arguments.relay.is_empty() {
             options = options.relays(&arguments.relay);
         }
@@ -92,10 +98,31 @@ impl Member {
     /// Writes, and waits until others have the write.
     pub(crate) async fn write(&self, operation: Operation) -> Result<()> {
         self.store.write(WriteBatch::atomic([operation])).await?;
-        Ok(self
-            .sync()
-            .await
-            .map_err(|error| format!("the write may not have reached others; {error}"))?)
+        self.sync_after_write().await
+    }
+
+    /// Waits until others have all writes and files. The timeout begins anew with each file.
+    pub(crate) async fn sync_after_write(&self) -> Result<()> {
+        let unsent = |error| format!("the write may not have reached others; {error}");
+        self.sync().await.map_err(unsent)?;
+        while let (Some(timeout), files @ FilesStatus { pending: 1.., .. }) = (self.timeout, self.store.status().files)
+        {
+            // Uploads get a second for each 100 KB, and have timeouts of their own.
+            let timeout = timeout + Duration::from_secs(files.problem.map_or(files.pending_bytes / 100_000, |_| 0));
+            let has_changed = |status: &Status| status.files.pending < files.pending;
+            if tokio::time::timeout(timeout, self.wait_until(has_changed))
+                .await
+                .is_err()
+            {
+                return Err(format!(
+                    "{} files have no copy elsewhere: {}",
+                    files.pending,
+                    summary(&self.store.status())
+                )
+                .into());
+            }
+        }
+        Ok(())
     }
 
     /// Returns whether this replica knows of no write at all.
@@ -169,6 +196,7 @@ pub(crate) fn summary(status: &Status) -> String {
             .into_iter()
             .chain(relays)
             .chain(status.storage.problem.clone())
+            .chain(status.files.problem.clone())
             .chain(
                 (status.refused.referrals > 0).then(|| "a cluster names relays that --referral does not allow".into()),
             ),

@@ -36,29 +36,22 @@ pub(crate) async fn execute(command: RowsCommand, member: &Member) -> Result<Exi
             id,
             json,
             upsert,
+            expiry,
         } => {
             let (key, fields) = (row_key(&collection, &id)?, parse_fields(&json)?);
             member.sync_before_write().await?;
-            let row = get(store, &key).await?;
-            if row.is_none() && !upsert {
+            let fields = fields.into_iter().map(|(field, value)| (field, json::encode(value)));
+            let changes = changes(store, &key, fields).await?;
+            if !upsert && get(store, &key).await?.is_none() {
                 eprintln!("gossipstore: {collection} has no row {id}; add --upsert to create it");
                 return Ok(EXIT_NO_VALUE.into());
             }
-            // Setting a field resolves its conflict, as it does in the package.
-            let seen = Seen::Version(row.map(|row| row.version).unwrap_or_default());
-            let change = |(field, value): (String, Json)| FieldChange {
-                field: field.into(),
-                operation: FieldOperation::Set(json::encode(value).into()),
-                default: None,
-                seen: seen.clone(),
-            };
-            let changes = fields.into_iter().map(change).collect();
             let action = if upsert {
                 RowAction::Upsert(changes)
             } else {
                 RowAction::Update(changes)
             };
-            member.write(Operation::Row(key, action)).await?;
+            member.write(expiry.apply_to(Operation::Row(key, action))).await?;
         }
         RowsCommand::Delete { collection, id } => {
             let key = row_key(&collection, &id)?;
@@ -69,20 +62,36 @@ pub(crate) async fn execute(command: RowsCommand, member: &Member) -> Result<Exi
     Ok(ExitCode::SUCCESS)
 }
 
-fn row_key(collection: &str, id: &str) -> Result<RowKey> {
+/// Returns the changes that set fields to encoded values. That resolves their conflicts, as it does in
+/// the package.
+pub(crate) async fn changes(
+    store: &Handle,
+    key: &RowKey,
+    fields: impl IntoIterator<Item = (String, Vec<u8>)>,
+) -> Result<Vec<FieldChange>> {
+    let seen = Seen::Version(get(store, key).await?.map(|row| row.version).unwrap_or_default());
+    let change = |(field, value): (String, Vec<u8>)| match RESERVED_FIELDS.contains(&field.as_str()) {
+        true => Err(format!("every row has its own \"{field}\"; leave it out").into()),
+        false => Ok(FieldChange {
+            field: field.into(),
+            operation: FieldOperation::Set(value.into()),
+            default: None,
+            seen: seen.clone(),
+        }),
+    };
+    fields.into_iter().map(change).collect()
+}
+
+pub(crate) fn row_key(collection: &str, id: &str) -> Result<RowKey> {
     Ok(RowKey::new(collection, id).ok_or("the name of the collection and the id must not be empty")?)
 }
 
 fn parse_fields(text: &str) -> Result<Map<String, Json>> {
-    let fields: Map<_, _> = serde_json::from_str(text)
-        .map_err(|error| format!("the fields are no JSON object ({error}); write them as '{{\"done\":true}}'"))?;
-    match RESERVED_FIELDS.into_iter().find(|name| fields.contains_key(*name)) {
-        Some(name) => Err(format!("every row has its own \"{name}\"; leave it out").into()),
-        None => Ok(fields),
-    }
+    Ok(serde_json::from_str(text)
+        .map_err(|error| format!("the fields are no JSON object ({error}); write them as '{{\"done\":true}}'"))?)
 }
 
-async fn get(store: &Handle, key: &RowKey) -> Result<Option<Row>> {
+pub(crate) async fn get(store: &Handle, key: &RowKey) -> Result<Option<Row>> {
     let read = store.read_values({
         let key = key.clone();
         move |replica, values| Row::read(replica.store(), &key, &mut |evicted| values.load(evicted))

@@ -115,6 +115,62 @@ async fn a_backup_fills_another_store() {
     assert_eq!(to.run("get a", 0).await, "1");
 }
 
+#[tokio::test]
+async fn files_pass_through_the_mailbox_and_through_a_backup() {
+    let [from, to] = [Shell::new().await, Shell::new().await];
+    let photo = Vec::from_iter((0..1_200_000_u32).map(|at| (at % 251) as u8));
+    std::fs::write(from.folder.path().join("a.jpg"), &photo).unwrap();
+    from.run("files put photo a.jpg --type image/jpeg", 0).await;
+    from.run("files put cover a.jpg --row cards r", 0).await;
+    assert!(
+        from.run("get photo", 0)
+            .await
+            .ends_with(r#""name":"a.jpg","size":1200000,"type":"image/jpeg"}}"#)
+    );
+    from.run("export backup", 0).await;
+    let mut backup = std::fs::read(from.folder.path().join("backup")).unwrap();
+    std::fs::write(to.folder.path().join("short"), &backup[..backup.len() - 1]).unwrap();
+    assert!(to.run("import short", 2).await.contains("incomplete"));
+    std::fs::write(to.folder.path().join("backup"), &backup).unwrap();
+    *backup.last_mut().unwrap() ^= 1;
+    std::fs::write(to.folder.path().join("flipped"), &backup).unwrap();
+    assert!(to.run("import flipped --file replica", 2).await.contains("a.jpg"));
+    to.run("get photo --file replica", 1).await;
+    to.run("import backup --file replica", 0).await;
+    for place in ["photo", "cover --row cards r"] {
+        to.run(&format!("files get {place} copy"), 0).await;
+        assert!(std::fs::read(to.folder.path().join("copy")).unwrap() == photo);
+    }
+}
+
+#[tokio::test]
+async fn restore_writes_the_difference() {
+    let shell = Shell::new().await;
+    for line in ["set a 1", "set b 1", "export backup", "set a 2", "set c 1"] {
+        shell.run(line, 0).await;
+    }
+    assert_eq!(
+        shell.run("restore backup --keep-new-keys", 0).await,
+        r#"{"deleted":0,"written":1}"#
+    );
+    assert_eq!(shell.run("restore backup", 0).await, r#"{"deleted":1,"written":0}"#);
+    assert_eq!(shell.run("get a", 0).await, "1");
+}
+
+#[tokio::test]
+async fn keys_and_rows_expire() {
+    let shell = Shell::new().await;
+    for line in [
+        "set a 1 --ttl 1ms",
+        "set b 1 --ttl 30d",
+        "rows update cards r {} --upsert --ttl 1ms",
+    ] {
+        shell.run(line, 0).await;
+    }
+    assert_eq!(shell.run("list", 0).await, r#"{"key":"b","value":1}"#);
+    shell.run("rows get cards r", 1).await;
+}
+
 #[cfg(unix)]
 #[tokio::test]
 async fn an_export_follows_no_link_beside_its_file() {
@@ -166,6 +222,8 @@ async fn failures_name_the_reason() {
         ("export backup", "no backup was written"),
         ("rows update cards r 5", "no JSON object"),
         (r#"rows update cards r {"id":1}"#, "leave it out"),
+        ("set a 1 --ttl 60", "a unit"),
+        ("files put a missing", "cannot store missing"),
         ("import missing", "cannot read missing"),
     ] {
         let output = shell.run(line, 2).await;

@@ -117,6 +117,7 @@ fn hashes(criterion: &mut Criterion<CpuTime>) {
             key: key(at),
             value: value(at),
             kind: causality::Kind::Value,
+            expires: None,
         };
         let removes = [].into();
         Txn {

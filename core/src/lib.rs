@@ -36,6 +36,7 @@ pub mod budget;
 pub mod cache;
 pub mod causality;
 pub mod disk;
+pub mod files;
 pub mod id;
 pub mod limits;
 pub mod mailbox;

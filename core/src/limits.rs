@@ -3,6 +3,8 @@
 //! Section 5 of PROTOCOL.md lists them with their reasons. They have a module of their own because
 //! both `store` and `wire` need them.
 
+use crate::time::Timestamp;
+
 /// The longest key, in bytes of UTF-8. All keys stay in memory permanently, and 1 KiB is enough for
 /// a long path.
 pub const KEY_BYTES_MAX: usize = 1024;
@@ -35,3 +37,6 @@ pub const DOT_NUMBER_MAX: u64 = 1 << 52;
 /// The most equivocations that a replica keeps and sends, one for each author. Honest authors never
 /// equivocate, so a higher limit would only help members that forge evidence.
 pub const FORKS_MAX: usize = 64;
+
+/// The latest expiry, in the year 10889 like the latest timestamp. Arithmetic on it cannot overflow.
+pub const EXPIRY_MAX: Timestamp = Timestamp(1 << 48);

@@ -77,6 +77,24 @@ pub enum Mutation {
     EvictedRowKeepsPosition,
     /// An index ignores the defaults of its columns.
     DefaultsNotIndexed,
+    /// The copy of a member allows the eviction of a file.
+    MemberAllowsEviction,
+    /// The files of siblings that do not win count as garbage.
+    SiblingFilesIgnored,
+    /// A member that lacks events of a mailbox tells it which files are garbage.
+    GarbageNamedWhileBehind,
+    /// Expired entries are dropped without an event.
+    ExpiredWithoutEvent,
+    /// The own clock alone decides when expired entries are deleted.
+    OneClockDeletes,
+    /// The difference to the relay's clock is forgotten when a replica is opened again.
+    ClockDifferenceForgotten,
+    /// Expiry deletes all entries of a key, also a renewal.
+    ExpiredByKey,
+    /// An undo puts an entry back without its expiry.
+    UndoDropsExpiry,
+    /// A restore removes entries that were written while it ran.
+    RestoreRemovesConcurrent,
 }
 
 impl Mutation {
@@ -120,6 +138,22 @@ impl Mutation {
         Self::UndoRemovesOthers,
         Self::EvictedRowKeepsPosition,
         Self::DefaultsNotIndexed,
+    ];
+
+    /// The deliberate bugs of files.
+    pub const OF_FILES: [Self; 3] = [
+        Self::MemberAllowsEviction,
+        Self::SiblingFilesIgnored,
+        Self::GarbageNamedWhileBehind,
+    ];
+
+    /// The deliberate bugs of expiry.
+    pub const OF_EXPIRY: [Self; 5] = [
+        Self::ExpiredWithoutEvent,
+        Self::OneClockDeletes,
+        Self::ClockDifferenceForgotten,
+        Self::ExpiredByKey,
+        Self::UndoDropsExpiry,
     ];
 }
 

@@ -22,6 +22,9 @@ const OPERATIONS: OperationKind[] = [
   'like',
   'insert',
   'discard',
+  'attach',
+  'expire',
+  'restore',
 ];
 
 /** Returns an operation whose effect no other one has removed. */
@@ -44,6 +47,10 @@ const ERRORS: [violation: string, operation: OperationKind, plant: Plant][] = [
   ['write-lost', 'type', ({ tokens }, { id }) => tokens.splice(tokens.indexOf(id), 1)],
   ['write-lost', 'edit', ({ rows }, { key, id }) => delete rows[key]?.[id]],
   ['write-lost', 'insert', ({ rows }, { id }) => (rows[`inserted/${id}`] = { n: 1 })],
+  ['write-lost', 'attach', ({ stored }, { id }) => delete stored[`file/${id}`]],
+  ['write-lost', 'expire', ({ stored }, { id }) => delete stored[`lasting/${id}`]],
+  ['write-lost', 'restore', ({ stored }, { id }) => delete stored[`restored/${id}`]],
+  ['not-expired', 'expire', ({ stored }, { id }) => (stored[`brief/${id}`] = 1)],
   ['applied-twice', 'like', ({ rows }, { key, digit }) => (rows[key] = { sum: 2 * 4 ** digit })],
   ['delete-undone', 'discard', ({ rows }, { key }) => (rows[key] = {})],
   ['view-differs', 'edit', ({ latestRows }) => latestRows.shown.reverse()],
@@ -89,6 +96,7 @@ test.beforeAll(async () => {
   await expect.poll(() => OPERATIONS.every(operationOf), { intervals: [100] }).toBe(true);
   await Promise.all(workloads.map((workload) => workload.pause()));
   await Promise.all(stores.map((store) => store.synced()));
+  await Promise.all(workloads.map((workload) => workload.readFiles()));
   states.push(...(await Promise.all(workloads.map((workload) => workload.state()))));
   await Promise.all(stores.map((store) => store.close()));
 });

@@ -75,6 +75,9 @@ function* checkEffects(operations: readonly Operation[], { stored, rows, tokens 
     },
     like: ({ key = '', digit }) => digitOf(rows[key]?.sum, digit),
     insert: ({ id }) => Number(rows[`inserted/${id}`]?.n ?? 1) - 1,
+    attach: ({ id }) => Number(`file/${id}` in stored),
+    expire: ({ id }) => Number(`lasting/${id}` in stored),
+    restore: ({ id }) => Number(`restored/${id}` in stored),
   };
   for (const operation of operations) {
     const { kind, id, key = '', isAcknowledged } = operation;
@@ -103,11 +106,12 @@ function* checkOrigins(operations: readonly Operation[], { stored, tokens }: Sta
   for (const [key, value] of Object.entries(stored)) {
     const [prefix = '', id = ''] = key.split('/');
     const isInvented =
-      (['append', 'part', 'thread', 'order'].includes(prefix) && !ids.has(id)) ||
+      (['append', 'part', 'thread', 'order', 'file', 'lasting', 'restored'].includes(prefix) && !ids.has(id)) ||
       (prefix === 'counter' && value !== sums.get(key)) ||
       (prefix === 'list' && !(value as string[]).every((id) => ids.has(id)));
     if (isInvented) yield { kind: 'invented', about: key };
     if (prefix === 'append' && !isDeepStrictEqual(value, { id, isIntact: true })) yield { kind: 'damaged', about: key };
+    if (prefix === 'brief') yield { kind: 'not-expired', about: key };
     const { to } = value as { to?: string };
     if (to && !(to in stored)) yield { kind: 'effect-without-cause', about: key };
   }

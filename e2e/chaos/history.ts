@@ -14,6 +14,9 @@
  * | `like` | a power of 4 to the field `sum` of the row `counter/N` |
  * | `insert` | the row `inserted/ID`, and then changes it by a function, without waiting in between |
  * | `discard` | inserts, updates and deletes the row `discarded/ID`, without waiting in between |
+ * | `attach` | a file as `file/ID` |
+ * | `expire` | `brief/ID` for a millisecond and `lasting/ID` for a year, together |
+ * | `restore` | restores another store's backup, which has a file as `restored/ID`, and keeps new keys |
  */
 export type OperationKind =
   | 'append'
@@ -27,7 +30,10 @@ export type OperationKind =
   | 'edit'
   | 'like'
   | 'insert'
-  | 'discard';
+  | 'discard'
+  | 'attach'
+  | 'expire'
+  | 'restore';
 
 export interface Invocation {
   type: 'invoke';

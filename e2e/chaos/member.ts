@@ -16,6 +16,7 @@ interface Calls {
   skewClock: undefined;
   untilSafe: undefined;
   syncedWithPeer: undefined;
+  readFiles: undefined;
   status: Status;
   state: State;
 }

@@ -79,7 +79,7 @@ for (const title of titles('members are never online together, and mailboxes fai
     // One round of visits brings everything to the mailboxes, and a second one to everybody.
     for (const member of members) await visit(run, member);
     const states: State[] = [];
-    for (const member of members) states.push(await visit(run, member));
+    for (const member of members) states.push(await visit(run, member, true));
     run.verify(historyOf(members), states);
   });
 }
@@ -107,23 +107,25 @@ async function healAndVerify(run: Run, members: Member[]): Promise<void> {
   const states = await run.agreedStates(() => Promise.all(members.map((member) => member.call('state'))));
   for (const member of members) await untilSaved(run, member);
   await Promise.all(members.map((member) => member.kill()));
-  states.push(await visit(run, await addMember(run, members.length)));
-  run.verify(historyOf(members), states);
+  const newcomer = await addMember(run, members.length);
+  states.push(await visit(run, newcomer, true));
+  run.verify(historyOf([...members, newcomer]), states);
 }
 
 /** Opens a member's store until it is in sync with all mailboxes, and returns its state. */
-async function visit(run: Run, member: Member): Promise<State> {
+async function visit(run: Run, member: Member, readsFiles = false): Promise<State> {
   await member.open();
   await untilSaved(run, member);
   const [state] = await run.agreedStates(async () => [await member.call('state')]);
+  if (readsFiles) await member.call('readFiles');
   await member.call('close');
   await member.kill();
   return state as State;
 }
 
 async function untilSaved(run: Run, member: Member): Promise<void> {
-  const mailboxes = async () => (await member.call('status')).mailboxes;
-  await expect.poll(mailboxes, HEALING).toEqual(run.relays.map(() => expect.objectContaining({ state: 'saved' })));
+  const saved = { mailboxes: run.relays.map(() => ({ state: 'saved' })), files: { pending: 0 } };
+  await expect.poll(() => member.call('status'), HEALING).toMatchObject(saved);
 }
 
 function historyOf(members: Member[]) {

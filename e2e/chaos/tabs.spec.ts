@@ -170,7 +170,9 @@ for (const title of titles('tabs crash, freeze and hand over', LONG_RUNS)) {
     const pages = profiles.flatMap(({ tabs }) => tabs.map(({ page }) => page));
     await Promise.all(pages.map((page) => page.evaluate(() => window.workload.pause())));
     const read = () => Promise.all(pages.map((page) => page.evaluate(() => window.workload.state())));
-    run.verify(world.history, await run.agreedStates(read));
+    const states = await run.agreedStates(read);
+    await Promise.all(pages.map((page) => page.evaluate(() => window.workload.readFiles())));
+    run.verify(world.history, states);
   });
 }
 

@@ -1,6 +1,6 @@
 // The random operations of one member or tab, in Node and in a page. Each is logged before it
 // starts and again when it has ended. `history.ts` describes the log and the keys.
-import { add, assign, increment } from '@gossipstore/core';
+import { add, assign, GossipStore, increment, StoredFile } from '@gossipstore/core';
 import { GossipProvider } from '@gossipstore/core/yjs';
 import { Doc } from 'yjs';
 import { Dice } from '../../scripts/random.mjs';
@@ -8,6 +8,7 @@ import { LATEST_ROWS, Observer } from './observer.mjs';
 
 /** The mean pause between two bursts of a loop. */
 const PAUSE_MS = 250;
+const YEAR_MS = 365 * 86_400_000;
 const LOOPS = 2;
 const BURST_OPERATIONS_MAX = 4;
 
@@ -30,6 +31,9 @@ const KINDS = [
   'like',
   'insert',
   'discard',
+  'attach',
+  'expire',
+  'restore',
 ];
 
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -95,6 +99,18 @@ export class Workload {
 
   status() {
     return this.#store.status;
+  }
+
+  /** Reads all files, and logs those that are lost or damaged. */
+  async readFiles() {
+    const files = (await this.#store.toArray()).filter(([, value]) => value instanceof StoredFile);
+    const check = async ([about, file]) => {
+      const text = await file.text().catch(() => undefined);
+      const kind = text === undefined ? 'file-lost' : 'damaged';
+      if (text !== padding(file.name, file.size))
+        await this.#log([{ type: 'anomaly', actor: this.#settings.actor, kind, about }]);
+    };
+    await Promise.all(files.map(check));
   }
 
   /** @returns {Promise<import('./history.ts').State>} */
@@ -185,6 +201,14 @@ export class Workload {
       }
       case 'insert':
         return { run: () => rows.update(rows.insert({ n: 1 }, `inserted/${id}`), ({ n }) => ({ n: n + 1 })) };
+      case 'attach':
+        return { run: () => store.set(`file/${id}`, fileOf(id, dice.chance(0.1) ? 1_200_000 : 2_000)) };
+      case 'expire': {
+        const write = (tx) => [tx.set(`brief/${id}`, 1, { ttl: 1 }), tx.set(`lasting/${id}`, 1, { ttl: YEAR_MS })];
+        return { run: () => store.transaction(write) };
+      }
+      case 'restore':
+        return { run: async () => store.restore(await backupOf(id), { keepNewKeys: true }) };
       case 'discard': {
         const key = `discarded/${id}`;
         return {
@@ -206,6 +230,16 @@ export class Workload {
 
 const idsOf = (rows) => rows.map(({ id }) => id);
 
+function fileOf(id, length) {
+  return new File([padding(id, length)], id);
+}
+
+async function backupOf(id) {
+  const source = await GossipStore.open(id, { storage: 'memory', relays: [] });
+  await source.set(`restored/${id}`, fileOf(id, 100));
+  return source.export().finally(() => source.close());
+}
+
 function padding(id, length) {
   return id.repeat(Math.ceil(length / id.length)).slice(0, length);
 }
@@ -213,6 +247,7 @@ function padding(id, length) {
 /** Returns a short form of a value, for the checker. */
 function summary(value) {
   if (value instanceof Uint8Array) return value.length;
+  if (value instanceof StoredFile) return value.id;
   if (value?.error) return `unreadable: ${value.error.code}`;
   if (value?.padding === undefined) return value;
   return { id: value.id, isIntact: value.padding === padding(value.id, value.padding.length) };

@@ -1,5 +1,5 @@
-//! Decodes arbitrary bytes as each message that others hand in: a frame of a session, a gossip
-//! message, and the context of a write.
+//! Decodes arbitrary bytes as each message that others hand in: a frame of a session or about a file, a
+//! gossip message, and the context of a write.
 //!
 //! Decoding must end without a panic. Decoded values are encoded again. Where a value has a single
 //! encoding, this must give the same bytes. Streams of events, vectors and leaves have several
@@ -7,8 +7,10 @@
 
 use gossipstore_core::{
     causality::{Context, Event, Key, Op, Txn},
+    files::{Catalog, FileFrame, Reference, Update},
     id::{Dot, StoreId},
-    time::Hlc,
+    mailbox::Spooled,
+    time::{Hlc, Timestamp},
     wire::{
         AuthorTable, Base, End, EventReader, EventRecord, EventWriter, Frame, Gossip, Hello, HelloFlags, Item,
         LiveDots, LiveItem, Node, NodeReader, Prefix, Tag, WireError, choices, read_leaves, read_limits, write_choice,
@@ -20,6 +22,7 @@ use gossipstore_core::{
 pub fn run(bytes: &[u8]) {
     session(bytes);
     gossip(bytes);
+    files(bytes);
     if let Some(context) = Context::decode(bytes) {
         assert_eq!(context.encode(), bytes);
     }
@@ -33,6 +36,25 @@ pub fn is_frame(bytes: &[u8]) -> bool {
 /// Returns whether the bytes are a valid gossip message.
 pub fn is_gossip(bytes: &[u8]) -> bool {
     Gossip::decode(bytes).is_ok()
+}
+
+/// Reads the bytes as a frame about a file, as a reference, and as the records that list files.
+fn files(bytes: &[u8]) {
+    if let Ok(frame) = FileFrame::parse(bytes) {
+        assert_eq!(frame.encode(), bytes);
+    }
+    if let Some(file) = Reference::from_fields(bytes) {
+        assert_eq!(Reference::parse(&file.encode("", "", 0)), Some(file));
+        assert!(file.sealed_len() > file.size && !file.verifies(0, bytes, bytes));
+    }
+    let mut catalog = Catalog::default();
+    if catalog.load(bytes).is_ok() {
+        let (removed, _) = catalog.tidy(Some(&|_| false), 0, Timestamp(1 << 47));
+        removed
+            .into_iter()
+            .for_each(|id| catalog.apply(&Update::Remove(id), Timestamp(0)));
+    }
+    drop(Spooled::decode(bytes));
 }
 
 fn session(bytes: &[u8]) {

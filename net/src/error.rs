@@ -104,6 +104,12 @@ pub enum StoreError {
         /// The key of the value.
         key: Key,
     },
+    /// No member or mailbox that can be reached has the bytes of a file.
+    FileUnavailable,
+    /// A file is larger than [`FILE_BYTES_MAX`](gossipstore_core::files::FILE_BYTES_MAX).
+    FileTooLarge,
+    /// The bytes that were added do not make the file that they were given for.
+    FileDamaged,
     /// The presence value of a tab is longer than [`PRESENCE_BYTES_MAX`]. Nothing was changed.
     PresenceTooLarge {
         /// The length of the value in bytes.
@@ -139,6 +145,11 @@ impl fmt::Display for StoreError {
                 f,
                 "the value of \"{key}\" is damaged on this device; it will be fetched from the next peer that has it, or write a new value"
             ),
+            Self::FileUnavailable => f.write_str(
+                "the bytes of the file are not on this device, and no mailbox or connected member has them; try again when the device that added it is online",
+            ),
+            Self::FileTooLarge => f.write_str("a file may have up to 8 GiB; split it"),
+            Self::FileDamaged => f.write_str("the bytes of the file are incomplete or have changed; add it again"),
             Self::PresenceTooLarge { bytes } => write!(
                 f,
                 "the presence value takes {bytes} bytes; at most {PRESENCE_BYTES_MAX} are allowed: store large data under a key and share the key"
@@ -156,6 +167,9 @@ impl Error for StoreError {
             | Self::MergeFailed
             | Self::Unreadable { .. }
             | Self::ValueLost { .. }
+            | Self::FileUnavailable
+            | Self::FileTooLarge
+            | Self::FileDamaged
             | Self::PresenceTooLarge { .. }
             | Self::Superseded => None,
         }

@@ -2,19 +2,22 @@
 
 use std::{future::Future, sync::Arc};
 
-use futures::Stream;
+use futures::{Stream, TryFutureExt as _};
 use gossipstore_core::{
     disk::Export,
     id::{Dot, PresenceHost, PresenceId, ReplicaId, StoreId},
     membership::{Invitation, InvitationError},
     presence::PresenceDiff,
-    replica::{Command, Input, Key, Outcome, Replica, RequestId, Value, ValueRef, Write, WriteBatch},
+    replica::{
+        Command, Input, Key, Outcome, Replica, RequestId, Restore, Restored, Value, ValueRef, Write, WriteBatch,
+    },
     rows::{Page, Query},
     wire::PRESENCE_BYTES_MAX,
 };
 
 use crate::{
     error::{ImportError, StoreError},
+    files::Files,
     mailbox::{HttpClient, Mailboxes, Referrals},
     replica::{
         Executed, SharedReplica,
@@ -43,6 +46,15 @@ const EXPORT_SLICE_BYTES: usize = 256 * 1024;
 pub struct Handle {
     replica: Arc<SharedReplica>,
     invitation: Arc<Invitation>,
+}
+
+/// The result of [`Handle::export_with_files`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Exported {
+    /// The result of [`Handle::export`].
+    pub snapshot: Vec<u8>,
+    /// A reference to each file that the snapshot refers to. Their bytes are not in it.
+    pub files: Vec<Value>,
 }
 
 impl Handle {
@@ -192,6 +204,14 @@ impl Handle {
     /// Fails if the storage cannot be read, or if neither the storage nor a linked member has a
     /// value.
     pub fn export(&self) -> impl Future<Output = Result<Vec<u8>, StoreError>> + use<> {
+        self.export_with_files().map_ok(|exported| exported.snapshot)
+    }
+
+    /// Like [`Handle::export`], with a list of the files at the same moment.
+    ///
+    /// # Errors
+    /// Fails like [`Handle::export`].
+    pub fn export_with_files(&self) -> impl Future<Output = Result<Exported, StoreError>> + use<> {
         let handle = self.clone();
         let immediate = (!self.read(Replica::is_fetching)).then(|| handle.snapshot());
         async move {
@@ -202,18 +222,18 @@ impl Handle {
                     handle.snapshot()
                 }
             };
-            let mut export = snapshot.resolve().await??;
+            let (mut export, files) = snapshot.resolve().await??;
             let mut yield_now = YieldNow::default();
             loop {
-                if let Some(file) = export.step(EXPORT_SLICE_BYTES) {
-                    return Ok(file);
+                if let Some(snapshot) = export.step(EXPORT_SLICE_BYTES) {
+                    return Ok(Exported { snapshot, files });
                 }
                 yield_now.wait().await;
             }
         }
     }
 
-    fn snapshot(&self) -> Read<Result<Export, StoreError>> {
+    fn snapshot(&self) -> Read<Result<(Export, Vec<Value>), StoreError>> {
         self.read_values(|replica, values| {
             let mut lost = None;
             let snapshot = Export::new(replica.id(), replica.store(), |value_ref| {
@@ -223,7 +243,10 @@ impl Handle {
                 }
                 value
             });
-            lost.map_or(Ok(snapshot), |key| Err(StoreError::ValueLost { key }))
+            let mut files: Vec<_> = replica.store().files().collect();
+            files.dedup_by_key(|entry| entry.id);
+            let files = files.iter().map(|entry| Value::clone(entry.value)).collect();
+            lost.map_or(Ok((snapshot, files)), |key| Err(StoreError::ValueLost { key }))
         })
     }
 
@@ -237,6 +260,41 @@ impl Handle {
         let store = self.read(Replica::id);
         let replica = Arc::clone(&self.replica);
         async move { Ok(import::merge(&replica, import::read(file, store).await?).await?) }
+    }
+
+    /// Makes the store read like an exported file, by writing the difference. Writes that are
+    /// concurrent with that stay, and with `keeps_new` so do all keys and rows that the file lacks.
+    /// It may take several transactions. Resolves when the result is durable.
+    ///
+    /// # Errors
+    /// Fails without changing anything if the file was not made by [`Handle::export`]. After any other
+    /// error, calling it again completes it.
+    pub fn restore(
+        &self,
+        file: Vec<u8>,
+        keeps_new: bool,
+    ) -> impl Future<Output = Result<Restored, ImportError>> + use<> {
+        let handle = self.clone();
+        async move {
+            let backup = import::read(file, handle.store()).await?;
+            if let Some(executed) = handle.executed() {
+                executed.await;
+            }
+            let mut restore = handle.read(|replica| Restore::new(replica, backup, keeps_new));
+            let mut yield_now = YieldNow::default();
+            while let Some(batch) = handle.read(|replica| restore.next_batch(replica)) {
+                if !batch.operations.is_empty() {
+                    handle.write(batch).await?;
+                }
+                yield_now.wait().await;
+            }
+            Ok(restore.restored())
+        }
+    }
+
+    /// Returns the access to the bytes of files.
+    pub fn files(&self) -> Files {
+        Files::new(Arc::clone(&self.replica))
     }
 
     /// Returns the encrypted copies of this store at its relays. They are read and updated while

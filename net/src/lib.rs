@@ -36,6 +36,7 @@
 
 mod discovery;
 mod error;
+mod files;
 mod gossip;
 mod handle;
 mod limits;
@@ -56,14 +57,15 @@ mod transport;
 mod validated_options;
 
 pub use error::{ImportError, OpenError, StoreError};
+pub use files::{FileWriter, Files};
 pub use gossipstore_core::{
     membership::{Invitation, InvitationError, Secret},
     replica::{Rescued, SkippedPart},
 };
-pub use handle::Handle;
+pub use handle::{Exported, Handle};
 pub use node::Node;
 pub use open::{Opening, open, open_simulated, open_stored};
-pub use options::{IceServer, Options};
+pub use options::{FileLimit, IceServer, Options};
 pub use replica::{
     Executed,
     events::{Events, NodeEvent, WatchedPrefixes, is_watched},
@@ -74,8 +76,8 @@ pub use replica::{
 pub use rescue::rescue;
 pub use runtime::yield_now::YieldNow;
 pub use status::{
-    MailboxState, MailboxStatus, Network, PeerPath, PeerStatus, Refusals, RelayState, RelayStatus, Role, Status,
-    StorageKind, StorageStatus, SyncState,
+    FilesStatus, MailboxState, MailboxStatus, Network, PeerPath, PeerStatus, Refusals, RelayState, RelayStatus, Role,
+    Status, StorageKind, StorageStatus, SyncState,
 };
 pub use storage::{
     partial_store::PartialStore,

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use futures::{FutureExt as _, future::select};
 use gossipstore_core::{
     disk::{DiskReader, PreviewStamp, Sizes, StoragePlanner},
+    files::Catalog,
     id::{Dot, StoreId},
     replica::{Opened, Opener as Records, Replica},
     time::Timestamp,
@@ -17,7 +19,7 @@ use crate::{
     options::Options,
     replica::{SharedReplica, simulated_node::SimulatedNode},
     runtime::clock::Clock,
-    status::StorageKind,
+    status::{FilesStatus, StorageKind},
     storage::{Storage, loading::Loading, partial_store::PartialStore, takeover::take_over, writer::StorageWriter},
     validated_options::ValidatedOptions,
 };
@@ -43,7 +45,7 @@ pub fn open(options: Options) -> Result<(Node, Handle), OpenError> {
 }
 
 /// Opens a store in memory for a simulation. `seed` takes the place of the system's randomness, so
-/// each replica needs another one. [`SimulatedNode::run`] has to be spawned.
+/// each replica needs another one. The returned future has to be spawned.
 ///
 /// # Errors
 /// Fails like [`open`].
@@ -51,15 +53,22 @@ pub fn open(options: Options) -> Result<(Node, Handle), OpenError> {
     target_arch = "wasm32",
     allow(clippy::arc_with_non_send_sync, reason = "a tab has one thread")
 )]
-pub fn open_simulated(options: Options, seed: [u8; 32], now: Timestamp) -> Result<(SimulatedNode, Handle), OpenError> {
+pub fn open_simulated(
+    options: Options,
+    seed: [u8; 32],
+    now: Timestamp,
+) -> Result<(SimulatedNode, impl Future<Output = ()>, Handle), OpenError> {
     let membership = membership::in_memory(&options)?;
     let validated = ValidatedOptions::new(options, membership)?.seeded(seed);
     let replica = Replica::new(validated.config(), now);
     let replica = Arc::new(SharedReplica::new(replica, Clock::Simulated(now), None, Vec::new()));
-    Ok((
+    replica.with_files(|files, _, _| files.limit = validated.files);
+    let (node, handle) = (
         SimulatedNode(Arc::clone(&replica)),
         Handle::new(replica, validated.invitation),
-    ))
+    );
+    let tasks = select(Box::pin(node.clone().run()), Box::pin(handle.files().maintain()));
+    Ok((node, tasks.map(drop), handle))
 }
 
 /// Opens a store like [`open`], with its data loaded from `storage` and saved there.
@@ -80,6 +89,7 @@ pub struct Opening {
     writer: StorageWriter,
     kind: StorageKind,
     loading: Loading,
+    catalog: Catalog,
     is_new: bool,
 }
 
@@ -109,17 +119,18 @@ impl Opening {
         // The planner for an empty storage. `finish` replaces it if there are records.
         let mut writer = StorageWriter::new(storage, StoragePlanner::new(validated.disk_id, sizes));
         let records = Records::new(
-            validated.config(),
+            validated.stored_config(),
             clock.now(),
             DiskReader::new(validated.disk_id, sizes),
         );
-        let loading = Loading::begin(writer.storage(), records).await?;
+        let mut loading = Loading::begin(writer.storage(), records).await?;
         Ok(Self {
             validated,
             resume_from,
             clock,
             writer,
             kind,
+            catalog: loading.take_catalog(),
             loading,
             is_new,
         })
@@ -149,6 +160,7 @@ impl Opening {
             unconfirmed: self.loading.opening().unconfirmed(),
             reader: self.writer.storage().reader(),
             kind: self.kind,
+            files: FilesStatus::while_loading(&self.catalog),
             relays: self.validated.initial_relay_status(),
             is_disconnected: self.validated.is_disconnected,
         })
@@ -167,8 +179,8 @@ impl Opening {
                 self.writer.set_planner(planner);
                 replica
             }
-            None => Replica::new(self.validated.config(), self.clock.now()),
+            None => Replica::new(self.validated.stored_config(), self.clock.now()),
         };
-        start(self.validated, replica, self.clock, Some(self.writer))
+        start(self.validated, replica, self.clock, Some((self.writer, self.catalog)))
     }
 }

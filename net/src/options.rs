@@ -31,12 +31,30 @@ pub struct Options {
     pub takes_over: bool,
     /// How much memory the values of a stored replica may use. The others are read when needed.
     pub cache: Limits,
+    /// Which files this device keeps.
+    pub files: FileLimit,
     /// The recovery invitation: a copy of the store's invitation that is kept outside the storage.
     /// If the storage is empty, it restores the membership in the same store instead of creating a
     /// new one.
     pub recovery_invitation: Option<Invitation>,
     /// Whether to begin as after [`Handle::set_disconnected`](crate::Handle::set_disconnected).
     pub is_disconnected: bool,
+}
+
+/// Which files a device keeps.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum FileLimit {
+    /// Those that were used last, up to so many bytes, and all that no mailbox has. The default is
+    /// 256 MiB.
+    Bytes(u64),
+    /// All. They are fetched without being read.
+    All,
+}
+
+impl Default for FileLimit {
+    fn default() -> Self {
+        Self::Bytes(256 * 1024 * 1024)
+    }
 }
 
 /// A STUN server (`stun:`), which tells a browser its public address, or a TURN server (`turn:`),
@@ -62,6 +80,7 @@ impl Options {
             resume_from: None,
             takes_over: false,
             cache: Limits::default(),
+            files: FileLimit::default(),
             recovery_invitation: None,
             is_disconnected: false,
         }

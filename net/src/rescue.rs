@@ -1,6 +1,7 @@
 //! Recovering the readable part of a store that does not open.
 
 use gossipstore_core::{
+    disk::FIRST_PART_KEY,
     id::StoreId,
     replica::{Rescue, Rescued},
 };
@@ -24,7 +25,7 @@ pub async fn rescue(name: &str, mut storage: impl Storage) -> Result<Option<Resc
     let mut yield_now = YieldNow::default();
     let mut last: Option<Vec<u8>> = None;
     loop {
-        let records = match storage.read(last.as_deref()).await {
+        let mut records = match storage.read(last.as_deref()).await {
             Ok(records) => records,
             Err(error) if last.is_none() => return Err(OpenError::Unreachable(error)),
             Err(_) => {
@@ -32,6 +33,7 @@ pub async fn rescue(name: &str, mut storage: impl Storage) -> Result<Option<Resc
                 break;
             }
         };
+        records.retain(|(key, _)| key[..] < FIRST_PART_KEY[..]);
         for (key, record) in &records {
             rescue.push(key, record);
         }

@@ -10,7 +10,7 @@ use gossipstore_core::{
 
 use crate::{
     error::{OpenError, system_error},
-    options::{IceServer, Options},
+    options::{FileLimit, IceServer, Options},
     runtime::random::random_bytes,
     status::{RelayState, RelayStatus},
     transport::{address, address::RelayAddress},
@@ -26,6 +26,7 @@ pub(crate) struct ValidatedOptions {
     pub(crate) disk_id: StoreId,
     pub(crate) replica: ReplicaId,
     pub(crate) cache: Limits,
+    pub(crate) files: FileLimit,
     pub(crate) is_disconnected: bool,
     seed: [u8; 32],
 }
@@ -33,6 +34,9 @@ pub(crate) struct ValidatedOptions {
 /// The least number of bytes of values that one session may bring, however small the cache is. With
 /// a lower limit a catch-up would take very many sessions.
 const SESSION_VALUE_BYTES_MIN: usize = 1024 * 1024;
+
+/// The most bytes of values that a pack brings at once. The others follow in a second pass.
+const REPLAY_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 impl ValidatedOptions {
     pub(crate) fn new(options: Options, membership: Membership) -> Result<Self, OpenError> {
@@ -49,6 +53,7 @@ impl ValidatedOptions {
             relays,
             ice: options.ice,
             cache: options.cache,
+            files: options.files,
             is_disconnected: options.is_disconnected,
             seed: random_bytes().map_err(|error| system_error(&error))?,
         })
@@ -68,6 +73,15 @@ impl ValidatedOptions {
             replica: self.replica,
             values: self.cache,
             value_bytes_max: cache_bytes.clamp(SESSION_VALUE_BYTES_MIN, config.value_bytes_max),
+            ..config
+        }
+    }
+
+    /// Like [`Self::config`], for a replica whose values can be evicted to a storage.
+    pub(crate) fn stored_config(&self) -> Config {
+        let config = self.config();
+        Config {
+            replay_bytes_max: config.value_bytes_max.min(REPLAY_BYTES_MAX),
             ..config
         }
     }

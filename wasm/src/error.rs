@@ -107,7 +107,15 @@ impl From<StoreError> for Failure {
                 code: "ValueLost",
                 message: error.to_string(),
             },
-            StoreError::PresenceTooLarge { .. } => Self {
+            StoreError::FileUnavailable => Self {
+                code: "FileUnavailable",
+                message: error.to_string(),
+            },
+            StoreError::FileDamaged => Self {
+                code: "InvalidFile",
+                message: error.to_string(),
+            },
+            StoreError::PresenceTooLarge { .. } | StoreError::FileTooLarge => Self {
                 code: "ValueTooLarge",
                 message: error.to_string(),
             },

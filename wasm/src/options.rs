@@ -1,7 +1,7 @@
 //! The options with which a store is opened.
 
 use gossipstore_core::cache;
-use gossipstore_net::{IceServer, Invitation, Options};
+use gossipstore_net::{FileLimit, IceServer, Invitation, Options};
 use serde::Deserialize;
 use tsify::Tsify;
 use wasm_bindgen::JsValue;
@@ -24,6 +24,9 @@ struct StoreOptions {
     /// Limits on the values that are held in memory, for a store that is on the disk, too.
     #[serde(default)]
     cache: Option<CacheLimits>,
+    /// How many bytes of files this device keeps. With `Infinity` it fetches all of them.
+    #[tsify(optional, type = "number | undefined")]
+    files: Option<f64>,
     /// The last event of the previous opening, as its `close` returned it. This opening continues
     /// under the same author.
     #[serde(default)]
@@ -72,6 +75,12 @@ pub(crate) fn read(options: JsValue) -> Result<Options, Failure> {
         secret,
         relays: options.relays,
         is_disconnected: options.disconnected.unwrap_or_default(),
+        files: options
+            .files
+            .map_or_else(FileLimit::default, |bytes| match bytes.is_finite() {
+                true => FileLimit::Bytes(bytes as u64),
+                false => FileLimit::All,
+            }),
         ..Options::new(options.name)
     };
     Ok(node_options

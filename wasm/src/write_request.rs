@@ -1,5 +1,7 @@
 //! Write batches as the facade sends them, and their outcomes.
 
+use std::time::Duration;
+
 use gossipstore_core::{
     causality::counter,
     replica::{
@@ -42,12 +44,12 @@ pub(crate) struct WriteRequest {
 #[derive(Debug, Deserialize, Tsify)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum WriteOperation {
-    /// Key, value and context. Without a value, it deletes.
-    Put(String, Option<InputBytes>, Option<InputBytes>),
+    /// Key, value, context and time to live in milliseconds. Without a value, it deletes.
+    Put(String, Option<InputBytes>, Option<InputBytes>, Option<f64>),
     /// Key and amount.
     Add(String, f64),
-    /// Collection, id and the encoded fields.
-    Insert(String, String, InputBytes),
+    /// Collection, id, the encoded fields and time to live in milliseconds.
+    Insert(String, String, InputBytes, Option<f64>),
     Update(String, String, Vec<EncodedChange>),
     Upsert(String, String, Vec<EncodedChange>),
     /// Collection, id and the version that the caller has seen.
@@ -118,12 +120,12 @@ impl TryFrom<WriteOperation> for Operation {
         let changes =
             |changes: Vec<EncodedChange>| changes.into_iter().map(TryInto::try_into).collect::<Result<_, _>>();
         let (collection, id, action) = match operation {
-            WriteOperation::Put(key, value, bytes) => {
+            WriteOperation::Put(key, value, bytes, ttl) => {
                 let (key, context) = (key.into(), bytes.map(context).transpose()?);
-                return Ok(Self::Key(match value {
-                    Some(InputBytes(value)) => Write::Put { key, value, context },
-                    None => Write::Delete { key, context },
-                }));
+                return Ok(match value {
+                    Some(InputBytes(value)) => expiring(ttl, Self::Key(Write::Put { key, value, context })),
+                    None => Self::Key(Write::Delete { key, context }),
+                });
             }
             WriteOperation::Add(key, amount) => {
                 let (key, amount) = (key.into(), convert::integer(amount)?);
@@ -132,7 +134,10 @@ impl TryFrom<WriteOperation> for Operation {
             WriteOperation::Undo(records) => {
                 return Ok(Self::Undo(records.into_iter().map(|record| record.0).collect()));
             }
-            WriteOperation::Insert(collection, id, fields) => (collection, id, RowAction::Insert(fields.0)),
+            WriteOperation::Insert(collection, id, fields, ttl) => {
+                let insert = Self::Row(row_key(&collection, &id)?, RowAction::Insert(fields.0));
+                return Ok(expiring(ttl, insert));
+            }
             WriteOperation::Update(collection, id, all) => (collection, id, RowAction::Update(changes(all)?)),
             WriteOperation::Upsert(collection, id, all) => (collection, id, RowAction::Upsert(changes(all)?)),
             WriteOperation::Delete(collection, id, seen) => (
@@ -183,6 +188,13 @@ impl From<Executed> for WriteOutcome {
                 .collect(),
             undo_record: outcome.undo_record.map(Bytes),
         }
+    }
+}
+
+fn expiring(ttl_ms: Option<f64>, operation: Operation) -> Operation {
+    match ttl_ms {
+        Some(ms) => Operation::Expiring(Duration::from_millis(ms as u64), operation.into()),
+        None => operation,
     }
 }
 

@@ -2,9 +2,10 @@
  * Backups: a store exported to a file. Importing it merges all of its data with the store, and an
  * invalid file changes nothing.
  */
-import { GossipStore } from '@gossipstore/core';
-import { expect, it } from 'vitest';
-import { collect, conflict, failure, open } from './store.js';
+import { GossipStore, increment, type StoredFile } from '@gossipstore/core';
+import { vector } from '@gossipstore/core/inspect';
+import { describe, expect, it } from 'vitest';
+import { collect, conflict, failure, meet, member, open } from './store.js';
 
 it('restores entries, counters and conflicts under another name', async () => {
   const store = await open();
@@ -53,4 +54,64 @@ it('rejects an invalid file and leaves the store unchanged', async () => {
   await failure('InvalidOptions', () => GossipStore.import('x', 'file' as unknown as Blob));
   const store = await open(undefined, 'x');
   expect(store.size).toBe(0);
+});
+
+describe('restore', () => {
+  it('writes only the difference, for all members, and keeps concurrent writes', async () => {
+    const [ada, ben] = [await member(), await member()];
+    const cards = ada.collection('cards');
+    await ada.setMany(Array.from({ length: 5_000 }, (_, n) => [`k${n}`, n]));
+    await ada.counter('visits').increment(3);
+    await cards.upsert('r', { title: 'old', likes: increment(2) });
+    const backup = await ada.export();
+    const view = cards.row('r');
+    await Promise.all([
+      ada.set('k1', 'changed'),
+      ada.delete('k2'),
+      ada.set('new', 1),
+      ada.counter('visits').increment(),
+    ]);
+    await cards.update('r', { title: 'new', likes: increment(1), done: true });
+    await meet(ada, ben);
+    await ben.set('k3', 'concurrent');
+    const events = async () => (await vector(ada)).reduce((sum, { n }) => sum + n, 0);
+    const before = await events();
+    const [restored, later] = await Promise.all([ada.restore(backup), ada.get('k1')]);
+    expect([restored, later, (await events()) - before < 12]).toEqual([{ written: 4, deleted: 1 }, 1, true]);
+    expect([view.current?.title, view.current?.likes, view.current?.done]).toEqual(['old', 2, undefined]);
+    await meet(ada, ben);
+    expect(await ben.getMany(['k1', 'k2', 'k3', 'new', 'visits'])).toEqual([1, 2, 'concurrent', undefined, 3]);
+    await ada.set('new', 2);
+    expect(await ada.restore(backup, { keepNewKeys: true })).toEqual({ written: 1, deleted: 0 });
+  });
+
+  it('brings files back, and changes nothing if one is damaged', async () => {
+    const [source, store] = [await open(), await open()];
+    await source.setMany([
+      ['long', new Blob(['x'.repeat(600_000)])],
+      ['short', new Blob(['y'])],
+    ]);
+    const bytes = new Uint8Array(await (await source.export()).arrayBuffer());
+    await store.set('mine', 1);
+    const [long, short] = [bytes.indexOf(120, 300_000), bytes.length - 1];
+    for (const at of [20, long, short]) await failure('InvalidFile', () => store.restore(bytes.with(at, 7)));
+    await failure('InvalidFile', () => store.restore(bytes.subarray(0, -1)));
+    expect(await collect(store.keys())).toEqual(['mine']);
+    await store.restore(bytes);
+    const files = await store.getMany<StoredFile>(['long', 'short']);
+    expect(await Promise.all(files.map((file) => file?.text()))).toEqual(['x'.repeat(600_000), 'y']);
+  });
+});
+
+it('names the files that an export cannot get', async () => {
+  const [ada, ben] = [await member(), await member()];
+  await ada.set('a', new File(['x'.repeat(10_000)], 'a.txt'));
+  await meet(ada, ben);
+  expect((await failure('FileUnavailable', () => ben.export())).message).toContain('a.txt');
+  const missing: string[] = [];
+  const backups = [
+    await ben.export({ onMissingFile: ({ name }) => missing.push(name) }),
+    await ada.export({ files: false }),
+  ];
+  expect([missing, backups.every(({ size }) => size < 1_000)]).toEqual([['a.txt'], true]);
 });

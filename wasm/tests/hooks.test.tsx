@@ -1,6 +1,16 @@
 /** The React hooks, with the real React in StrictMode. */
-import type { Collection, FieldSibling } from '@gossipstore/core';
-import { type FieldProps, useField, useOthers, useRow, useRows, useStatus, useValue } from '@gossipstore/core/react';
+import { resolveObjectURL } from 'node:buffer';
+import type { Collection, FieldSibling, StoredFile } from '@gossipstore/core';
+import {
+  type FieldProps,
+  useField,
+  useFileUrl,
+  useOthers,
+  useRow,
+  useRows,
+  useStatus,
+  useValue,
+} from '@gossipstore/core/react';
 import { type ReactElement, StrictMode } from 'react';
 import { renderToString } from 'react-dom/server';
 // @ts-expect-error it has no types
@@ -69,6 +79,26 @@ it('throws instead of rendering for ever if each render makes a new collection',
   store.collection('items').insert({});
   const List = () => `${useRows(store.collection('items', { upgrade: () => ({}) })).length}`;
   await expect(render(<List />)).rejects.toThrow(/outside the component/);
+});
+
+it('renders one URL for each file, and revokes it', async () => {
+  const store = await member();
+  const urls = new Set<string>();
+  let onUrl = () => {};
+  function Photo() {
+    const { url } = useFileUrl(useValue<StoredFile>(store, 'photo'));
+    if (url && !urls.has(url) && urls.add(url)) onUrl();
+    return url ?? 'none';
+  }
+  const photo = await render(<Photo />);
+  for (const text of ['first', 'second']) {
+    const rendered = new Promise<void>((resolve) => (onUrl = resolve));
+    await act(() => store.set('photo', new Blob([text])));
+    await rendered;
+    expect(await resolveObjectURL(photo.toJSON() as string)?.text()).toBe(text);
+  }
+  await act(async () => photo.unmount());
+  expect([...urls].map(resolveObjectURL)).toEqual([undefined, undefined]);
 });
 
 describe('useField', () => {

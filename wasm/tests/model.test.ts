@@ -1,6 +1,6 @@
 /**
  * The public API against plain objects: random calls by two tabs and three members in Chromium,
- * with schemas, undo, limited views and failover. `model/` runs in the page. A seed repeats the
+ * with schemas, undo, limited views, files, expiry, restore and failover. `model/` runs in the page. A seed repeats the
  * calls, but not their timing.
  */
 import { readFileSync } from 'node:fs';
@@ -35,6 +35,13 @@ const BUGS: [name: string, code: RegExp, replacement: string, difference: RegExp
     /a view shows \d+ likes/,
   ],
   ['a call overtakes an update by a function', /this\.#barrier\.closeUntil\(new Promise/, '(new Promise', /differs/],
+  [
+    'an entry is committed before the chunks of its file',
+    /if \(!hasAttachments\) return/,
+    'if (true) return',
+    /the contents of a file differs/,
+  ],
+  ['a call overtakes the file of its row', /overlap\(held\.scope, scope\)/, 'false', /differs/],
 ];
 
 let script: string;

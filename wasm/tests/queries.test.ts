@@ -190,7 +190,7 @@ describe('a view', () => {
     await Promise.all(views.map(({ ready }) => ready));
     await cards.insertMany(lettered([new Float64Array(1), new Map()]));
     // As a member with another program could write it.
-    const operations = [{ insert: ['cards', 'hostile', fromHex(`a163616e79${value}`)] }] as never;
+    const operations = [{ insert: ['cards', 'hostile', fromHex(`a163616e79${value}`), undefined] }] as never;
     await engineOf(store).call({ call: 'write', operations, isAtomic: true, isUndoable: false, time: 0 });
     const found = [await cards.find(), await cards.find({ orderBy: 'any', limit: 2 })];
     for (const rows of [...found, ...views.map(({ current }) => current)]) expect(ids(rows)).toBe('ab');

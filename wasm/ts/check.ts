@@ -117,12 +117,18 @@ export function checkEntry<V>(
   throw invalidOptions(method, `entry ${index} is ${typeName(entry)}; each must be an array of a key and a value`);
 }
 
-/** Returns the bytes of a file. */
-export async function checkFile(method: string, file: Blob | ArrayBuffer | Uint8Array): Promise<Uint8Array> {
-  const kind = classOf(file);
-  const content = kind === 'Blob' || kind === 'File' ? await (file as Blob).arrayBuffer() : file;
-  const bytes = bytesOf(content);
-  if (bytes) return bytes;
+/** Returns an optional time to live, in whole milliseconds. */
+export function checkTtl(method: string, ttl: unknown): number | undefined {
+  if (ttl === undefined || ttl === Number.POSITIVE_INFINITY) return undefined;
+  if (typeof ttl === 'number' && ttl > 0) return Math.min(Math.ceil(ttl), Number.MAX_SAFE_INTEGER);
+  throw invalidOptions(method, '`ttl` must be a number of milliseconds above 0; leave it out for a value that stays');
+}
+
+/** Returns a backup as a `Blob`. */
+export function checkFile(method: string, file: Blob | ArrayBuffer | Uint8Array): Blob {
+  if (['Blob', 'File'].includes(classOf(file))) return file as Blob;
+  const bytes = bytesOf(file);
+  if (bytes) return new Blob([bytes as Uint8Array<ArrayBuffer>]);
   throw invalidOptions(method, `the file is ${typeName(file)}; pass a Blob, as from an input element, or its bytes`);
 }
 

@@ -11,6 +11,7 @@
 export type ErrorCode =
   | 'Closed'
   | 'CounterOverflow'
+  | 'FileUnavailable'
   | 'ImportFailed'
   | 'Forgotten'
   | 'Forked'

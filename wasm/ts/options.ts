@@ -66,6 +66,11 @@ export interface OpenOptions extends EngineOptions {
    */
   cache?: CacheOptions | undefined;
   /**
+   * Which files this device keeps. By default, those that were used last, up to `maxBytes`: 256 MiB. A
+   * file that no mailbox has is never evicted. `'all'`: it fetches every file, and evicts none.
+   */
+  files?: { maxBytes: number } | 'all' | undefined;
+  /**
    * Whether the relays may keep encrypted copies of the store, so that members who are never online
    * together exchange their data. Relays cannot read the copies, but they learn when and from where
    * somebody visits the store. Default: `true`.
@@ -84,7 +89,7 @@ export interface ForgetOptions extends EngineOptions, Pick<OpenOptions, 'storage
 }
 
 /** The options of `open` that `join` takes as well. */
-export const SHARED_OPTIONS = ['relays', 'ice', 'storage', 'cache', 'mailbox', 'referrals', 'wasm'] as const;
+export const SHARED_OPTIONS = ['relays', 'ice', 'storage', 'cache', 'files', 'mailbox', 'referrals', 'wasm'] as const;
 
 /** The length of a store secret. */
 const SECRET_BYTES = 32;
@@ -108,6 +113,8 @@ export interface CheckedOptions {
   readonly ice: readonly CheckedIceServer[] | undefined;
   readonly storage: StorageOption;
   readonly cache: CacheOptions | undefined;
+  /** In bytes; infinite for `'all'`. */
+  readonly files: number | undefined;
   readonly mailbox: boolean | undefined;
   readonly referrals: readonly string[] | undefined;
 }
@@ -128,6 +135,7 @@ export function checkOpen(name: unknown, options: OpenOptions | undefined): Chec
     ice,
     storage = 'indexeddb',
     cache,
+    files,
     mailbox,
     referrals,
     wasm,
@@ -162,6 +170,7 @@ export function checkOpen(name: unknown, options: OpenOptions | undefined): Chec
     storage: typeof storage === 'string' ? storage : { directory: storage.directory },
     ice: ice?.map(checkIce),
     cache: cache === undefined ? undefined : checkCache(cache),
+    files: files === undefined ? undefined : checkFiles(files),
     mailbox,
     referrals: referrals && [...referrals],
   };
@@ -188,6 +197,14 @@ function checkIce(server: IceServer): CheckedIceServer {
     }
   }
   return { urls: [...urlList], username, credential };
+}
+
+function checkFiles(files: NonNullable<OpenOptions['files']>): number {
+  if (files === 'all') return Number.POSITIVE_INFINITY;
+  const { maxBytes } =
+    typeof files === 'object' ? checkOptions('open, `files`', files, ['maxBytes']) : { maxBytes: -1 };
+  if (typeof maxBytes === 'number' && maxBytes >= 0) return Math.min(maxBytes, Number.MAX_SAFE_INTEGER);
+  throw invalidOptions('open', "`files` must be 'all' or `{ maxBytes }` with a number from 0");
 }
 
 function checkCache(cache: CacheOptions | undefined): CacheOptions {

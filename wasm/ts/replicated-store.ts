@@ -11,7 +11,7 @@ export type { FieldEditor } from './collections/field-editor.js';
 export type { InsertOptions } from './collections/id.js';
 export { add, assign, type FieldOperator, increment, remove } from './collections/operators.js';
 export type { RowQuery, ValueRange } from './collections/query.js';
-export type { FieldSibling, Row, RowChanges, RowConflict, RowFields, RowInfo } from './collections/row.js';
+export type { FieldSibling, NewRow, Row, RowChanges, RowConflict, RowFields, RowInfo } from './collections/row.js';
 export type { CollectionOptions } from './collections/row-format.js';
 export type { StandardSchema } from './collections/schema.js';
 export type { TransactionCollection } from './collections/transaction-collection.js';
@@ -19,24 +19,28 @@ export type { Context } from './engine/host.js';
 export type { WasmSource } from './engine/wasm-source.js';
 export { type ErrorCode, GossipStoreError } from './errors.js';
 export { ConflictEvent, StatusEvent, StoreErrorEvent, type StoreEventMap, SyncProgressEvent } from './events.js';
+export type { ExportOptions, RestoreOptions } from './files/backup.js';
+export { type ReadOptions, type Storable, StoredFile } from './files/stored-file.js';
 export type {
+  FilesStatus,
   MailboxStatus,
   PeerStatus,
   Refusals,
   RelayStatus,
+  Restored,
   Status,
   StorageStatus,
   SyncState,
 } from './gossipstore.js';
 export type { Invitation, InviteOptions, JoinOptions } from './membership/invitation.js';
 export type { LinkOptions, OpenLinkOptions } from './membership/link.js';
-export type { BatchOptions } from './operations/batch.js';
+export type { BatchOptions, ExpiringBatchOptions } from './operations/batch.js';
 export type { Change, ChangesOptions } from './operations/changes.js';
 export type { Counter } from './operations/counter.js';
 export type { Presence } from './operations/presence.js';
 export type { PresenceChannel, Present } from './operations/presence-channel.js';
 export type { Range } from './operations/range.js';
-export type { Sibling, Siblings, WriteOptions } from './operations/siblings.js';
+export type { ExpiryOptions, SetOptions, Sibling, Siblings, WriteOptions } from './operations/siblings.js';
 export type { SyncedOptions } from './operations/synced.js';
 export type { Transaction } from './operations/transaction.js';
 export type { CacheOptions, EngineOptions, ForgetOptions, IceServer, OpenOptions, StorageOption } from './options.js';

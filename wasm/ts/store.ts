@@ -15,6 +15,7 @@ import {
   checkLimit,
   checkOptions,
   checkText,
+  checkTtl,
 } from './check.js';
 import { fromBytes, toBytes, toSink } from './codec/payload.js';
 import { seedOrderKeys } from './collections/between.js';
@@ -30,7 +31,20 @@ import type { StoreState } from './engine/store-state.js';
 import { whenIdle } from './engine/tasks.js';
 import { GossipStoreError } from './errors.js';
 import { eventsOf, StatusEvent, StoreErrorEvent, StoreEventTarget } from './events.js';
-import type { Limits, Status, ValueBytes } from './gossipstore.js';
+import { asFile } from './files/attachments.js';
+import {
+  applyBackup,
+  checkExport,
+  checkRestore,
+  type ExportOptions,
+  type RestoreOptions,
+  readBackup,
+  writeBackup,
+} from './files/backup.js';
+import { FileWrites } from './files/file-writes.js';
+import { Files } from './files/files.js';
+import type { Storable } from './files/stored-file.js';
+import type { Limits, Restored, Status, ValueBytes } from './gossipstore.js';
 import type { Internals } from './internals.js';
 import {
   checkInvite,
@@ -41,14 +55,30 @@ import {
 } from './membership/invitation.js';
 import { join } from './membership/join.js';
 import { checkLink, type LinkOptions, type OpenLinkOptions, openLink, toLink } from './membership/link.js';
-import { type BatchOptions, checkBatch, type EncodeItem, KeySplitter, writeBatch } from './operations/batch.js';
+import {
+  type BatchOptions,
+  checkBatch,
+  checkExpiringBatch,
+  type EncodeItem,
+  type ExpiringBatchOptions,
+  KeySplitter,
+  writeBatch,
+} from './operations/batch.js';
 import { CallQueue } from './operations/call-queue.js';
 import { type Change, ChangeStreams, type ChangesOptions, checkChanges } from './operations/changes.js';
 import { Counter } from './operations/counter.js';
 import { PendingWrites } from './operations/pending-writes.js';
 import type { Presence } from './operations/presence.js';
 import { checkRange, type Range, RangeReader } from './operations/range.js';
-import { checkContext, decodeSiblings, type Siblings, type WriteOptions } from './operations/siblings.js';
+import {
+  checkContext,
+  checkSet,
+  decodeSiblings,
+  type ExpiryOptions,
+  type SetOptions,
+  type Siblings,
+  type WriteOptions,
+} from './operations/siblings.js';
 import { checkSynced, type SyncedOptions, untilSynced } from './operations/synced.js';
 import type { Transaction } from './operations/transaction.js';
 import { Transactions } from './operations/transactions.js';
@@ -73,9 +103,11 @@ const ERRORS_KEPT = 100;
  *
  * Calls take effect in the order in which they are made: a read sees every earlier write, even one
  * that was not awaited. An `async` transaction is the exception: it takes effect at its commit.
+ * And while a file is being added, later calls pass it unless they concern its key or row.
  */
 export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   readonly #host: StoreHost;
+  readonly #files: Files;
   readonly #state: StoreState;
   readonly #place: Place;
   readonly #limits: Limits;
@@ -114,7 +146,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
 
   private constructor(
     { name }: CheckedOptions,
-    { host, shared, state, place, presence }: AcquiredStore,
+    { host: opening, shared, state, place, presence }: AcquiredStore,
     simulation?: Simulation,
   ) {
     super();
@@ -126,7 +158,10 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     this.id = opened.store;
     this.me = me;
     this.presence = presence as Presence<P>;
+    const files = new Files(opening, me, simulation);
+    const host = new FileWrites(opening, files);
     this.#host = host;
+    this.#files = files;
     this.#state = state;
     this.#place = place;
     this.#limits = limits;
@@ -136,9 +171,9 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     const pending = new PendingWrites(status);
     const watched = new WatchedPrefixes((prefixes) => void host.call({ call: 'watch', prefixes }));
     const views = new Views(opened.revision, watched, reportError);
-    this.#keyViews = new KeyViews(views, queue);
+    this.#keyViews = new KeyViews(views, queue, files);
     const writer = new Writer(host, queue, views, this.#keyViews, status, environment);
-    const updates = new Updates(opened, queue, writer, views);
+    const updates = new Updates({ me, limits, files }, queue, writer, views);
     this.#status = status;
     this.#queue = queue;
     this.#pending = pending;
@@ -149,15 +184,19 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
       await writer.commit(commit);
       this.#ranges.skip(commit.keys.filter((_, i) => (commit.values as readonly unknown[])[i] === null));
     };
-    this.#transactions = new Transactions(opened, { read: (request) => queue.call(request), commit }, (done) => {
-      return new Promise((resolve) => {
-        const hold = () => {
-          resolve(writer.exclusiveAccess());
-          return done;
-        };
-        void pending.add(queue.exclusive(hold));
-      });
-    });
+    this.#transactions = new Transactions(
+      { me, limits, files },
+      { read: (request) => queue.call(request), commit },
+      (done) => {
+        return new Promise((resolve) => {
+          const hold = () => {
+            resolve(writer.exclusiveAccess());
+            return done;
+          };
+          void pending.add(queue.exclusive(hold));
+        });
+      },
+    );
     const isShared = opened.status.storage.kind === 'indexeddb';
     this.#streams = new ChangeStreams(
       watched,
@@ -168,6 +207,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
       me,
       environment,
       limits,
+      files,
       queue,
       writer,
       updates,
@@ -286,10 +326,10 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     file: Blob | ArrayBuffer | Uint8Array,
     options?: OpenOptions,
   ): Promise<GossipStore<V, P>> {
-    const bytes = await checkFile('import', file);
+    const backup = await readBackup(checkFile('import', file));
     const store = await GossipStore.open<V, P>(name, options);
     try {
-      await store.#queue.call({ call: 'import', file: bytes });
+      await applyBackup(backup, store.#files, {}, (snapshot) => store.#queue.call({ call: 'import', snapshot }));
       return store;
     } catch (error) {
       await store.close();
@@ -343,16 +383,12 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
 
   /**
    * Sets the value of a key. Resolves when the write is durable on this device; it is sent to peers
-   * at the same time.
+   * at the same time. A `Blob` or `File` is stored as a file, and read as a `StoredFile`.
    */
-  set(key: string, value: V, options?: WriteOptions): Promise<void> {
+  set(key: string, value: Storable<V>, options?: SetOptions): Promise<void> {
     // Not an `async` function, because that would make one more promise for each write.
     try {
-      return this.#writer.writeKey(
-        checkKey(key, this.#limits),
-        toBytes(value),
-        options && checkContext('set', options),
-      );
+      return this.#writer.writeKey(checkKey(key, this.#limits), toBytes(value, 0), options && checkSet(options));
     } catch (error) {
       return Promise.reject(error);
     }
@@ -364,7 +400,15 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    */
   async get<T = V>(key: string): Promise<T | undefined> {
     const [bytes] = await this.#queue.call({ call: 'get', keys: [checkKey(key, this.#limits)] });
-    return fromBytes<T>(bytes);
+    return fromBytes<T>(bytes, this.#files);
+  }
+
+  /**
+   * Returns when the value of a key expires, in milliseconds since 1970. `undefined` if it does not, or
+   * if there is none.
+   */
+  async expiresAt(key: string): Promise<number | undefined> {
+    return this.#queue.call({ call: 'expiry', key: checkKey(key, this.#limits) });
   }
 
   /** Returns whether the key has a value. */
@@ -378,7 +422,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    */
   async delete(key: string, options?: WriteOptions): Promise<void> {
     checkKey(key, this.#limits);
-    const deleted = this.#writer.writeKey(key, null, options && checkContext('delete', options));
+    const deleted = this.#writer.writeKey(key, null, options && { context: checkContext('delete', options) });
     this.#ranges.skip([key]);
     await deleted;
   }
@@ -409,11 +453,15 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * checked first: if one cannot be stored, nothing is written. The batch as a whole is not atomic
    * (`transaction` is). Later calls wait for it, and views show one above 300 KB as it is stored.
    */
-  async setMany(entries: Iterable<readonly [key: string, value: V]>, options?: BatchOptions): Promise<void> {
+  async setMany(
+    entries: Iterable<readonly [key: string, value: Storable<V>]>,
+    options?: ExpiringBatchOptions,
+  ): Promise<void> {
     checkIterable('setMany', 'entries, each an array of a key and a value', entries);
-    await this.#writeMany('setMany', entries, options, (entry, index, values) => {
+    await this.#writeMany(entries, checkExpiringBatch('setMany', options), (entry, index, values) => {
       const [key, value] = checkEntry('setMany', entry, index);
       const checked = checkKey(key, this.#limits);
+      if (asFile(value)) return { keys: [checked], values: [toBytes(value, 0)] };
       toSink(value, values);
       return checked;
     });
@@ -423,7 +471,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   async deleteMany(keys: Iterable<string>, options?: BatchOptions): Promise<void> {
     checkIterable('deleteMany', 'keys', keys);
     const deleted: string[] = [];
-    await this.#writeMany('deleteMany', keys, options, (key, _, values) => {
+    await this.#writeMany(keys, checkBatch('deleteMany', options), (key, _, values) => {
       values.delete();
       deleted.push(checkKey(key, this.#limits));
       return key;
@@ -435,7 +483,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   async getMany<T = V>(keys: Iterable<string>): Promise<(T | undefined)[]> {
     const checked = Array.from(checkIterable('getMany', 'keys', keys), (key) => checkKey(key, this.#limits));
     const values = await this.#queue.call({ call: 'get', keys: checked });
-    return values.map((bytes) => fromBytes<T>(bytes));
+    return values.map((bytes) => fromBytes<T>(bytes, this.#files));
   }
 
   /**
@@ -444,7 +492,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    */
   async getSiblings<T = V>(key: string): Promise<Siblings<T>> {
     checkKey(key, this.#limits);
-    return decodeSiblings<T>(await this.#queue.call({ call: 'siblings', key }));
+    return decodeSiblings<T>(await this.#queue.call({ call: 'siblings', key }), this.#files);
   }
 
   /**
@@ -475,13 +523,18 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * `undefined` deletes the key. As in a transaction, `change` is run again if the key has changed
    * meanwhile. Later calls wait for it.
    */
-  async update<T = V>(key: string, change: (value: T | undefined) => T | undefined): Promise<void> {
+  async update<T = V>(
+    key: string,
+    change: (value: T | undefined) => T | undefined,
+    options?: ExpiryOptions,
+  ): Promise<void> {
+    const ttl = checkTtl('update', checkOptions('update', options, ['ttl']).ttl);
     checkFunction('update', 'change', change);
     checkKey(key, this.#limits);
     const apply = async (tx: Transaction) => {
       const value = change(await tx.get<T>(key));
       if (value === undefined) tx.delete(key);
-      else tx.set(key, value);
+      else tx.set(key, value, { ttl });
     };
     await this.#pending.add(this.#updates.add(async (tx) => tx.sequence(key, () => apply(tx))));
   }
@@ -530,13 +583,35 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   }
 
   /**
-   * Exports the whole replica, including conflicts, as one file for `GossipStore.import`: a backup,
-   * or a copy for another device.
+   * Exports the whole replica, including conflicts and files, as a backup for `restore` or
+   * `GossipStore.import`. Files that this device lacks are fetched; progress counts their bytes.
    */
-  async export(): Promise<Blob> {
+  async export(options?: ExportOptions): Promise<Blob> {
+    const checked = checkExport(options);
+    checked.signal?.throwIfAborted();
     this.#pending.flush();
-    const file = await this.#queue.exclusive(() => this.#queue.callNow({ call: 'export' }));
-    return new Blob([file], { type: 'application/octet-stream' });
+    const exported = await this.#queue.exclusive(() => this.#queue.callNow({ call: 'export' }));
+    return writeBackup(exported, this.#files, checked);
+  }
+
+  /**
+   * Makes the store read like a backup, for all members, by writing the difference. Concurrent writes
+   * stay, and values that have expired since are left out. Later calls wait for it.
+   *
+   * A damaged backup changes nothing. The writes may be several transactions, which never split a row;
+   * after a failure, calling it again completes it. It cannot be undone, so export first. Progress
+   * counts the bytes of files, and `signal` ends it only until they are added.
+   */
+  async restore(backup: Blob | ArrayBuffer | Uint8Array, options?: RestoreOptions): Promise<Restored> {
+    const blob = checkFile('restore', backup);
+    const { keepNewKeys: keepsNew = false, ...rest } = checkRestore(options);
+    const apply = (snapshot: Uint8Array) => this.#queue.callNow({ call: 'restore', snapshot, keepsNew });
+    const restore = async () => applyBackup(await readBackup(blob), this.#files, rest, apply);
+    this.#pending.flush();
+    const { revision, ...restored } = await this.#pending.add(this.#queue.exclusive(restore));
+    this.#views.expect(revision);
+    await this.#views.settled();
+    return restored;
   }
 
   /**
@@ -548,7 +623,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   entries<T = V>(range?: Range): AsyncGenerator<[key: string, value: T], undefined, undefined> {
     return this.#ranges.read(checkRange('entries', range), { values: true }, (key, bytes) => [
       key,
-      fromBytes<T>(bytes as ValueBytes),
+      fromBytes<T>(bytes as ValueBytes, this.#files),
     ]);
   }
 
@@ -557,7 +632,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     const checked = checkRange('toArray', range);
     const entries: [key: string, value: T][] = [];
     const iterator = this.#ranges.read(checked, { values: true, bulk: true }, (key, bytes) => {
-      entries.push([key, fromBytes<T>(bytes as ValueBytes)]);
+      entries.push([key, fromBytes<T>(bytes as ValueBytes, this.#files)]);
     });
     for await (const _ of iterator);
     return entries;
@@ -571,7 +646,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   /** Iterates over the values of a range in key order, as `entries` does. */
   values<T = V>(range?: Range): AsyncGenerator<T, undefined, undefined> {
     return this.#ranges.read(checkRange('values', range), { values: true }, (_, bytes) =>
-      fromBytes<T>(bytes as ValueBytes),
+      fromBytes<T>(bytes as ValueBytes, this.#files),
     );
   }
 
@@ -592,18 +667,20 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   changes<T = V>(options?: ChangesOptions): AsyncIterableIterator<Change<T>, undefined, undefined> {
     const { prefix, signal } = checkChanges(options);
     if (this.#isClosed) throw new GossipStoreError('Closed', 'the store is closed; open it again');
-    return this.#streams.open<T>(prefix, signal);
+    return this.#streams.open<T>(prefix, signal, this.#files);
   }
 
   /**
    * Waits until another member holds everything that is here, and this one holds everything that it
    * has. While no member is linked, a mailbox counts, unless `peers` asks for a number of members.
-   * That includes the writes of all earlier calls, awaited or not. Views then show what has
-   * arrived.
+   * That includes the writes of all earlier calls, awaited or not. If there are mailboxes, one
+   * must also have the files of this device. Views then show what has arrived.
    */
   async synced(options?: SyncedOptions): Promise<void> {
     const checked = checkSynced(options);
     await this.#pending.allSettled(checked.signal);
+    // Adding a file is real work, for which a simulated network does not wait.
+    if (this.#simulation) await this.#queue.call({ call: 'status' });
     const synced = untilSynced(checked, {
       call: (request) => this.#queue.call(request),
       subscribe: (listener) => this.#host.subscribe(listener),
@@ -674,14 +751,9 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     return this.close();
   }
 
-  async #writeMany<T>(
-    method: string,
-    items: Iterable<T>,
-    options: BatchOptions | undefined,
-    encodeItem: EncodeItem<T>,
-  ): Promise<void> {
+  async #writeMany<T>(items: Iterable<T>, options: ExpiringBatchOptions, encodeItem: EncodeItem<T>): Promise<void> {
     const splitter = new KeySplitter(this.#limits, encodeItem);
-    await this.#pending.add(writeBatch(items, splitter, this.#writer.keyBatches, checkBatch(method, options)));
+    await this.#pending.add(writeBatch(items, splitter, this.#writer.keyBatches(options.ttl), options));
   }
 
   #onHostEvent(event: HostEvent): void {
@@ -714,6 +786,8 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     } catch (error) {
       // An engine that has stopped has nothing left to close.
       if (!(error instanceof GossipStoreError && ['Closed', 'Internal'].includes(error.code))) throw error;
+    } finally {
+      this.#files.end();
     }
   }
 }

@@ -298,6 +298,7 @@ pub(crate) const CASES: &[Case] = &[
                     key: Key::from("counter"),
                     value: counter::encode(1),
                     kind: Kind::Counter,
+                    expires: None,
                 };
                 let removes = Dots::default();
                 txn(author, 1, vec![Event { op, removes }])

@@ -238,6 +238,7 @@ pub(crate) fn value_of(n: u64, key: &str) -> Event {
             key: Key::from(key),
             value: Value::from(n.to_le_bytes().as_slice()),
             kind: Kind::Value,
+            expires: None,
         },
         removes: Dots::default(),
     }
@@ -262,6 +263,7 @@ pub(crate) fn entry(n: u64, key: &str, value: Value) -> Entry {
         key: Key::from(key),
         value: value.into(),
         kind: Kind::Value,
+        expires: None,
         hlc: STAMP_ORIGIN,
         removes: Dots::default(),
         deferred: false,

@@ -33,6 +33,7 @@ pub fn gossip(authors: usize, keys: usize) -> Vec<Vec<u8>> {
                     key: key(at),
                     value: value(at),
                     kind: Kind::Value,
+                    expires: None,
                 },
                 removes: Dots::default(),
             });

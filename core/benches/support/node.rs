@@ -154,10 +154,10 @@ fn name(input: &Input) -> &'static str {
         | Input::ValuesPersisted { .. }
         | Input::Loaded { .. } => "storage",
         Input::SetPresence { .. } | Input::RestorePresences { .. } => "presence",
-        Input::GuestUp { .. } | Input::Replay { .. } => "guest",
+        Input::GuestUp { .. } | Input::Replay { .. } | Input::ReplayValues { .. } => "guest",
         Input::Mailbox { .. } | Input::Uploaded { .. } | Input::MailboxErased => "mailbox",
         Input::AwaitValues { .. } => "await",
-        Input::Tick => "tick",
+        Input::Tick | Input::Expire | Input::RelayClock { .. } => "tick",
     }
 }
 

@@ -1,7 +1,10 @@
 //! Live entries: the values of events that no other event has superseded.
 
 use super::{Dots, Key, Kind, StoredValue};
-use crate::{id::Dot, time::Hlc};
+use crate::{
+    id::Dot,
+    time::{Hlc, Timestamp},
+};
 
 /// A live entry: one sibling of its key.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -14,6 +17,8 @@ pub struct Entry {
     pub value: StoredValue,
     /// Whether the value stands for itself or is its author's part of a counter.
     pub kind: Kind,
+    /// When the entry expires, if it does.
+    pub expires: Option<Timestamp>,
     /// The timestamp of the transaction that wrote the entry.
     pub hlc: Hlc,
     /// The dots that the event superseded.
@@ -33,6 +38,8 @@ pub struct EntryRef<'a> {
     pub value: &'a StoredValue,
     /// Whether the value stands for itself or is its author's part of a counter.
     pub kind: Kind,
+    /// When the entry expires, if it does.
+    pub expires: Option<Timestamp>,
     /// The timestamp of the transaction that wrote the entry.
     pub hlc: Hlc,
     /// The dots that the event superseded.
@@ -51,6 +58,7 @@ impl Entry {
             key: &self.key,
             value: &self.value,
             kind: self.kind,
+            expires: self.expires,
             hlc: self.hlc,
             removes: self.removes.clone(),
             deferred: self.deferred,
@@ -66,6 +74,7 @@ impl From<EntryRef<'_>> for Entry {
             key: entry.key.clone(),
             value: entry.value.clone(),
             kind: entry.kind,
+            expires: entry.expires,
             hlc: entry.hlc,
             removes: entry.removes,
             deferred: entry.deferred,

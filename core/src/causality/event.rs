@@ -7,7 +7,7 @@ use ecow::EcoString;
 use crate::{
     causality::{Dots, Tips},
     id::{AuthorId, Dot},
-    time::Hlc,
+    time::{Hlc, Timestamp},
 };
 
 /// A key of an entry. Keys of up to 15 bytes are stored inline, and most keys are that short. So a
@@ -48,6 +48,8 @@ pub enum Op {
         value: Value,
         /// Whether it is a plain value or a counter's subtotal.
         kind: Kind,
+        /// When the value expires, if it does. A counter does not.
+        expires: Option<Timestamp>,
     },
     /// Adds nothing. The event takes a dot that is never live, which makes a missed delete
     /// detectable. The keys that it deletes follow from the dots that it removes.

@@ -6,7 +6,8 @@
 //!
 //! ```text
 //! event       = BLAKE3, keyed with "gossipstore 1 event" and zeros up to 32 bytes, of:
-//!               timestamp (8), 0 delete | 1 put of a value | 2 put of a counter,
+//!               timestamp (8), 0 delete | 1 put of a value | 2 put of a counter |
+//!                              3 put of a value that expires, and then its expiry (8),
 //!               for a put: length of the key (2), key, length of the value (4),
 //!                          BLAKE3 of the value (32)
 //!               for each dot that it removes: author (16), n (8)
@@ -26,7 +27,7 @@ use alloc::{boxed::Box, vec::Vec};
 use super::{ContentId, Dots, Entry, EntryRef, Event, Kind, Op, Tip, Txn};
 use crate::{
     id::{Dot, TxnHash},
-    time::Hlc,
+    time::{Hlc, Timestamp},
 };
 
 const EVENT_KEY: [u8; 32] = *b"gossipstore 1 event\0\0\0\0\0\0\0\0\0\0\0\0\0";
@@ -54,8 +55,20 @@ impl TxnHasher {
         hasher.begin(Dot::new(txn.author, txn.first), txn.hlc, &txn.deps);
         for Event { op, removes } in &txn.events {
             match op {
-                Op::Put { key, value, kind } => {
-                    let hash = put_hash(&mut hasher.event, txn.hlc, key, ContentId::of(value), *kind, removes);
+                Op::Put {
+                    key,
+                    value,
+                    kind,
+                    expires,
+                } => {
+                    let hash = put_hash(
+                        &mut hasher.event,
+                        txn.hlc,
+                        key,
+                        ContentId::of(value),
+                        (*kind, *expires),
+                        removes,
+                    );
                     hasher.push(&hash);
                 }
                 Op::Delete => hasher.delete(removes),
@@ -85,7 +98,7 @@ impl TxnHasher {
             entry.hlc,
             &entry.key,
             entry.value.content_id(),
-            entry.kind,
+            (entry.kind, entry.expires),
             &entry.removes,
         );
         self.push(&hash);
@@ -131,7 +144,7 @@ pub fn event_fingerprint(salt: u64, entry: &EntryRef<'_>) -> u64 {
         entry.hlc,
         entry.key,
         entry.value.content_id(),
-        entry.kind,
+        (entry.kind, entry.expires),
         &entry.removes,
     );
     let mut bytes = [0; 40];
@@ -142,13 +155,22 @@ pub fn event_fingerprint(salt: u64, entry: &EntryRef<'_>) -> u64 {
 }
 
 /// Returns the hash of an event that puts a value. Uses `bytes` as a buffer and overwrites it.
-fn put_hash(bytes: &mut Vec<u8>, hlc: Hlc, key: &str, content_id: ContentId, kind: Kind, removes: &Dots) -> [u8; 32] {
+fn put_hash(
+    bytes: &mut Vec<u8>,
+    hlc: Hlc,
+    key: &str,
+    content_id: ContentId,
+    (kind, expires): (Kind, Option<Timestamp>),
+    removes: &Dots,
+) -> [u8; 32] {
     bytes.clear();
     bytes.extend_from_slice(&hlc.0.to_le_bytes());
     bytes.push(match kind {
+        Kind::Value if expires.is_some() => 3,
         Kind::Value => 1,
         Kind::Counter => 2,
     });
+    bytes.extend(expires.iter().flat_map(|at| at.0.to_le_bytes()));
     // Keys have at most 1,024 bytes.
     bytes.extend_from_slice(&(key.len() as u16).to_le_bytes());
     bytes.extend_from_slice(key.as_bytes());
@@ -182,6 +204,7 @@ mod tests {
                 key: "key".into(),
                 value: Value::from(value).into(),
                 kind: Kind::Value,
+                expires: None,
                 hlc: Hlc::default(),
                 removes: Dots::default(),
                 deferred: false,

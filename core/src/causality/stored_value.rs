@@ -4,6 +4,7 @@ use alloc::{boxed::Box, vec::Vec};
 
 use super::{Key, Value};
 use crate::{
+    files::Reference,
     id::{ContentHash, Dot},
     ordered,
 };
@@ -58,9 +59,14 @@ impl StoredValue {
     }
 
     /// Whether the value may be evicted or deferred: it is longer than its [`ContentId`] (36
-    /// bytes). A shorter one always stays in memory and is never sent as a hash.
+    /// bytes), and no reference to a file. Others always stay in memory and are never sent as hashes.
     pub fn is_evictable(&self) -> bool {
-        self.len() > size_of::<ContentId>()
+        self.len() > size_of::<ContentId>() && self.file().is_none()
+    }
+
+    /// Returns the file that the value refers to, if it is in memory and does so.
+    pub fn file(&self) -> Option<Reference> {
+        Reference::parse(self.loaded()?)
     }
 
     /// Returns hash and length of the value. Computes the hash if the value is in memory.

@@ -9,10 +9,13 @@
 //! 0                      state       store id, version vector, frontier, where the journal begins
 //! 0, 0                   membership  the store secret, the replica id, and the relays
 //! 0, 1                   preview     results of reads, for the next opening to show at once
+//! 0, 2                   clock       by how much the clock of a relay is ahead
+//! 0, 3, number (1 byte)  catalog     the files that have parts here
 //! 1, number (8 bytes)    commit      one or more batches, or a part of a long one
 //! 2, number (8 bytes)    ring        records of removals: what recently dead events had removed
 //! 3, text                page        the live entries of the keys from this text to the next page
 //! 4, author, n (8 bytes) body        a value that is too large for a commit or page
+//! 5, id, n (4 bytes)     part        a part of a file
 //! ```
 //!
 //! # Journal and checkpoints
@@ -50,6 +53,7 @@
 
 mod commit;
 mod error;
+mod files;
 mod journal;
 mod membership;
 mod page;
@@ -66,6 +70,7 @@ mod state;
 mod value_ref;
 
 pub use error::DiskError;
+pub use files::{FIRST_PART_KEY, FileRecords};
 pub use membership::{Membership, StoredMembership};
 pub use planner::{Maintenance, StoragePlanner};
 pub use point_reader::{PointRead, PointReader};
@@ -138,7 +143,7 @@ impl Default for Sizes {
 
 /// The version of the format. Any other one is rejected with its number, before anything else is
 /// read.
-pub const FORMAT: u8 = 8;
+pub const FORMAT: u8 = 9;
 
 /// The longest value in bytes that is stored in a commit or page. A longer one gets a record of its
 /// own. It is then written once, and not again with every change of its page.

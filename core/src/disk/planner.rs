@@ -43,6 +43,7 @@ pub struct StoragePlanner {
     has_state: bool,
     /// The preview that is not written yet.
     preview: Option<Preview>,
+    relay_ahead_ms: Option<i64>,
 }
 
 /// The records that [`super::DiskReader`] found on a disk.
@@ -91,6 +92,7 @@ impl StoragePlanner {
             unconfirmed: Vec::new(),
             has_state: false,
             preview: None,
+            relay_ahead_ms: None,
         }
     }
 
@@ -125,6 +127,7 @@ impl StoragePlanner {
     /// Adds a batch that the replica wants stored. [`Self::next_transaction`] puts it into a
     /// transaction, together with the other batches that have arrived by then.
     pub fn push(&mut self, id: BatchId, batch: Batch) {
+        self.relay_ahead_ms = batch.relay_ahead_ms.or(self.relay_ahead_ms);
         self.pending.push(id, batch);
     }
 
@@ -143,11 +146,8 @@ impl StoragePlanner {
         if !self.prepare() {
             return None;
         }
-        // Fencing: a process that takes the disk over uses this number up, by a commit or by a
-        // fence.
-        let guard = Some(RecordKey::Commit(self.journal.next()).bytes());
         let mut transaction = Transaction {
-            guard,
+            guard: Some(self.guard()),
             ..Transaction::default()
         };
         let (last, commits) = self.pending.take(self.journal.next());
@@ -160,6 +160,9 @@ impl StoragePlanner {
         }
         if let Some(Preview(payload)) = self.preview.take().filter(|_| self.has_state) {
             transaction.put(RecordKey::Preview, payload);
+        }
+        if let Some(ms) = self.relay_ahead_ms.take() {
+            transaction.put(RecordKey::Clock, ms.to_le_bytes().into());
         }
         let is_long = commits.len() > 1;
         if last.is_some() {
@@ -200,6 +203,12 @@ impl StoragePlanner {
     /// contains the hash and length of such a value as long as its entry is live.
     pub fn supply(&mut self, values: impl IntoIterator<Item = (ValueRef, Option<Value>)>) {
         self.pages.supply(values);
+    }
+
+    /// Returns the guard of the next transaction. A process that takes the disk over uses this number
+    /// up, by a commit or by a fence.
+    pub fn guard(&self) -> Vec<u8> {
+        RecordKey::Commit(self.journal.next()).bytes()
     }
 
     /// Returns whether a batch is waiting to be written.

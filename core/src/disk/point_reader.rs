@@ -30,6 +30,8 @@ pub enum PointRead {
     Value(Option<Value>),
     /// The value has a record of its own, or is lost.
     Evicted(ValueRef),
+    /// An entry of the key expires. Only the whole replica knows whether it is hidden.
+    Expiring,
 }
 
 impl PointReader {
@@ -64,6 +66,9 @@ impl PointReader {
                 Some(on_page) if !entry.deferred => *on_page = entry.clone(),
                 Some(_) => {}
             }
+        }
+        if entries.iter().any(|entry| entry.expires.is_some()) {
+            return Ok(PointRead::Expiring);
         }
         // Choose the winner, or add up the counters, as a store does.
         let mut store = Store::new(0, BLOCK_DOTS_MAX, usize::MAX, 0, Limits::NONE, Mutated::default());

@@ -12,6 +12,7 @@ use super::{
 };
 use crate::{
     causality::{Dots, Entry, Equivocation, Frontier, Key, Value, VersionVector},
+    files::Catalog,
     id::{Dot, StoreId},
     ordered::{OrderedMap, OrderedSet},
     store::{IdempotencyLog, OwnAuthors, Totals},
@@ -46,6 +47,8 @@ pub struct DiskReader {
     entries: VecDeque<DiskEntry>,
     /// Large values that the caller has not taken yet.
     bodies: Vec<(Dot, Value)>,
+    catalog: Catalog,
+    relay_ahead_ms: i64,
     /// The last page, with its first key. Its entries wait here until the first key of the next
     /// page is known.
     page: Option<(Key, Vec<Entry>)>,
@@ -84,6 +87,8 @@ pub struct DiskContents {
     pub own_authors: OwnAuthors,
     /// The idempotency log.
     pub idempotency_log: IdempotencyLog,
+    /// By how many milliseconds the clock of a relay was last ahead.
+    pub relay_ahead_ms: i64,
     /// The entries that were not taken before.
     pub entries: Vec<DiskEntry>,
     /// Records of removals: the dots that recently dead events had removed, the oldest first.
@@ -113,6 +118,8 @@ impl DiskReader {
             records: VecDeque::new(),
             entries: VecDeque::new(),
             bodies: Vec::new(),
+            catalog: Catalog::default(),
+            relay_ahead_ms: 0,
             page: None,
             next_page: None,
             past_commits: false,
@@ -155,6 +162,13 @@ impl DiskReader {
         let parsed = match RecordKey::parse(key) {
             // It is only a cache, so the disk is readable even if it is damaged.
             Ok(RecordKey::Preview) => return Ok(()),
+            Ok(RecordKey::Part(..)) if self.state.is_some() => return self.end_pages(),
+            Ok(RecordKey::Part(..)) => return Ok(()),
+            // Files may be added before the first commit.
+            Ok(parsed @ (RecordKey::Clock | RecordKey::Catalog(_))) => {
+                let read = unseal(key, record, parsed.name()).and_then(|payload| self.push_payload(parsed, payload));
+                return read.or_else(|error| self.skip_or_fail(error));
+            }
             Ok(parsed) => parsed,
             Err(error) => return self.skip_or_fail(error),
         };
@@ -184,7 +198,9 @@ impl DiskReader {
         match parsed {
             RecordKey::State => self.read_state(payload)?,
             // These are read separately.
-            RecordKey::Membership | RecordKey::Preview => {}
+            RecordKey::Membership | RecordKey::Preview | RecordKey::Part(..) => {}
+            RecordKey::Clock => self.relay_ahead_ms = payload.try_into().map_or(0, i64::from_le_bytes),
+            RecordKey::Catalog(_) => self.catalog.load(payload).map_err(|error| damaged(error.into()))?,
             RecordKey::Commit(number) => self.read_commit(number, payload)?,
             RecordKey::Ring(number) => {
                 self.layout.segments.push(number);
@@ -205,6 +221,11 @@ impl DiskReader {
             }
         }
         Ok(())
+    }
+
+    /// Takes the catalog of files, once all commits are read.
+    pub fn take_catalog(&mut self) -> Catalog {
+        core::mem::take(&mut self.catalog)
     }
 
     /// Returns the version vector, once all commits are read.
@@ -315,6 +336,7 @@ impl DiskReader {
             forks: self.forks,
             own_authors: self.own_authors,
             idempotency_log: self.idempotency_log,
+            relay_ahead_ms: self.relay_ahead_ms,
             entries: self.entries.into(),
             records: self.records.into(),
             skipped: self.skipped.unwrap_or_default(),

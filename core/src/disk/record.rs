@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use super::DiskError;
 use crate::{
+    files::FileId,
     id::{AuthorId, Dot},
     ordered::OrderedMap,
     wire::WireError,
@@ -111,10 +112,13 @@ pub(super) enum Key<'a> {
     State,
     Membership,
     Preview,
+    Clock,
+    Catalog(u8),
     Commit(u64),
     Ring(u64),
     Page(&'a str),
     Body(Dot),
+    Part(FileId, u32),
 }
 
 impl<'a> Key<'a> {
@@ -124,6 +128,12 @@ impl<'a> Key<'a> {
             Key::State => {}
             Key::Membership => bytes.push(0),
             Key::Preview => bytes.push(1),
+            Key::Clock => bytes.push(2),
+            Key::Catalog(number) => bytes.extend([3, number]),
+            Key::Part(id, part) => {
+                bytes.extend(id.0);
+                bytes.extend(part.to_be_bytes());
+            }
             Key::Commit(number) | Key::Ring(number) => bytes.extend(number.to_be_bytes()),
             Key::Page(first) => bytes.extend(first.as_bytes()),
             Key::Body(dot) => {
@@ -141,6 +151,8 @@ impl<'a> Key<'a> {
             0 if rest.is_empty() => Some(Key::State),
             0 if *rest == [0] => Some(Key::Membership),
             0 if *rest == [1] => Some(Key::Preview),
+            0 if *rest == [2] => Some(Key::Clock),
+            0 if rest.len() == 2 && rest[0] == 3 => Some(Key::Catalog(rest[1])),
             1 => number().ok().map(Key::Commit),
             2 => number().ok().map(Key::Ring),
             3 => core::str::from_utf8(rest).ok().map(Key::Page),
@@ -148,6 +160,9 @@ impl<'a> Key<'a> {
                 let n = u64::from_be_bytes(n.try_into().ok()?);
                 Some(Key::Body(Dot::new(AuthorId(*author), n)))
             }),
+            5 => rest
+                .split_first_chunk()
+                .and_then(|(id, part)| Some(Key::Part(FileId(*id), u32::from_be_bytes(part.try_into().ok()?)))),
             _ => None,
         };
         key.ok_or(DiskError::Key)
@@ -160,11 +175,12 @@ impl<'a> Key<'a> {
 
     fn kind(self) -> u8 {
         match self {
-            Key::State | Key::Membership | Key::Preview => 0,
+            Key::State | Key::Membership | Key::Preview | Key::Clock | Key::Catalog(_) => 0,
             Key::Commit(_) => 1,
             Key::Ring(_) => 2,
             Key::Page(_) => 3,
             Key::Body(_) => 4,
+            Key::Part(..) => 5,
         }
     }
 
@@ -177,6 +193,9 @@ impl<'a> Key<'a> {
             Key::Ring(_) => "ring",
             Key::Page(_) => "page",
             Key::Body(_) => "body",
+            Key::Clock => "clock",
+            Key::Catalog(_) => "catalog",
+            Key::Part(..) => "part",
         }
     }
 
@@ -229,6 +248,9 @@ mod tests {
         let keys = [
             Key::State,
             Key::Membership,
+            Key::Clock,
+            Key::Catalog(0),
+            Key::Catalog(63),
             Key::Commit(1),
             Key::Commit(255),
             Key::Commit(256),
@@ -242,6 +264,8 @@ mod tests {
             Key::Body(dot(0, 1)),
             Key::Body(dot(0, 1 << 40)),
             Key::Body(dot(1, 0)),
+            Key::Part(FileId([0; 16]), 255),
+            Key::Part(FileId([0; 16]), 256),
         ];
         let bytes = keys.map(Key::bytes);
         assert!(bytes.is_sorted());
@@ -250,7 +274,7 @@ mod tests {
         }
         for bad in [
             &[][..],
-            &[0, 2],
+            &[0, 3],
             &[0, 0, 0],
             &[1, 0],
             &[2, 0, 0, 0, 0, 0, 0, 0, 0, 0],

@@ -11,7 +11,7 @@ use crate::{
     budget::Budget,
     causality::{Key, is_reserved},
     limits::{KEY_BYTES_MAX, TXN_EVENTS_MAX, VALUE_BYTES_MAX},
-    ordered,
+    ordered::{self, OrderedMap},
     time::Timestamp,
 };
 
@@ -88,6 +88,21 @@ impl Replica {
             kind,
             view,
         })
+    }
+
+    /// Queues an event that the replica writes on its own.
+    pub(super) fn queue_own_command(&mut self, kind: CommandKind) {
+        self.pending_commands.push_back(PendingCommand {
+            request: None,
+            id: None,
+            expected: Vec::new(),
+            kind,
+            view: CausalView {
+                vector: None,
+                winners: OrderedMap::new(),
+                own_events: self.author.map_or(0, |author| self.store.vector().get(&author)),
+            },
+        });
     }
 
     /// Executes the oldest queued command. Returns whether there was one.

@@ -67,6 +67,8 @@ pub struct Config {
     /// this limit at a time. The values of a session are held in memory in addition to the visible
     /// ones.
     pub value_bytes_max: usize,
+    /// Like [`Self::value_bytes_max`], for a recorded session.
+    pub replay_bytes_max: usize,
     /// How many siblings of a key are kept. If there are more for some seconds, a merge event
     /// removes those of the lowest rank.
     pub siblings_max: usize,
@@ -109,6 +111,7 @@ impl Config {
             frames_per_turn: 8,
             slice_events: 1_000,
             value_bytes_max: 64 * 1024 * 1024,
+            replay_bytes_max: usize::MAX,
             siblings_max: 16,
             authors_max: AUTHORS_MAX,
             tips_max: FRONTIER_MAX,

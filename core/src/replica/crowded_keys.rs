@@ -10,11 +10,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::{
-    Event, Output, Replica, Write,
-    causal_view::CausalView,
-    pending_command::{CommandKind, PendingCommand},
-};
+use super::{Event, Output, Replica, Write, pending_command::CommandKind};
 use crate::{
     causality::{Context, Key, Kind, distinct},
     id::Dot,
@@ -95,18 +91,7 @@ impl Replica {
             for surplus in surplus.chunks(REMOVES_MAX) {
                 let context = Some(Context::new(surplus.iter().copied()));
                 let key = key.clone();
-                let command = PendingCommand {
-                    request: None,
-                    id: None,
-                    expected: Vec::new(),
-                    kind: CommandKind::Transact([Write::Delete { key, context }].into()),
-                    view: CausalView {
-                        vector: None,
-                        winners: OrderedMap::new(),
-                        own_events: self.author.map_or(0, |author| self.store.vector().get(&author)),
-                    },
-                };
-                self.pending_commands.push_back(command);
+                self.queue_own_command(CommandKind::Transact([Write::Delete { key, context }].into()));
             }
         }
     }

@@ -151,11 +151,26 @@ pub enum Input {
     },
     /// A guest replays a session that was recorded for a replica with the vector `since`. Its
     /// frames follow as [`Self::Received`]. Has no effect if events of `since` are missing here.
+    /// Values beyond [`super::Config::replay_bytes_max`] are deferred.
     Replay {
         /// The number given in [`Self::GuestUp`].
         peer: Peer,
         /// The vector that the recorded HELLO announced.
         since: Arc<VersionVector>,
+    },
+    /// Like [`Self::Replay`], for a session whose events are applied already. Only the values that
+    /// were deferred are taken from it, each as soon as it has arrived.
+    ReplayValues {
+        /// The number given in [`Self::GuestUp`].
+        peer: Peer,
+        /// The vector that the recorded HELLO announced.
+        since: Arc<VersionVector>,
+    },
+    /// Reports the time of a relay. A replica deletes expired entries only after this input. The
+    /// driver of a store without relays reports 0.
+    RelayClock {
+        /// By how many milliseconds the relay's clock is ahead of `now`. Negative if it is behind.
+        ahead_ms: i64,
     },
     /// Reports whether a mailbox accepts uploads. While one does, the replica is not offline.
     Mailbox {
@@ -251,6 +266,8 @@ pub enum Input {
         /// report for it are ignored.
         former: Option<PresenceHost>,
     },
+    /// Only hides entries that have [expired](super::Replica::has_expired), as every input does first.
+    Expire,
     /// The time that [`super::Replica::poll_timeout`] returned has come.
     Tick,
 }

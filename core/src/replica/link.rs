@@ -63,8 +63,8 @@ pub(super) struct Link {
     pub(super) is_incomplete: bool,
     /// When a session was opened or last brought something.
     pub(super) active_at: Timestamp,
-    /// Whether the peer is a guest that replays a recorded session.
-    pub(super) is_replay: bool,
+    /// Set if the peer is a guest that replays a recorded session.
+    pub(super) replay: Option<Replay>,
     /// Whether to open a session as soon as fewer than `SESSIONS_MAX` are receiving.
     pub(super) wants_session: bool,
     /// Whether the next session requests full keys, and whether the current one does.
@@ -150,7 +150,7 @@ impl Link {
             values_fetched: 0,
             is_incomplete: false,
             active_at: now,
-            is_replay: false,
+            replay: None,
             wants_session: true,
             wants_full_keys: false,
             has_full_keys: false,
@@ -256,4 +256,11 @@ impl Link {
         }
         Ok(Some(request))
     }
+}
+
+/// What is taken from a recorded session.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Replay {
+    Events,
+    Values,
 }

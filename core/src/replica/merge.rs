@@ -67,11 +67,17 @@ impl Merge {
         let events = (txn.first..).zip(txn.events).map(|(n, event)| {
             let (dot, removes) = (Dot::new(author, n), event.removes);
             let event = match event.op {
-                Op::Put { key, value, kind } => EventRecord::Live(Entry {
+                Op::Put {
+                    key,
+                    value,
+                    kind,
+                    expires,
+                } => EventRecord::Live(Entry {
                     dot,
                     key,
                     value: value.into(),
                     kind,
+                    expires,
                     hlc,
                     removes,
                     deferred: false,

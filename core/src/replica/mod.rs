@@ -29,6 +29,7 @@ mod discarded;
 mod durability_gate;
 mod equivocation;
 mod error;
+mod expiry;
 mod gossip;
 mod io;
 mod join_event;
@@ -45,6 +46,7 @@ mod random;
 mod reads;
 mod recent_hashes;
 mod rescue;
+mod restore;
 mod sessions;
 mod source;
 mod sync_state;
@@ -59,6 +61,7 @@ use self::{
     admission::Admission,
     crowded_keys::CrowdedKeys,
     durability_gate::DurabilityGate,
+    expiry::Expiry,
     known_vectors::KnownVectors,
     link::{Link, PeerKind},
     merge::Merge,
@@ -78,6 +81,7 @@ pub use self::{
     opener::{Opened, Opener, OpeningError},
     reads::Item,
     rescue::{Rescue, Rescued, SkippedPart},
+    restore::{Restore, Restored},
     write_batch::{FieldChange, FieldOperation, Operation, Outcome, RowAction, Seen, WriteBatch},
 };
 use crate::{
@@ -141,6 +145,7 @@ pub struct Replica {
     links: OrderedMap<Peer, Link>,
     known_vectors: KnownVectors,
     crowded: CrowdedKeys,
+    expiry: Expiry,
     /// When to write a join event, if the frontier has too many tips.
     join_at: Option<Timestamp>,
     admission: Admission,
@@ -224,6 +229,7 @@ impl Replica {
             links: OrderedMap::new(),
             known_vectors: KnownVectors::default(),
             crowded: CrowdedKeys::default(),
+            expiry: Expiry::default(),
             join_at: None,
             admission: Admission::default(),
             next_tag: Tag(random.next_u64() as u16),
@@ -274,9 +280,11 @@ impl Replica {
     /// `now` may jump ahead, but must not go back while the replica is open: every timeout would be
     /// delayed by the same amount.
     pub fn handle(&mut self, input: Input, now: Timestamp) {
+        self.hide_expired(now);
         match input {
             Input::Persisted { id } => self.on_persisted(id, now),
             Input::PersistFailed { failure } => self.on_persist_failed(failure),
+            Input::Expire => {}
             Input::StorageRecovered => self.storage_failure = None,
             Input::Mailbox { is_reachable } => self.has_mailbox = is_reachable,
             Input::ValuesPersisted { dots } => self.on_values_persisted(&dots, now),
@@ -343,6 +351,8 @@ impl Replica {
                 Input::PeerLeft { peer } => self.on_peer_down(peer, true, now),
                 Input::Received { peer, frame } => self.on_frame(peer, &frame, now),
                 Input::Replay { peer, since } => self.on_replay(peer, since, now),
+                Input::ReplayValues { peer, since } => self.on_replay_values(peer, since, now),
+                Input::RelayClock { ahead_ms } => self.on_relay_clock(ahead_ms, now),
                 Input::Uploaded { vector } => self.mark_confirmed(&vector),
                 Input::MailboxErased => self.on_mailbox_erased(),
                 Input::Drained { peer } => self.on_drained(peer, now),
@@ -354,6 +364,7 @@ impl Replica {
                 | Input::Request { .. }
                 | Input::Persisted { .. }
                 | Input::PersistFailed { .. }
+                | Input::Expire
                 | Input::StorageRecovered
                 | Input::Mailbox { .. }
                 | Input::ValuesPersisted { .. }
@@ -413,6 +424,7 @@ impl Replica {
                 self.stage_expires_at(),
                 self.crowded.next_due(),
                 self.join_at,
+                self.expiry_timeout(),
                 self.presences.poll_timeout(false),
             ]
             .into_iter()
@@ -430,6 +442,7 @@ impl Replica {
                 self.stage_expires_at(),
                 self.crowded.next_due(),
                 self.join_at,
+                self.expiry_timeout(),
                 self.missing_values.retry_at,
                 self.fetcher.retry_at,
                 self.presences.poll_timeout(true),

@@ -7,6 +7,7 @@ use super::{Config, Replica, VersionVector};
 use crate::{
     budget::Budget,
     disk::{DiskContents, DiskEntry, DiskError, DiskReader, PointReader, StoragePlanner},
+    files::Catalog,
     mutation::Mutation,
     store::{LoadError, Loader, Totals},
     time::{Clock, Timestamp},
@@ -94,6 +95,11 @@ impl Opener {
         Some((self.reader.point_reader(), totals))
     }
 
+    /// Takes the catalog of files, once [`Self::is_past_commits`] is `true` or all records are read.
+    pub fn take_catalog(&mut self) -> Catalog {
+        self.reader.take_catalog()
+    }
+
     /// Returns the version vector, once [`Self::is_past_commits`] is `true`.
     pub fn vector(&self) -> &VersionVector {
         self.reader.vector()
@@ -137,6 +143,7 @@ impl Opener {
             forks,
             own_authors,
             idempotency_log,
+            relay_ahead_ms,
             planner,
             ..
         }) = self.reader.finish()?
@@ -149,6 +156,11 @@ impl Opener {
         if !replica.config.mutated.is(Mutation::RequestForgotten) {
             replica.store.idempotency_log = idempotency_log;
         }
+        if !replica.config.mutated.is(Mutation::ClockDifferenceForgotten) {
+            replica.expiry.relay_ahead_ms = relay_ahead_ms;
+        }
+        // No reader has seen the expired entries, so there are no changes to report.
+        replica.store.hide_until(replica.expiry.later(self.now), usize::MAX);
         Ok(Some(Opened { replica, planner }))
     }
 

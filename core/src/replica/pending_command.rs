@@ -3,6 +3,7 @@
 use alloc::{boxed::Box, vec::Vec};
 
 use super::{CommandId, Expected, RequestId, Write, WriteBatch, causal_view::CausalView};
+use crate::id::Dot;
 
 /// A validated command, with the causal view that its caller had when the command arrived.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -22,6 +23,8 @@ pub(super) enum CommandKind {
     Transact(Vec<Write>),
     Write(Box<WriteBatch>),
     Clear,
+    /// Write events that remove these entries, as far as they are live.
+    Remove(Vec<Dot>),
     /// Write an event that removes nothing, so that the frontier has a single tip.
     Join,
 }

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Key, Kind, Moment, Replica, Scan, Sibling, Siblings, StoredValue, Tip, VersionVector};
+use super::{Config, Key, Kind, Moment, Replica, Scan, Sibling, Siblings, StoredValue, Tip, VersionVector};
 use crate::{
     causality::{FIRST_PLAIN_KEY, distinct},
     id::{AuthorId, Digest, Dot, Peer, ReplicaId, StoreId},
@@ -37,6 +37,11 @@ impl Replica {
     /// The id of this device's replica, the same each time it is opened.
     pub fn replica(&self) -> ReplicaId {
         self.config.replica
+    }
+
+    /// The settings of the replica.
+    pub fn config(&self) -> &Config {
+        &self.config
     }
 
     /// The number of plain keys that have a value. Rows do not count.

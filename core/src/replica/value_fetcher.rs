@@ -212,7 +212,10 @@ impl Replica {
     /// misses none itself and has no open session.
     fn next_source(&self) -> Option<Peer> {
         let ValueFetcher { last_source, tried, .. } = &self.fetcher;
-        let untried = self.links.iter().filter(|(peer, _)| !tried.contains(peer));
+        let untried = self
+            .links
+            .iter()
+            .filter(|(peer, link)| !tried.contains(peer) && link.replay.is_none());
         let best = untried.min_by_key(|(peer, link)| {
             (
                 *last_source != Some(**peer),

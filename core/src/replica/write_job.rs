@@ -13,7 +13,7 @@ use super::{
     BatchId, CommandError, CommandId, Event, Origin, Outcome, Output, Replica, RequestId, Write,
     causal_view::CausalView,
     pending_command::{CommandKind, PendingCommand},
-    write_batch::{Drafts, Plan, PlannedEvent},
+    write_batch::{Drafts, Plan, PlannedEvent, Writer},
 };
 use crate::{
     budget::Budget,
@@ -21,7 +21,8 @@ use crate::{
     id::{AuthorId, Dot},
     limits::TXN_EVENTS_MAX,
     mutation::Mutation,
-    store::{Candidate, Scan, Store},
+    ordered,
+    store::{Candidate, Put, Scan, Store},
     time::{Hlc, Timestamp},
 };
 
@@ -102,12 +103,26 @@ impl Replica {
             CommandKind::Transact(writes) => job.list(writes),
             CommandKind::Write(batch) => {
                 let author = *author.get_or_insert_with(|| self.random.author(self.config.replica));
-                let plan = Drafts::plan(&batch, &self.store, author, job.view.vector.as_deref())?;
+                let writer = Writer {
+                    store: &self.store,
+                    author,
+                    visible: job.view.vector.as_deref(),
+                    expires: None,
+                };
+                let plan = Drafts::plan(&batch, writer, &|ttl| self.expiry.after(now, ttl))?;
                 job.follow(plan, || self.clock.stamp(batch.time.unwrap_or(now)))
             }
             CommandKind::Clear => {
                 job.source = Source::Clear(None);
                 self.store.len()
+            }
+            CommandKind::Remove(mut dots) => {
+                dots.retain(|dot| self.store.key_of(dot).is_some());
+                // Neighbours take a byte each on the wire.
+                ordered::sort(&mut dots);
+                dots.dedup();
+                job.source = Source::Events(Vec::from_iter(PlannedEvent::deletes(&dots)).into_iter());
+                dots.len()
             }
             CommandKind::Join => 1,
         };
@@ -233,7 +248,7 @@ impl Replica {
                     let is_blind = context.is_none() && self.config.mutated.is(Mutation::HiddenSuperseded);
                     let supersedes = |sibling: &Candidate<'_>| supersedes(sibling) || is_blind;
                     let mut edit = self.store.edit();
-                    let entry = edit.write(dot, hlc, (key, value, Kind::Value), supersedes);
+                    let entry = edit.write(dot, hlc, Put::new(key, value, Kind::Value), supersedes);
                     self.txn_writer.put(entry);
                     self.txn_hasher.put(entry);
                 }
@@ -299,7 +314,7 @@ impl Replica {
         let value = counter::encode(subtotal.saturating_add(amount));
         let (dot, hlc) = self.next_event(job, now);
         let mut edit = self.store.edit();
-        let entry = edit.write(dot, hlc, (key, value, Kind::Counter), |candidate| {
+        let entry = edit.write(dot, hlc, Put::new(key, value, Kind::Counter), |candidate| {
             own.contains(&candidate.dot())
         });
         self.txn_writer.put(entry);

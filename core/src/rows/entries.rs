@@ -5,8 +5,10 @@ use alloc::vec::Vec;
 use super::RowKey;
 use crate::{
     causality::{Entry, StoredValue, Value, ValueRef},
+    id::Dot,
     limits::VALUE_BYTES_MAX,
     store::{Scan, Store},
+    time::Timestamp,
 };
 
 /// The largest row, in bytes of its encoded fields. A write that would exceed it is refused.
@@ -41,13 +43,13 @@ pub(crate) fn entries_of(store: &Store, row: &RowKey) -> Vec<Entry> {
         lt: Some(&end),
         ..Scan::default()
     };
-    store.entries(&scan).map(Entry::from).collect()
+    store.shown(&scan).map(Entry::from).collect()
 }
 
 /// Iterates over the rows of a range of keys, each with its entries as in [`entries_of`]. That
 /// includes rows without a head.
 pub(super) fn rows_in<'a>(store: &'a Store, scan: &Scan<'_>) -> impl Iterator<Item = (RowKey, Vec<Entry>)> + use<'a> {
-    let (mut all, is_reverse) = (store.entries(scan).peekable(), scan.reverse);
+    let (mut all, is_reverse) = (store.shown(scan).peekable(), scan.reverse);
     core::iter::from_fn(move || {
         let (row, first) = all.find_map(|entry| Some((RowKey::of(entry.key)?, entry)))?;
         let mut entries = Vec::from([Entry::from(first)]);
@@ -94,4 +96,28 @@ pub(super) fn load(entries: &mut [Entry], is_wanted: impl Fn(&Entry) -> bool, so
         }
     }
     is_complete
+}
+
+/// Looks at up to `count` rows after one. Returns the dots of those that have no head and no entry
+/// after `before`, and the last row if there may be more.
+pub(crate) fn stale_updates(
+    store: &Store,
+    after: Option<&RowKey>,
+    before: Timestamp,
+    count: usize,
+) -> (Vec<Dot>, Option<RowKey>) {
+    let start = after.map(RowKey::end);
+    let scan = Scan {
+        prefix: "\0",
+        gte: start.as_deref(),
+        ..Scan::default()
+    };
+    let (mut dots, mut last) = (Vec::new(), None);
+    for (at, (row, entries)) in rows_in(store, &scan).take(count).enumerate() {
+        if !row.exists(&entries, store.mutated()) && entries.iter().all(|entry| entry.hlc.timestamp() <= before) {
+            dots.extend(entries.iter().map(|entry| entry.dot));
+        }
+        last = (at + 1 == count).then_some(row);
+    }
+    (dots, last)
 }

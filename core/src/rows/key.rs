@@ -84,7 +84,7 @@ impl RowKey {
     }
 
     /// Returns the first text after all keys of the row.
-    pub(super) fn end(&self) -> String {
+    pub(crate) fn end(&self) -> String {
         [self.0.as_str(), "\x01"].concat()
     }
 

@@ -19,7 +19,7 @@ mod subtotal;
 mod version;
 
 pub use entries::{Loaded, ROW_BYTES_MAX, ValueSource};
-pub(crate) use entries::{entries_of, rank_order, siblings_in, stored_size};
+pub(crate) use entries::{entries_of, rank_order, siblings_in, stale_updates, stored_size};
 pub(crate) use field::{Field, Fields, SAFE_INTEGER_MAX, Shape, is_marker, items_of};
 pub use index::Indexes;
 pub(crate) use key::{Item, Part, Place, is_name};

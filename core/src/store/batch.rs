@@ -35,6 +35,8 @@ pub struct Batch {
     pub own_authors: Vec<(AuthorId, Delivery)>,
     /// The request of another tab that this batch executes, if it may be retried.
     pub request: Option<RequestId>,
+    /// By how many milliseconds the clock of a relay is ahead of the own one, if that has changed.
+    pub relay_ahead_ms: Option<i64>,
     /// The size of the store after the step.
     pub totals: Totals,
 }
@@ -83,6 +85,7 @@ impl Batch {
             && self.removed.is_empty()
             && self.own_authors.is_empty()
             && self.request.is_none()
+            && self.relay_ahead_ms.is_none()
     }
 }
 

@@ -15,13 +15,38 @@ use crate::{
     id::{AuthorId, Dot, TxnHash},
     limits::FORKS_MAX,
     mutation::Mutation,
-    time::Hlc,
+    time::{Hlc, Timestamp},
 };
 
 /// The cost of removing an entry, where any other work on an entry costs 1. Removal is slower
 /// because it touches all indexes and the record ring, and most of that memory is not in the
 /// processor's cache.
 const REMOVAL_COST: usize = 2;
+
+/// The argument of [`Edit::write`].
+#[derive(Clone, Debug)]
+pub struct Put {
+    /// The key to write.
+    pub key: Key,
+    /// The value.
+    pub value: Value,
+    /// Whether it is a plain value or a counter's subtotal.
+    pub kind: Kind,
+    /// When it expires, if it does.
+    pub expires: Option<Timestamp>,
+}
+
+impl Put {
+    /// Returns a put that does not expire.
+    pub fn new(key: Key, value: Value, kind: Kind) -> Self {
+        Self {
+            key,
+            value,
+            kind,
+            expires: None,
+        }
+    }
+}
 
 /// Changes that become visible together. The caller must make sure that a step leads from one
 /// closed event set to another (PROTOCOL.md, "Invariants").
@@ -80,7 +105,12 @@ impl<'a> Edit<'a> {
         &mut self,
         dot: Dot,
         hlc: Hlc,
-        (key, value, kind): (Key, Value, Kind),
+        Put {
+            key,
+            value,
+            kind,
+            expires,
+        }: Put,
         supersedes: impl FnMut(&Candidate<'_>) -> bool,
     ) -> &Entry {
         let number = self.store.keys.find_or_add(&key);
@@ -90,6 +120,7 @@ impl<'a> Edit<'a> {
             key,
             value: value.into(),
             kind,
+            expires,
             hlc,
             removes,
             deferred: false,
@@ -158,11 +189,17 @@ impl<'a> Edit<'a> {
             }
             // A delete leaves no entry, only the record of what it removed.
             match op {
-                Op::Put { key, value, kind } => self.put(Entry {
+                Op::Put {
+                    key,
+                    value,
+                    kind,
+                    expires,
+                } => self.put(Entry {
                     dot,
                     key,
                     value: value.into(),
                     kind,
+                    expires,
                     hlc: txn.hlc,
                     removes,
                     deferred: false,
@@ -197,6 +234,11 @@ impl<'a> Edit<'a> {
     /// Records that this replica writes as `author`, and how far the author's events have come.
     pub fn set_delivery(&mut self, author: AuthorId, delivery: Delivery) {
         self.store.step.batch.own_authors.push((author, delivery));
+    }
+
+    /// Records by how many milliseconds the clock of a relay is ahead of the own one.
+    pub fn set_relay_ahead(&mut self, ms: i64) {
+        self.store.step.batch.relay_ahead_ms = Some(ms);
     }
 
     /// Merges the version vector and the frontier of another closed event set.
@@ -269,6 +311,9 @@ impl<'a> Edit<'a> {
         let step = &mut store.step;
         step.is_published = true;
         store.key_ages.advance();
+        if let Some(time) = step.hidden_until.take() {
+            store.expiries.hidden_until = time;
+        }
         step.compared = 0;
         step.touched.clear();
         store.vector.advance_all(&step.batch.vector);
@@ -372,10 +417,13 @@ impl<'a> Edit<'a> {
                 if !self.store.is_visible(slot) {
                     continue;
                 }
+                winner = winner.or(self.store.is_shown(slot).then_some(slot));
                 let candidate = Candidate {
                     store: self.store,
                     slot,
-                    winner: *winner.get_or_insert(slot),
+                    // A put replaces a hidden entry like a winner. Else the two would be a conflict
+                    // on a device whose clock is behind.
+                    winner: winner.filter(|_| self.store.is_shown(slot)).unwrap_or(slot),
                 };
                 if supersedes(&candidate) {
                     let dot = candidate.dot();

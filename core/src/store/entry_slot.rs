@@ -49,6 +49,8 @@ pub(super) struct EntrySlot {
     pub(super) kind: Kind,
     /// Whether the value is on the disk.
     pub(super) persisted: bool,
+    /// Whether the entry has an expiry. Few have, so the time is kept apart.
+    pub(super) is_expiring: bool,
 }
 
 const _: () = assert!(size_of::<Option<EntrySlot>>() == 2 * size_of::<usize>() + 40);

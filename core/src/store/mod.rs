@@ -19,6 +19,8 @@ mod candidate;
 mod change;
 mod edit;
 mod entry_slot;
+mod expiries;
+mod file_index;
 mod idempotency_log;
 mod index;
 mod key_ages;
@@ -43,7 +45,8 @@ use alloc::{sync::Arc, vec::Vec};
 pub use batch::{Batch, BatchId, Removed, Totals};
 pub use candidate::Candidate;
 pub use change::{Change, Origin};
-pub use edit::Edit;
+pub use edit::{Edit, Put};
+pub use file_index::FileEntry;
 pub(crate) use idempotency_log::ClientWindow;
 pub use idempotency_log::{CLIENTS_MAX, ClientId, IdempotencyLog, REQUEST_WINDOW, RequestId};
 pub use key_ages::Moment;
@@ -56,6 +59,8 @@ pub use winner::Winner;
 use self::{
     authors::Authors,
     entry_slot::{EntrySlot, KeyNumber, NO_SLOT, Slot, State},
+    expiries::Expiries,
+    file_index::FileIndex,
     key_ages::KeyAges,
     keys::Keys,
     live_index::LiveIndex,
@@ -95,6 +100,12 @@ pub const SIBLINGS_COUNTED_MAX: usize = 1_000;
 /// it.
 const HASHED_BYTES_PER_UNIT: usize = 2 * 1024;
 
+/// About how many bytes a session needs for an entry beside its key and value, for a record of a
+/// dead event, and for an author.
+const ENTRY_BYTES: u64 = 16;
+const RECORD_BYTES: u64 = 8;
+const AUTHOR_BYTES: u64 = 40;
+
 /// The live entries of a closed event set, indexed by dot and by key.
 #[derive(Clone, Debug)]
 pub struct Store {
@@ -121,6 +132,10 @@ pub struct Store {
     sibling_indexes: OrderedMap<KeyNumber, SiblingIndex>,
     /// For each key whose winner is one of several counters: the sum that a plain read shows.
     sums: OrderedMap<KeyNumber, StoredValue>,
+    expiries: Expiries,
+    file_index: FileIndex,
+    /// The bytes of the keys and values of all live entries, also of hidden ones and siblings.
+    live_bytes: u64,
     totals: Totals,
     ring: Ring,
     /// The dots that the events of the live entries removed.
@@ -167,6 +182,9 @@ impl Store {
             crowded: Vec::new(),
             sibling_indexes: OrderedMap::new(),
             sums: OrderedMap::new(),
+            expiries: Expiries::default(),
+            file_index: FileIndex::default(),
+            live_bytes: 0,
             totals: Totals::default(),
             ring: Ring::new(ring_records),
             removals: Removals::default(),
@@ -240,6 +258,12 @@ impl Store {
         self.totals
     }
 
+    /// Returns about how many bytes a session with an empty replica takes. It is rather too high.
+    pub fn snapshot_bytes(&self) -> u64 {
+        let (entries, authors) = (self.slots.len() as u64, self.vector.len() as u64);
+        self.live_bytes + ENTRY_BYTES * entries + RECORD_BYTES * self.ring.len() as u64 + AUTHOR_BYTES * authors
+    }
+
     /// Returns whether no key has a value.
     pub fn is_empty(&self) -> bool {
         self.totals.keys == 0
@@ -271,7 +295,7 @@ impl Store {
     fn is_crowded(&self, key: KeyNumber) -> bool {
         // Counters are not counted: each author keeps its own. Most chains are shorter than the
         // limit, so this is fast.
-        let is_sibling = |slot: &Slot| self.slots[*slot].is_visible(true) && self.slots[*slot].kind != Kind::Counter;
+        let is_sibling = |slot: &Slot| self.shows(*slot, true) && self.slots[*slot].kind != Kind::Counter;
         let mut siblings = self.chain(key).filter(is_sibling);
         siblings.nth(self.siblings_max).is_some()
     }
@@ -291,11 +315,11 @@ impl Store {
         })
     }
 
-    /// Iterates over the visible siblings of a key, the winner first.
+    /// Iterates over the siblings of a key that readers see, the winner first.
     fn candidates(&self, key: KeyNumber) -> impl Iterator<Item = Candidate<'_>> {
         let mut winner = None;
         self.chain(key)
-            .filter(|slot| self.is_visible(*slot))
+            .filter(|slot| self.is_shown(*slot))
             .map(move |slot| Candidate {
                 store: self,
                 slot,
@@ -303,9 +327,9 @@ impl Store {
             })
     }
 
-    fn visible_entries(&self, key: KeyNumber) -> impl Iterator<Item = EntryRef<'_>> {
+    fn shown_entries(&self, key: KeyNumber) -> impl Iterator<Item = EntryRef<'_>> {
         self.chain(key)
-            .filter(|slot| self.is_visible(*slot))
+            .filter(|slot| self.is_shown(*slot))
             .map(|slot| self.entry(slot))
     }
 
@@ -317,6 +341,7 @@ impl Store {
             key: &self.keys.get(entry.key).text,
             value: &entry.value,
             kind: entry.kind,
+            expires: entry.is_expiring.then(|| self.expiries.get(slot)).flatten(),
             hlc: entry.hlc,
             removes: removes.map(|dot| self.authors.dot(dot)).collect(),
             deferred: entry.is_deferred(),
@@ -339,7 +364,7 @@ impl Store {
         let dot = self.authors.compact(&entry.dot);
         let removed = entry.removes.iter().map(|dot| self.authors.compact(dot));
         let removes = self.removals.insert(dot, removed);
-        self.link(EntrySlot {
+        let slot = self.link(EntrySlot {
             value: entry.value.clone(),
             removes,
             hlc: entry.hlc,
@@ -350,7 +375,10 @@ impl Store {
             state,
             kind: entry.kind,
             persisted: persisted || self.mutated.is(Mutation::ValueEvictedEarly),
-        })
+            is_expiring: entry.expires.is_some(),
+        });
+        entry.expires.into_iter().for_each(|at| self.expiries.insert(slot, at));
+        slot
     }
 
     /// Adds the record of an event that was never live on this replica.
@@ -368,7 +396,9 @@ impl Store {
         entry.next = before.map_or(self.keys.get(key).head, |before| self.slots[before].next);
         self.evicted_count += usize::from(entry.value.loaded().is_none());
         self.deferred_count += usize::from(entry.is_deferred());
+        self.live_bytes += (self.keys.get(key).text.len() + entry.value.len()) as u64;
         let slot = self.slots.insert(entry);
+        self.file_index.set(self.slots[slot].value.file(), slot, true);
         self.value_cache.add(slot, &self.slots[slot]);
         match before {
             Some(before) => self.slots[before].next = slot,
@@ -391,6 +421,11 @@ impl Store {
         let is_first = self.keys.get(key).head == slot;
         let before = (!is_first).then(|| self.predecessor(key, hlc, self.slots[slot].dot()));
         let entry = self.slots.remove(slot);
+        if entry.is_expiring {
+            self.expiries.remove(slot);
+        }
+        self.file_index.set(entry.value.file(), slot, false);
+        self.live_bytes -= (self.keys.get(key).text.len() + entry.value.len()) as u64;
         self.evicted_count -= usize::from(entry.value.loaded().is_none());
         self.deferred_count -= usize::from(entry.is_deferred());
         self.value_cache.remove(slot, &entry);

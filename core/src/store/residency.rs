@@ -3,7 +3,7 @@
 use super::{HASHED_BYTES_PER_UNIT, Scan, Store, entry_slot::Slot};
 use crate::{
     budget::Budget,
-    causality::{Entry, Key, StoredValue, Value},
+    causality::{Entry, Key, StoredValue, Value, VersionVector},
     id::Dot,
 };
 
@@ -55,6 +55,7 @@ impl Store {
         self.deferred_count -= usize::from(entry.is_deferred());
         entry.value = value.into();
         entry.persisted = persisted;
+        self.file_index.set(entry.value.file(), slot, true);
         self.value_cache.add(slot, &self.slots[slot]);
         Some(slot)
     }
@@ -68,6 +69,17 @@ impl Store {
     pub fn is_deferred(&self, dot: &Dot) -> bool {
         let slot = self.slot(dot).filter(|slot| self.is_visible(*slot));
         slot.is_some_and(|slot| self.slots[slot].is_deferred())
+    }
+
+    /// Iterates over the live entries between two vectors whose values have yet to arrive.
+    pub fn deferred_between<'a>(
+        &'a self,
+        since: &'a VersionVector,
+        until: &'a VersionVector,
+    ) -> impl Iterator<Item = Dot> + 'a {
+        let authors = until.beyond(since).take_while(|_| self.deferred_count > 0);
+        let entries = authors.flat_map(|(author, n)| self.live(author, since.get(&author), n));
+        entries.filter(|entry| entry.deferred).map(|entry| entry.dot)
     }
 
     /// Returns the length in bytes of a live entry's value, if the value is not in memory.

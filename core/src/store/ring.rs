@@ -51,6 +51,10 @@ impl Ring {
         }
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.records.len()
+    }
+
     /// Adds the record of an event, unless the ring has one. If the ring is full, the oldest record
     /// is removed.
     pub(super) fn push(&mut self, dot: CompactDot, removed: impl IntoIterator<Item = CompactDot>) {

@@ -10,6 +10,7 @@ use super::{
 use crate::{
     causality::{Frontier, StoredValue},
     ordered::OrderedMap,
+    time::Timestamp,
 };
 
 /// The changes of the step under way. None of them is visible yet.
@@ -33,6 +34,8 @@ pub(super) struct StagedChanges {
     /// The size of the keys and values that the store held before the step and does not hold after
     /// it.
     pub(super) totals_removed: Totals,
+    /// The time up to which entries are hidden after the step, if it changes that.
+    pub(super) hidden_until: Option<Timestamp>,
     /// Whether readers see the state after the step.
     pub(super) is_published: bool,
 }

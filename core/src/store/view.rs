@@ -25,7 +25,7 @@ impl Store {
     /// counter, the value is the sum of all counters of the key.
     pub fn winner(&self, key: &str) -> Option<(Dot, &StoredValue)> {
         let key = self.keys.find(key)?;
-        let winner = self.chain(key).find(|slot| self.is_visible(*slot))?;
+        let winner = self.chain(key).find(|slot| self.is_shown(*slot))?;
         Some((
             self.authors.dot(self.slots[winner].dot()),
             self.visible_value(key, winner),
@@ -35,7 +35,7 @@ impl Store {
     /// Returns the kind of the winner of `key`.
     pub fn kind(&self, key: &str) -> Option<Kind> {
         let mut slots = self.chain(self.keys.find(key)?);
-        let winner = slots.find(|slot| self.is_visible(*slot))?;
+        let winner = slots.find(|slot| self.is_shown(*slot))?;
         Some(self.slots[winner].kind)
     }
 
@@ -60,10 +60,7 @@ impl Store {
 
     /// Iterates over all live entries of a key, the winner first.
     pub fn siblings(&self, key: &str) -> impl Iterator<Item = EntryRef<'_>> {
-        self.keys
-            .find(key)
-            .into_iter()
-            .flat_map(|key| self.visible_entries(key))
+        self.keys.find(key).into_iter().flat_map(|key| self.shown_entries(key))
     }
 
     /// Returns the context of a key: the dots of all its live entries.
@@ -75,7 +72,7 @@ impl Store {
     pub fn dots(&self, key: &str) -> impl Iterator<Item = Dot> {
         let slots = self.keys.find(key).into_iter().flat_map(|key| self.chain(key));
         slots
-            .filter(|slot| self.is_visible(*slot))
+            .filter(|slot| self.is_shown(*slot))
             .map(|slot| self.authors.dot(self.slots[slot].dot()))
     }
 
@@ -103,7 +100,7 @@ impl Store {
         scan: &Scan<'_>,
     ) -> impl Iterator<Item = (&'a Key, (Dot, &'a StoredValue), usize, Moment)> + use<'a> {
         self.keys.scan(scan).filter_map(|key| {
-            let mut slots = self.chain(key).filter(|slot| self.is_visible(*slot));
+            let mut slots = self.chain(key).filter(|slot| self.is_shown(*slot));
             let winner = slots.next()?;
             let siblings = if slots.next().is_none() {
                 1
@@ -147,10 +144,16 @@ impl Store {
         Some(removed.map(|dot| self.authors.dot(dot)).collect())
     }
 
-    /// Iterates over the live entries of a range of keys in key order, the winner of each key
-    /// first.
+    /// Iterates over the live entries of a range of keys in key order, by rank within each key. That
+    /// includes hidden ones.
     pub fn entries<'a>(&'a self, scan: &Scan<'_>) -> impl Iterator<Item = EntryRef<'a>> + use<'a> {
-        self.keys.scan(scan).flat_map(|key| self.visible_entries(key))
+        let slots = self.keys.scan(scan).flat_map(|key| self.chain(key));
+        slots.filter(|slot| self.is_visible(*slot)).map(|slot| self.entry(slot))
+    }
+
+    /// Like [`Self::entries`], for those that readers see.
+    pub fn shown<'a>(&'a self, scan: &Scan<'_>) -> impl Iterator<Item = EntryRef<'a>> + use<'a> {
+        self.keys.scan(scan).flat_map(|key| self.shown_entries(key))
     }
 
     /// Returns how many records of dead events were ever added to the ring.
@@ -230,9 +233,9 @@ impl Store {
     pub(super) fn key_view(&self, key: KeyNumber, after_step: bool) -> (KeyView, Option<StoredValue>) {
         let (mut next, mut winner) = (self.keys.get(key).head, None);
         while next != NO_SLOT {
-            let entry = &self.slots[next];
+            let (entry, is_shown) = (&self.slots[next], self.shows(next, after_step));
             next = entry.next;
-            if entry.is_visible(after_step) {
+            if is_shown {
                 let Some(winner): Option<&EntrySlot> = winner else {
                     winner = Some(entry);
                     continue;
@@ -245,7 +248,7 @@ impl Store {
                         .filter(|sum| !is_same_allocation(sum, &winner.value)),
                 };
                 let visible = self.to_winner(winner, sum.as_ref());
-                let slots = self.chain(key).filter(|slot| self.slots[*slot].is_visible(after_step));
+                let slots = self.chain(key).filter(|slot| self.shows(*slot, after_step));
                 let siblings_hash = match siblings {
                     0 | 1 => 0,
                     _ => slots.fold(0_u64, |siblings_hash, slot| siblings_hash.wrapping_add(mix(slot))),
@@ -281,8 +284,9 @@ impl Store {
     /// Returns the sum of a key's counters before or after the step under way. The sum of a single
     /// counter shares its bytes.
     pub(super) fn sum_of(&self, key: KeyNumber, after_step: bool) -> Option<StoredValue> {
-        let cells = self.chain(key).map(|slot| &self.slots[slot]);
-        let mut counters = cells.filter(|entry| entry.is_visible(after_step) && entry.kind == Kind::Counter);
+        let mut counters = self
+            .shown_slots(key, after_step)
+            .filter(|entry| entry.kind == Kind::Counter);
         let first = &counters.next()?.value;
         let Some(second) = counters.next() else {
             return Some(first.clone());
@@ -297,11 +301,17 @@ impl Store {
         Some(counter::encode(sum.get()).into())
     }
 
+    fn shown_slots(&self, key: KeyNumber, after_step: bool) -> impl Iterator<Item = &EntrySlot> + Clone {
+        let slots = self.chain(key).filter(move |slot| self.shows(*slot, after_step));
+        slots.map(|slot| &self.slots[slot])
+    }
+
     /// Returns the number of different values of a key before or after the step under way. All
     /// counters together count as one.
     pub(super) fn distinct_values(&self, key: KeyNumber, after_step: bool) -> usize {
-        let cells = self.chain(key).map(|slot| &self.slots[slot]);
-        let values = cells.filter(|entry| entry.is_visible(after_step) && entry.kind == Kind::Value);
+        let values = self
+            .shown_slots(key, after_step)
+            .filter(|entry| entry.kind == Kind::Value);
         let sum = self.sum_of(key, after_step);
         let stored = values.take(SIBLINGS_COUNTED_MAX).map(|entry| &entry.value);
         distinct(stored.chain(&sum)).len()

@@ -33,6 +33,7 @@ pub struct Progress {
 #[derive(Clone, Debug)]
 pub struct Incoming {
     tag: Tag,
+    is_recorded: bool,
     announced: Arc<VersionVector>,
     content_digest: u64,
     /// Sends the vector, if the sender cannot derive it from HELLO.
@@ -64,6 +65,7 @@ impl Incoming {
     ) -> Self {
         Self {
             tag,
+            is_recorded: false,
             responder: None,
             reader: EventReader::new(AuthorTable::new(&announced), STAMP_ORIGIN),
             sequence: 0,
@@ -74,6 +76,14 @@ impl Incoming {
             leaves: None,
             comparison: Comparison::new(sample_rate),
             end: End::default(),
+        }
+    }
+
+    /// Marks the session as recorded: its sender has not heard any reply.
+    pub fn recorded(self) -> Self {
+        Self {
+            is_recorded: true,
+            ..self
         }
     }
 
@@ -167,6 +177,8 @@ impl Incoming {
                 self.reader
                     .read(events, key_of, |event| stage.push(event, tag, replies))?;
             }
+            // A recording contains the declined values, too.
+            Frame::Body { index, .. } if self.is_recorded && !self.stage.awaits(index) => {}
             Frame::Body { index, bytes, .. } => self.stage.on_body(index, bytes)?,
             Frame::Leaves { leaves: bytes, .. } => {
                 let leaves = self.leaves.get_or_insert_default();

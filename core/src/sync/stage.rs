@@ -280,6 +280,11 @@ impl Stage {
         Ok(())
     }
 
+    /// Whether the large value with this index is awaited.
+    pub(super) fn awaits(&self, index: u64) -> bool {
+        self.awaited.contains_key(&index)
+    }
+
     /// Whether large values are still awaited.
     pub(super) fn awaits_values(&self) -> bool {
         !self.awaited.is_empty()

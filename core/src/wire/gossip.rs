@@ -52,11 +52,17 @@ impl Gossip {
         writer.begin(Dot::new(txn.author, txn.first), txn.hlc, &txn.deps, bytes_max);
         for (dot, Event { op, removes }) in txn.events_with_dots() {
             match op {
-                Op::Put { key, value, kind } => writer.put(&Entry {
+                Op::Put {
+                    key,
+                    value,
+                    kind,
+                    expires,
+                } => writer.put(&Entry {
                     dot,
                     key: key.clone(),
                     value: value.clone().into(),
                     kind: *kind,
+                    expires: *expires,
                     hlc: txn.hlc,
                     removes: removes.clone(),
                     deferred: false,
@@ -226,6 +232,7 @@ fn decode_txn(first: Dot, mut reader: Reader<'_>) -> Result<Txn, WireError> {
                     key,
                     value: StoredValue::Loaded(value),
                     kind,
+                    expires,
                     hlc: stamp,
                     removes,
                     ..
@@ -233,7 +240,12 @@ fn decode_txn(first: Dot, mut reader: Reader<'_>) -> Result<Txn, WireError> {
                     if stamp != hlc {
                         return Err(WireError::OutOfRange("stamp within a transaction"));
                     }
-                    let op = Op::Put { key, value, kind };
+                    let op = Op::Put {
+                        key,
+                        value,
+                        kind,
+                        expires,
+                    };
                     Event { op, removes }
                 }
                 EventRecord::Dead { removes, .. } => Event {

@@ -2,6 +2,7 @@
 
 mod cost;
 mod disk;
+mod files;
 mod golden;
 mod membership;
 mod rows;

@@ -327,6 +327,7 @@ fn rejects_a_counter_event_whose_value_is_not_an_integer() {
             key: Key::from(KEY),
             value: Arc::from(&b"\x18\x01"[..]),
             kind: Kind::Counter,
+            expires: None,
         },
         removes: [].into(),
     };

@@ -117,6 +117,7 @@ fn sorts_thousands_of_siblings_and_reduces_them_with_one_merge() {
             key: Key::from("k"),
             value: Value::from(n.to_le_bytes().as_slice()),
             kind: Kind::Value,
+            expires: None,
         };
         let txn = Txn {
             author: AuthorId([7; 16]),

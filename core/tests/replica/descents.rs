@@ -189,6 +189,7 @@ fn feed_foreign_write(driver: &mut Driver, author: u64, n: u64) {
                 key: format!("key of {author}").into(),
                 value: Value::from(&b"1"[..]),
                 kind: Kind::Value,
+                expires: None,
             },
             removes: [].into(),
         }],

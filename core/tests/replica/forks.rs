@@ -22,6 +22,7 @@ fn txn(n: u64, deps: impl Into<Tips>, key: &str, value: &str, removes: impl Into
         key: Key::from(key),
         value: Value::from(value.as_bytes()),
         kind: Kind::Value,
+        expires: None,
     };
     let removes = removes.into_iter().collect();
     Txn {

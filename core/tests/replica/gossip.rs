@@ -149,6 +149,7 @@ fn first_write() -> Txn {
             key: Key::from("other"),
             value: Value::from(&b"1"[..]),
             kind: Kind::Value,
+            expires: None,
         },
         removes: [].into(),
     };

@@ -150,6 +150,7 @@ fn state(replica: &Replica) -> Batch {
     let store = replica.store();
     let entries = store.entries(&all).map(Entry::from);
     Batch {
+        relay_ahead_ms: None,
         restored: Vec::new(),
         entries: entries.collect(),
         removed: Vec::new(),

@@ -117,16 +117,19 @@ impl Member {
                 key,
                 value: counter::encode(n),
                 kind: Kind::Counter,
+                expires: None,
             },
             2 => Op::Put {
                 key,
                 value: vec![n as u8; 600].into(),
                 kind: Kind::Value,
+                expires: None,
             },
             _ => Op::Put {
                 key,
                 value: n.to_le_bytes().as_slice().into(),
                 kind: Kind::Value,
+                expires: None,
             },
         }
     }
@@ -184,12 +187,18 @@ impl Member {
             let dot = Dot::new(author, vector.get(&author) + 1 + self.below(2));
             let removes = self.removes(&vector, dot);
             match self.op() {
-                Op::Put { key, value, kind } => {
+                Op::Put {
+                    key,
+                    value,
+                    kind,
+                    expires,
+                } => {
                     let entry = Entry {
                         dot,
                         key,
                         value: value.into(),
                         kind,
+                        expires,
                         hlc: Hlc(STAMP_ORIGIN.0 + self.below(1 << 30)),
                         removes,
                         deferred: false,

@@ -211,6 +211,7 @@ fn discards_a_stage_with_more_blocks_than_a_peer_accepts() {
         key: "key".into(),
         value: Value::from([7]).into(),
         kind: Kind::Value,
+        expires: None,
         hlc: STAMP_ORIGIN,
         removes: Dots::default(),
         deferred: false,

@@ -59,6 +59,7 @@ fn forge(driver: &mut Driver, entries: impl IntoIterator<Item = (String, Vec<u8>
             key: key.into(),
             value: value.into(),
             kind: Kind::Value,
+            expires: None,
         };
         let txn = Txn {
             author,
@@ -277,6 +278,7 @@ fn reads_a_row_with_30_000_concurrent_inserts() {
             key: key("r").head().clone(),
             value: head(n).into(),
             kind: Kind::Value,
+            expires: None,
         },
         removes: Dots::default(),
     };

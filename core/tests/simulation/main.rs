@@ -1,5 +1,6 @@
 //! Tests that search for violations: the seeded simulation and the model check.
 
+mod expiry;
 mod model;
 mod mutations;
 mod rows;

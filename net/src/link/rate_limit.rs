@@ -261,6 +261,7 @@ mod tests {
                 key: long(n).into(),
                 value: [0; 4].into(),
                 kind: Kind::Value,
+                expires: None,
             },
             removes: Dots::default(),
         });

@@ -1,12 +1,16 @@
 //! Requests to the mailbox at one relay.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
 
 use futures::future::{Either, select};
 use futures_timer::Delay;
 use gossipstore_core::{
-    mailbox::{Action, AnswerChecksum, Packs, Request},
+    mailbox::{Action, AnswerChecksum, ListFlags, PackId, Packs, Request},
     membership::{Secret, relay_url},
+    wire::WireError,
 };
 use libp2p::PeerId;
 use web_time::Instant;
@@ -20,6 +24,9 @@ use crate::{
 
 /// The longest answer in bytes: a list with 32 summaries of the greatest length.
 const RESPONSE_BYTES_MAX: usize = 32 * 1024 * 1024;
+
+/// The HTTP status "Content Too Large".
+const STATUS_TOO_LONG: u16 = 413;
 
 /// How long a cluster may search before it answers.
 const LOCATE_TIME: Duration = Duration::from_secs(15);
@@ -38,6 +45,18 @@ pub(super) struct Client {
     pub(super) http: Arc<dyn HttpClient>,
     pub(super) relay: Relay,
     pub(super) line: Arc<Line>,
+    pub(super) visits: Arc<Mutex<Visits>>,
+}
+
+/// What the visits over one connection have found.
+#[derive(Default)]
+pub(super) struct Visits {
+    /// The list after the last step, for the work beside the steps.
+    pub(super) packs: Option<Arc<Packs>>,
+    /// Whether the mailbox had files at the last list.
+    pub(super) has_files: bool,
+    /// The packs that were searched for deferred values.
+    pub(super) searched: Vec<PackId>,
 }
 
 /// A connected relay that keeps mailboxes.
@@ -67,9 +86,59 @@ impl Relay {
 }
 
 impl Client {
-    pub(super) async fn list(&self) -> Result<Packs, SyncError> {
-        let response = self.request(Action::List, 0).await?;
-        Ok(Packs::read(self.secret.mailbox_key(), &response)?)
+    /// Returns the list. Packs that were damaged in the previous one stay marked.
+    pub(super) async fn list(&self, previous: Option<Packs>) -> Result<Packs, SyncError> {
+        let response = self
+            .request(Action::List(previous.as_ref().map(Packs::digest)), 0)
+            .await?;
+        let (flags, list) = ListFlags::split(&response).map_err(WireError::from)?;
+        self.visits().has_files = flags.has_files;
+        match previous {
+            Some(previous) if flags.is_unchanged => Ok(previous),
+            previous => {
+                let mut packs = Packs::read(self.secret.mailbox_key(), list)?;
+                previous
+                    .iter()
+                    .flat_map(Packs::damaged)
+                    .for_each(|id| packs.mark_damaged(id));
+                Ok(packs)
+            }
+        }
+    }
+
+    pub(super) fn visits(&self) -> MutexGuard<'_, Visits> {
+        self.visits.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sends bytes in as many requests as the line needs. `action` makes one from its offset in the
+    /// bytes, its share of them, and whether it is the last. `tail` more bytes go with the last one.
+    pub(super) async fn send<'a>(
+        &self,
+        bytes: &'a [u8],
+        tail: usize,
+        action: &(dyn Fn(u64, &'a [u8], bool) -> Action<'a> + Sync),
+    ) -> Result<(), SyncError> {
+        let mut rest = bytes;
+        loop {
+            let room = self.line.part_bytes();
+            let (share, is_last) = (
+                &rest[..rest.len().min(room)],
+                rest.is_empty() || rest.len() + tail <= room,
+            );
+            match self
+                .request(action((bytes.len() - rest.len()) as u64, share, is_last), 0)
+                .await
+            {
+                Err(error) if error.status == Some(STATUS_TOO_LONG) => {
+                    if share.is_empty() || !self.line.shrink_below(share.len() + if is_last { tail } else { 0 }) {
+                        return Err(SyncError::TooLong);
+                    }
+                }
+                Ok(_) if is_last => return Ok(()),
+                Ok(_) => rest = &rest[share.len()..],
+                Err(error) => return Err(error.into()),
+            }
+        }
     }
 
     /// Returns the other relays of the cluster that serve this store, each with its identity,

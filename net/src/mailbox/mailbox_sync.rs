@@ -180,6 +180,7 @@ impl MailboxSync {
                     http: Arc::clone(&self.http),
                     relay,
                     line: Arc::default(),
+                    visits: Arc::default(),
                 });
                 copy.reconnect(client, now);
             }
@@ -191,6 +192,9 @@ impl MailboxSync {
                 .iter_mut()
                 .for_each(|copy| copy.schedule.request(Step::Locate, now));
         }
+        let clients = self.copies.iter().filter_map(|copy| copy.client.clone());
+        self.store
+            .set_file_mailboxes(clients.map(Client::into_file_mailbox).collect());
         self.report();
     }
 

@@ -4,9 +4,10 @@
 //! The relays store the copies as *packs* and cannot read them. `gossipstore_core::mailbox` decides
 //! which packs to read and to upload. Here, `mailbox_sync` chooses the relays, and has a
 //! `relay_copy` for each. Its `schedule` chooses the times, and its `client` does the `reading` and
-//! `uploading`.
+//! `uploading`. Merges and `files` run beside these steps, so that no small write waits for them.
 
 mod client;
+mod files;
 mod http_client;
 mod line;
 mod mailbox_sync;
@@ -16,6 +17,7 @@ mod reading;
 mod referrals;
 mod relay_copy;
 mod schedule;
+mod spool;
 mod sync_error;
 mod uploading;
 
@@ -37,7 +39,7 @@ pub use self::{
 };
 use crate::{
     replica::{SharedReplica, events::WatchedPrefixes},
-    status::MailboxState,
+    status::{MailboxState, Status},
 };
 
 /// The copies of one store at its relays. Cheap to clone.
@@ -76,13 +78,13 @@ impl Mailboxes {
     pub async fn flush(&self) {
         let mut events = self.store.subscribe(Some(WatchedPrefixes::default()));
         let is_busy = |state| matches!(state, MailboxState::Reading | MailboxState::Saving);
-        while self
-            .store
-            .status()
-            .mailboxes
-            .iter()
-            .any(|mailbox| is_busy(mailbox.state))
-        {
+        let has_work = |Status { mailboxes, files, .. }: Status| {
+            let has_files = files.pending > 0 && files.problem.is_none();
+            mailboxes
+                .iter()
+                .any(|mailbox| is_busy(mailbox.state) || has_files && mailbox.state == MailboxState::Saved)
+        };
+        while has_work(self.store.status()) {
             self.lock().request_flush();
             if events.next().await.is_none() {
                 return;

@@ -20,6 +20,7 @@ use super::{
     client::Client,
     schedule::{Schedule, Step},
     sync_error::SyncError,
+    uploading::Uploaded,
 };
 use crate::{replica::mailboxes::MailboxReport, storage::Pending, transport::address::RelayAddress};
 
@@ -44,6 +45,12 @@ pub(super) struct RelayCopy {
     pub(super) client: Option<Client>,
     pub(super) schedule: Schedule,
     step: Option<(Step, Pending<Result<Outcome, SyncError>>)>,
+    /// The upload of a merged pack, which runs beside the steps.
+    merge: Option<Pending<Result<Option<Uploaded>, SyncError>>>,
+    /// Whether the packs were checked for a merge since this member last added one.
+    is_merged: bool,
+    /// Keeps the files up to date, from the first step on.
+    files: Option<Pending<()>>,
     /// The list, once all its packs have been read over the present connection.
     packs: Option<Packs>,
     /// The client and the list of a connection that has just ended, and when to drop them.
@@ -99,6 +106,7 @@ impl RelayCopy {
         let Some(step) = self.schedule.take_due(now) else {
             return;
         };
+        self.files.get_or_insert_with(|| Box::pin(client.clone().sync_files()));
         let client = client.clone();
         let packs = self.packs.clone();
         let outcome = async move {
@@ -115,6 +123,14 @@ impl RelayCopy {
     /// Continues the step in progress. At its end, returns the relays that it has found.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>, now: Timestamp, rng: &mut SmallRng) -> Poll<Located> {
         if self.last_connection.take_if(|(_, until)| *until <= now).is_some() {
+            return Poll::Ready(Vec::new());
+        }
+        if let Some(files) = &mut self.files {
+            // It never ends.
+            let _ = files.poll_unpin(cx);
+        }
+        if let Some(Poll::Ready(merged)) = self.merge.as_mut().map(|merge| merge.poll_unpin(cx)) {
+            self.on_merged(merged, now);
             return Poll::Ready(Vec::new());
         }
         let Some((step, outcome)) = &mut self.step else {
@@ -137,10 +153,17 @@ impl RelayCopy {
                 if step == Step::Upload || defect.is_some() {
                     self.error = defect.map(|defect| explain(defect).into());
                 }
+                let is_changed = self
+                    .packs
+                    .as_ref()
+                    .is_none_or(|before| before.digest() != packs.digest());
+                self.set_packs(packs);
                 if step == Step::Upload {
                     self.schedule.on_succeeded();
+                    // The packs of other members are left to them.
+                    self.is_merged &= !is_changed;
+                    self.start_merge();
                 }
-                self.packs = Some(packs);
             }
             // The relay's own mailbox works without its cluster.
             Err(_) if step == Step::Locate => self.schedule.request(step, now + LOCATE_RETRY_DELAY),
@@ -154,6 +177,45 @@ impl RelayCopy {
             }
         }
         Poll::Ready(Vec::new())
+    }
+
+    fn set_packs(&mut self, packs: Packs) {
+        if let Some(client) = &self.client {
+            client.visits().packs = Some(Arc::new(packs.clone()));
+            client.store.with_files(|files, _, _| files.notify());
+        }
+        self.packs = Some(packs);
+    }
+
+    fn start_merge(&mut self) {
+        if let (Some(client), Some(packs), None, false) = (&self.client, &self.packs, &self.merge, self.is_merged) {
+            let (client, packs) = (client.clone(), packs.clone());
+            self.is_merged = true;
+            self.merge = Some(Box::pin(async move { client.merge(&packs).await }));
+        }
+    }
+
+    fn on_merged(&mut self, merged: Result<Option<Uploaded>, SyncError>, now: Timestamp) {
+        self.merge = None;
+        match (merged, self.packs.clone()) {
+            (Ok(None), _) => {}
+            (Ok(Some(uploaded)), Some(mut packs)) if self.step.is_none() => {
+                uploaded.add_to(&mut packs);
+                self.set_packs(packs);
+                // It may have left packs behind that were added meanwhile.
+                self.is_merged = false;
+                self.start_merge();
+            }
+            (Ok(Some(_)), _) => {
+                self.is_merged = false;
+                self.schedule.request(Step::Read, now);
+            }
+            // The next visit tries again. Nothing waits for it.
+            (Err(error), _) => {
+                tracing::info!(relay = self.relay, %error, "packs were not merged");
+                self.is_merged = false;
+            }
+        }
     }
 
     /// Returns the URL and the body of a request that uploads all missing events. Returns it only

@@ -31,12 +31,19 @@ pub(super) enum SyncError {
     Storage(StorageError),
     Store(StoreError),
     NoRandomness,
+    /// The disk has refused or lost a pack that was waiting for its upload.
+    Spool,
 }
 
 impl SyncError {
     /// Returns whether another member has changed the list of packs in the meantime.
     pub(super) fn is_conflict(&self) -> bool {
         matches!(self, Self::HttpClient(error) if error.status == Some(STATUS_OUTDATED))
+    }
+
+    /// Returns whether the mailbox or its relay has no room: the status "Insufficient Storage".
+    pub(super) fn is_full(&self) -> bool {
+        matches!(self, Self::HttpClient(error) if error.status == Some(507))
     }
 }
 
@@ -55,6 +62,7 @@ impl fmt::Display for SyncError {
             Self::ValueLost => f.write_str("the storage has lost a value"),
             Self::Storage(error) => error.fmt(f),
             Self::Store(error) => error.fmt(f),
+            Self::Spool => f.write_str("the storage cannot keep a long upload"),
             Self::NoRandomness => f.write_str("the system provides no random bytes"),
         }
     }

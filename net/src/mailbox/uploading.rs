@@ -1,22 +1,20 @@
-//! Uploads packs with the events that a mailbox lacks.
+//! Uploads packs: those with the events that a mailbox lacks, and merged ones.
 
 use futures_timer::Delay;
 use gossipstore_core::{
     budget::Budget,
     causality::VersionVector,
-    mailbox::{Action, Listing, PART_BYTES_MAX, PackId, Packs, Part, Recorder, Upload},
+    files::CHUNK_BYTES,
+    mailbox::{Action, Listing, PART_BYTES_MAX, PackId, Packs, Part, Recorder, Spooled, Upload},
     replica::Replica,
+    wire::{WireError, bytes::Reader},
 };
 
 use super::{
-    HttpError,
     client::{Client, POLL_INTERVAL},
     sync_error::SyncError,
 };
 use crate::runtime::{random::random_bytes, yield_now::YieldNow};
-
-/// The HTTP status "Content Too Large".
-const STATUS_TOO_LONG: u16 = 413;
 
 /// How many events are recorded before yielding: a few milliseconds of work.
 const EVENTS_PER_STEP: usize = 4_000;
@@ -28,56 +26,225 @@ const LAST_REQUEST_BYTES_MAX: usize = 60_000;
 /// How many bytes of the newest packs such a request repeats; see [`Packs::plan_last`].
 const REPEATED_BYTES_MAX: u64 = 8 * 1024;
 
+/// A pack that the mailbox has listed.
+pub(super) struct Uploaded {
+    upload: Upload,
+    vector: VersionVector,
+    length: u64,
+}
+
+impl Uploaded {
+    pub(super) fn add_to(self, packs: &mut Packs) {
+        packs.on_uploaded(self.upload, self.vector, self.length);
+    }
+}
+
+/// How a pack is uploaded.
+#[derive(Clone, Copy)]
+struct Mode {
+    /// Whether it takes the place of all packs that it covers.
+    is_merge: bool,
+    /// Whether a long one goes to the disk first.
+    may_spool: bool,
+}
+
 impl Client {
-    /// Uploads one pack, if the mailbox lacks events. Returns the new list.
+    /// Uploads the events that the mailbox lacks. Returns the new list.
     pub(super) async fn upload_missing(&self, mut packs: Packs) -> Result<Packs, SyncError> {
+        if let Some(uploaded) = self.resume(&packs, false).await? {
+            uploaded.add_to(&mut packs);
+        }
         let mut has_all_values = self.store.read(|replica| replica.store().deferred_count() == 0);
+        let (mut mode, mut is_full) = (
+            Mode {
+                is_merge: false,
+                may_spool: true,
+            },
+            None,
+        );
         loop {
-            match self.upload(&mut packs, has_all_values).await {
-                Err(SyncError::ValueLost) if has_all_values => has_all_values = false,
-                uploaded => return uploaded.map(|()| packs),
+            let id = pack_id()?;
+            let plan = |replica: &Replica| match mode.is_merge {
+                true => packs.plan_shrink(id, replica.store()),
+                false => packs.plan(id, replica.vector(), has_all_values),
+            };
+            let Some(upload) = self.store.read(plan) else {
+                return is_full.map_or(Ok(packs), Err);
+            };
+            match self.upload(&packs, upload, mode).await {
+                Ok(uploaded) => {
+                    uploaded.add_to(&mut packs);
+                    return Ok(packs);
+                }
+                Err(SyncError::ValueLost) if has_all_values && !mode.is_merge => has_all_values = false,
+                Err(SyncError::Spool) if mode.may_spool => mode.may_spool = false,
+                // Even deletes take room, until the dead entries are merged away.
+                Err(error) if error.is_full() && !mode.is_merge => {
+                    mode.is_merge = true;
+                    is_full = Some(error);
+                }
+                Err(error) => return Err(error),
             }
         }
     }
 
-    async fn upload(&self, packs: &mut Packs, has_all_values: bool) -> Result<(), SyncError> {
-        let id = pack_id()?;
-        let plan = |replica: &Replica| packs.plan(id, replica.vector(), has_all_values);
-        let Some(upload) = self.store.read(plan) else {
-            return Ok(());
+    /// Uploads a pack that takes the place of others, if one is waiting or due.
+    pub(super) async fn merge(&self, packs: &Packs) -> Result<Option<Uploaded>, SyncError> {
+        if let Some(uploaded) = self.resume(packs, true).await? {
+            return Ok(Some(uploaded));
+        }
+        let mut mode = Mode {
+            is_merge: true,
+            may_spool: true,
         };
+        loop {
+            let id = pack_id()?;
+            let Some(upload) = self.store.read(|replica| packs.plan_merge(id, replica.store())) else {
+                return Ok(None);
+            };
+            match self.upload(packs, upload, mode).await {
+                Err(SyncError::Spool) if mode.may_spool => mode.may_spool = false,
+                uploaded => return uploaded.map(Some),
+            }
+        }
+    }
+
+    async fn upload(&self, packs: &Packs, upload: Upload, mode: Mode) -> Result<Uploaded, SyncError> {
         let mut recorder = self.store.read(|replica| packs.record(&upload, replica.store()));
+        let mut spool = self.new_spool().filter(|_| mode.may_spool);
         let mut yield_now = YieldNow::default();
-        let mut offset = 0;
+        let mut length = 0;
         let vector = loop {
             let step = |replica: &Replica| match replica.store() {
+                store if mode.is_merge && store.deferred_count() > 0 => Err(SyncError::Postponed),
                 store if packs.would_lack_values(store) && replica.is_fetching() => Err(SyncError::Postponed),
                 store if packs.would_lack_values(store) => Err(SyncError::ValuesMissing),
                 store => Ok(recorder.step(store, &mut Budget::of(EVENTS_PER_STEP))),
             };
-            if let Some(vector) = self.store.read(step)? {
-                break vector;
-            }
+            let vector = self.store.read(step)?;
             let missing = recorder.take_loads();
             if !missing.is_empty() {
                 let loaded = self.store.load(missing).await.map_err(SyncError::Storage)?.into_iter();
                 let values: Vec<_> = loaded.map(|(value_ref, value)| (value_ref.dot, value)).collect();
-                if !upload.replaces.is_empty() && values.iter().any(|(_, value)| value.is_none()) {
+                if (mode.is_merge || !upload.replaces.is_empty()) && values.iter().any(|(_, value)| value.is_none()) {
                     return Err(SyncError::ValueLost);
                 }
                 recorder.supply(values);
             }
-            while recorder.buffered_bytes() >= PART_BYTES_MAX {
-                self.put(&upload, &mut offset, recorder.take(), None).await?;
+            if recorder.buffered_bytes() >= PART_BYTES_MAX {
+                let bytes = recorder.take();
+                match &mut spool {
+                    Some(spool) => spool.write(&bytes).await.map_err(|_| SyncError::Spool)?,
+                    None => self.put(&upload, length, &bytes, None).await?,
+                }
+                length += bytes.len() as u64;
             }
-            yield_now.wait().await;
+            match vector {
+                Some(vector) => break vector,
+                None => yield_now.wait().await,
+            }
         };
         let summary = packs.summary(&upload, &vector).ok_or(SyncError::TooManyAuthors)?;
         self.wait_until_ungated().await?;
         let bytes = recorder.take();
-        self.put(&upload, &mut offset, bytes, Some(&summary)).await?;
-        packs.on_uploaded(upload, vector, offset);
-        Ok(())
+        let uploaded = Uploaded {
+            upload,
+            vector,
+            length: length + bytes.len() as u64,
+        };
+        let Some(mut spool) = spool.filter(|_| length > 0) else {
+            return self.finish(packs, uploaded, mode.is_merge, &bytes, &summary).await;
+        };
+        spool.write(&bytes).await.map_err(|_| SyncError::Spool)?;
+        let spooled = Spooled {
+            file: spool.finish().await.map_err(|_| SyncError::Spool)?,
+            relay: self.relay.peer.to_bytes(),
+            is_merge: mode.is_merge,
+            id: uploaded.upload.id,
+            parent: uploaded.upload.parent,
+            summary,
+        };
+        self.save_spooled(&spooled).await?;
+        spool.keep();
+        self.send_spooled(packs, &spooled, uploaded).await
+    }
+
+    /// Continues the upload of a pack that an earlier attempt has left on the disk.
+    async fn resume(&self, packs: &Packs, is_merge: bool) -> Result<Option<Uploaded>, SyncError> {
+        let Some(spooled) = self.spooled(is_merge) else {
+            return Ok(None);
+        };
+        let Some((upload, vector)) = packs.resume(&spooled) else {
+            return self.remove_spooled(&spooled).await.map(|()| None);
+        };
+        let length = spooled.file.size;
+        match self
+            .send_spooled(packs, &spooled, Uploaded { upload, vector, length })
+            .await
+        {
+            Err(SyncError::Spool) => Ok(None),
+            uploaded => uploaded.map(Some),
+        }
+    }
+
+    async fn send_spooled(&self, packs: &Packs, spooled: &Spooled, uploaded: Uploaded) -> Result<Uploaded, SyncError> {
+        let sent = async {
+            let (id, offset, listing) = (spooled.id, 0, None);
+            let answer = self
+                .request(
+                    Action::Put(Part {
+                        id,
+                        offset,
+                        listing,
+                        bytes: &[],
+                    }),
+                    0,
+                )
+                .await?;
+            let mut offset = Reader::new(&answer).varint().map_err(WireError::from)?;
+            while offset < uploaded.length {
+                let chunk = self
+                    .read_spool(&spooled.file, (offset / CHUNK_BYTES as u64) as u32)
+                    .await?;
+                let bytes = &chunk[(offset % CHUNK_BYTES as u64) as usize..];
+                self.put(&uploaded.upload, offset, bytes, None).await?;
+                offset += bytes.len() as u64;
+            }
+            self.finish(packs, uploaded, spooled.is_merge, &[], &spooled.summary)
+                .await
+        };
+        let sent = sent.await;
+        // The relay deletes an upload that it has no room for.
+        if sent
+            .as_ref()
+            .err()
+            .is_none_or(|error| matches!(error, SyncError::Spool) || error.is_full())
+        {
+            self.remove_spooled(spooled).await?;
+        }
+        sent
+    }
+
+    /// Uploads the last bytes of a pack, and has it listed.
+    async fn finish(
+        &self,
+        packs: &Packs,
+        mut uploaded: Uploaded,
+        is_merge: bool,
+        bytes: &[u8],
+        summary: &[u8],
+    ) -> Result<Uploaded, SyncError> {
+        if is_merge {
+            // Packs may have been added during the upload.
+            let latest = self.visits().packs.clone();
+            latest
+                .as_deref()
+                .unwrap_or(packs)
+                .update_replaced(&mut uploaded.upload, &uploaded.vector);
+        }
+        let offset = uploaded.length - bytes.len() as u64;
+        self.put(&uploaded.upload, offset, bytes, Some(summary)).await?;
+        Ok(uploaded)
     }
 
     /// Waits until the recorded requests of other tabs are durable. After a crash they would be
@@ -98,42 +265,16 @@ impl Client {
     }
 
     /// Uploads the next bytes of a pack. With its summary, the pack is complete.
-    async fn put(
-        &self,
-        upload: &Upload,
-        offset: &mut u64,
-        bytes: Vec<u8>,
-        mut summary: Option<&[u8]>,
-    ) -> Result<(), SyncError> {
-        let mut rest = &bytes[..];
-        while !rest.is_empty() || summary.is_some() {
-            let room = self.line.part_bytes();
-            let bytes = &rest[..rest.len().min(room)];
-            let last = summary.filter(|summary| rest.is_empty() || rest.len() + summary.len() <= room);
-            let part = Part {
+    async fn put(&self, upload: &Upload, offset: u64, bytes: &[u8], summary: Option<&[u8]>) -> Result<(), SyncError> {
+        let action = |at, bytes, is_last| {
+            Action::Put(Part {
                 id: upload.id,
-                offset: *offset,
-                listing: last.map(|summary| listing(upload, summary)),
+                offset: offset + at,
+                listing: summary.filter(|_| is_last).map(|summary| listing(upload, summary)),
                 bytes,
-            };
-            match self.request(Action::Put(part), 0).await {
-                Err(HttpError {
-                    status: Some(STATUS_TOO_LONG),
-                    ..
-                }) => {
-                    if bytes.is_empty() || !self.line.shrink_below(bytes.len() + last.map_or(0, <[u8]>::len)) {
-                        return Err(SyncError::TooLong);
-                    }
-                }
-                stored => {
-                    stored?;
-                    *offset += bytes.len() as u64;
-                    rest = &rest[bytes.len()..];
-                    summary = summary.filter(|_| last.is_none());
-                }
-            }
-        }
-        Ok(())
+            })
+        };
+        self.send(bytes, summary.map_or(0, <[u8]>::len), &action).await
     }
 
     /// Returns the request that uploads all missing events, if they fit one.

@@ -7,10 +7,11 @@ mod persistence;
 pub(crate) mod swarm;
 mod swarm_events;
 
-use std::{future::poll_fn, num::NonZeroUsize, sync::Arc, task::Poll, time::Duration};
+use std::{future::poll_fn, num::NonZeroUsize, pin::pin, sync::Arc, task::Poll, time::Duration};
 
-use futures::StreamExt as _;
+use futures::{StreamExt as _, future::select};
 use gossipstore_core::{
+    files::Catalog,
     id::Peer,
     replica::{Input, Replica},
     time::Timestamp,
@@ -37,6 +38,7 @@ use crate::{
         upgrades::Upgrades,
     },
     error::{OpenError, system_error},
+    files::Files,
     gossip::Gossip,
     handle::Handle,
     link::{Denied, liveness::Liveness, multipath::Route, peer_numbers::PeerNumbers, peers::Peers, rate_limit::Cost},
@@ -65,6 +67,9 @@ use crate::{
 /// a large burst of writes is published.
 const BROADCASTS_PER_TURN: NonZeroUsize = NonZeroUsize::new(64).expect("64 is not 0");
 
+/// A relay reports whole seconds, and its answer takes time. A smaller difference is no difference.
+const CLOCK_TOLERANCE_MS: u64 = 5_000;
+
 /// How long a closing node still sends its last writes and unregisters from its relays.
 const SHUTDOWN_FLUSH_TIMEOUT: Duration = Duration::from_millis(150);
 
@@ -83,8 +88,9 @@ pub(crate) fn start(
     options: ValidatedOptions,
     replica: Replica,
     clock: Clock,
-    mut writer: Option<StorageWriter>,
+    stored: Option<(StorageWriter, Catalog)>,
 ) -> Result<(Node, Handle), OpenError> {
+    let (mut writer, catalog) = stored.unzip();
     let initial_relay_status = options.initial_relay_status();
     let (invitation, addresses) = (options.invitation, options.relays);
     let secret = &invitation.secret;
@@ -95,6 +101,10 @@ pub(crate) fn start(
     let unsupported_reason = direct::listen(&mut swarm).err();
     let storage = writer.as_mut().map(|writer| StorageAccess::new(writer.storage()));
     let replica = Arc::new(SharedReplica::new(replica, clock, storage, initial_relay_status));
+    replica.with_files(|files, _, _| {
+        files.catalog = catalog.unwrap_or_default();
+        files.limit = options.files;
+    });
     if options.is_disconnected {
         replica.set_disconnected(true);
     }
@@ -108,7 +118,9 @@ pub(crate) fn start(
         alternatives: Attempts::new(RetryPolicy::FAST),
         introductions: Introductions::default(),
         liveness: Liveness::default(),
-        relays: Relays::new(addresses, known_relays, now),
+        relays: Relays::new(addresses, known_relays.clone(), now),
+        known_relays,
+        relay_ahead_ms: None,
         ice: options.ice,
         writer,
         loads: Loads::default(),
@@ -133,6 +145,9 @@ pub struct Node {
     swarm: WakeGate<Swarm<Behaviour>>,
     namespaces: Namespaces,
     relays: Relays,
+    known_relays: KnownRelays,
+    /// The last value of [`Input::RelayClock`].
+    relay_ahead_ms: Option<i64>,
     /// The STUN and TURN servers of the options. Without them, the relays serve as STUN servers.
     ice: Option<Vec<IceServer>>,
     registrations: Registrations,
@@ -185,7 +200,12 @@ impl Drop for Node {
 
 impl Node {
     /// Runs the node until the store is closed.
-    pub async fn run(mut self) {
+    pub async fn run(self) {
+        let files = Files::new(Arc::clone(&self.replica));
+        select(pin!(self.run_loop()), pin!(files.maintain())).await;
+    }
+
+    async fn run_loop(mut self) {
         // Yield first: opening the store was already long work, and a page is busiest while it
         // loads.
         self.yield_now.request();
@@ -224,7 +244,9 @@ impl Node {
             // Checked before the network, so that a write becomes durable without waiting for
             // network events.
             let is_free = self.writer.as_ref().is_some_and(StorageWriter::is_free);
-            if !has_work_left && is_free && self.replica.has_batches() {
+            let takes_files = self.writer.as_ref().is_some_and(StorageWriter::takes_files);
+            if !has_work_left && is_free && self.replica.has_batches() || takes_files && self.replica.has_file_updates()
+            {
                 return Poll::Ready(LoopEvent::Other);
             }
             if let Poll::Ready(event) = self.swarm.poll_next_unpin(cx) {
@@ -244,6 +266,8 @@ impl Node {
     fn tick(&mut self) {
         let now = self.replica.now();
         if self.replica.poll_timeout().is_some_and(|at| at <= now) {
+            // The own clock may have jumped.
+            self.report_relay_clock(now);
             self.continue_work(now);
         }
         self.process_violations();
@@ -291,6 +315,7 @@ impl Node {
                 self.swarm.behaviour_mut().links.set_paused(member, false);
             }
             self.update_status();
+            self.report_relay_clock(now);
         }
         self.persist(now);
         self.flush_outgoing(now);
@@ -333,6 +358,27 @@ impl Node {
             self.peers.poll_timeout(),
         ];
         deadlines.into_iter().flatten().min()
+    }
+
+    /// Tells the replica the time of the relay whose clock is nearest to its own.
+    fn report_relay_clock(&mut self, now: Timestamp) {
+        let ahead = |time: Timestamp| time.0.cast_signed().saturating_sub(now.0.cast_signed());
+        let times = self.known_relays.times(Instant::now());
+        let Some(ahead_ms) = times.into_iter().map(ahead).min_by_key(|ms| ms.unsigned_abs()) else {
+            return;
+        };
+        let ahead_ms = if ahead_ms.unsigned_abs() <= CLOCK_TOLERANCE_MS {
+            0
+        } else {
+            ahead_ms
+        };
+        if self
+            .relay_ahead_ms
+            .is_none_or(|last| last.abs_diff(ahead_ms) > CLOCK_TOLERANCE_MS)
+        {
+            self.relay_ahead_ms = Some(ahead_ms);
+            self.replica.feed(Input::RelayClock { ahead_ms });
+        }
     }
 
     /// Continues the unfinished work of the replica. Its cost counts towards the rate limit of the

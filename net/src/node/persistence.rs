@@ -17,13 +17,20 @@ impl Node {
         let preview = self.replica.take_preview();
         let Some(writer) = &mut self.writer else { return };
         preview.into_iter().for_each(|preview| writer.set_preview(preview));
+        if writer.takes_files()
+            && let Some(transaction) = self.replica.take_file_transaction()
+        {
+            writer.write_files(transaction);
+        }
         if !self.replica.persist(|batches, store| writer.plan(batches, store, now)) {
             self.yield_now.request();
         }
     }
 
     pub(super) fn on_storage(&mut self, event: StorageEvent) {
-        if matches!(event, StorageEvent::Failed(StorageError::Gone { .. })) {
+        if let StorageEvent::Failed(StorageError::Gone { .. }) | StorageEvent::Files(Err(StorageError::Gone { .. })) =
+            event
+        {
             self.writer = None;
         }
         self.replica.on_storage(event);

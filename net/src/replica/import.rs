@@ -79,7 +79,7 @@ pub(crate) async fn read(file: Vec<u8>, store: StoreId) -> Result<Replica, Impor
 /// Merges another replica into the store's replica. Resolves when the result is durable.
 pub(crate) async fn merge(store: &SharedReplica, replica: Replica) -> Result<(), StoreError> {
     let has_new_events = !store.read(|own| own.vector().dominates(replica.vector()));
-    let peer = store.begin_import()?;
+    let peer = store.begin_import(None)?;
     let frames = VecDeque::new();
     let merged = ImportPeer { replica, peer, frames }.merge_into(store).await;
     store.end_import(peer);

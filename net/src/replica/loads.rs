@@ -28,6 +28,7 @@ impl SharedReplica {
         values: &mut Values,
     ) -> Option<T> {
         let mut state = self.lock();
+        state.hide_expired();
         values.revision = state.revision;
         let result = read(&state.replica, values);
         if !values.missing.is_empty() {
@@ -110,12 +111,14 @@ impl State {
         receiver
     }
 
-    /// Resolves the readers whose values have arrived, or that no linked peer has.
+    /// Resolves the readers whose values have arrived, or that no linked peer or mailbox has.
     pub(super) fn wake_value_waiters(&mut self) {
-        let replica = &self.replica;
+        let (replica, is_reading) = (&self.replica, self.mailbox_reads > 0);
         self.value_waiters.retain(|(awaited, _)| match awaited {
-            Awaited::Some(dots) => dots.iter().any(|dot| replica.is_awaited(dot)),
-            Awaited::All => replica.is_fetching(),
+            Awaited::Some(dots) => dots
+                .iter()
+                .any(|dot| replica.is_awaited(dot) || is_reading && replica.store().is_deferred(dot)),
+            Awaited::All => replica.is_fetching() || is_reading && replica.store().deferred_count() > 0,
         });
     }
 

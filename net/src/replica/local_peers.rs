@@ -27,6 +27,8 @@ pub(super) struct LocalPeer {
     /// Gossip messages. `None` for a replica that is imported, which needs none.
     messages: Option<VecDeque<Vec<u8>>>,
     waker: Option<Waker>,
+    /// The name under which the progress of an import is reported, if it is.
+    pub(super) name: Option<String>,
 }
 
 impl LocalPeer {
@@ -101,9 +103,15 @@ impl State {
 // Importing a file.
 impl SharedReplica {
     /// Registers a replica to be imported, and returns its peer number.
-    pub(crate) fn begin_import(&self) -> Result<Peer, StoreError> {
+    pub(crate) fn begin_import(&self, name: Option<String>) -> Result<Peer, StoreError> {
         let mut state = self.lock();
-        let peer = state.add_local(None, LocalPeer::default())?;
+        let peer = state.add_local(
+            None,
+            LocalPeer {
+                name,
+                ..LocalPeer::default()
+            },
+        )?;
         state.feed(Input::GuestUp { peer });
         Ok(peer)
     }

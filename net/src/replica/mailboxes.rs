@@ -29,6 +29,15 @@ impl SharedReplica {
         }
     }
 
+    /// Notes that a mailbox is being read, or not any more. Readers wait for the values that it has.
+    pub(crate) fn set_reading_mailbox(&self, is_reading: bool) {
+        let mut state = self.lock();
+        state.mailbox_reads = state
+            .mailbox_reads
+            .saturating_add_signed(if is_reading { 1 } else { -1 });
+        state.wake_value_waiters();
+    }
+
     /// Returns the status of the relays.
     pub(crate) fn relays(&self) -> Vec<RelayStatus> {
         self.lock().relays.clone()

@@ -6,6 +6,7 @@
 
 mod commands;
 pub(crate) mod events;
+pub(crate) mod files;
 pub(crate) mod import;
 pub(crate) mod loads;
 pub(crate) mod local_peers;
@@ -38,6 +39,7 @@ use web_time::Instant;
 pub use self::commands::Executed;
 use self::{
     commands::Caller,
+    files::FileState,
     loads::Awaited,
     local_peers::LocalPeer,
     mailboxes::MailboxReport,
@@ -108,6 +110,9 @@ struct State {
     loads: VecDeque<Load>,
     /// Readers that wait for values to be fetched from peers.
     value_waiters: Vec<(Awaited, oneshot::Sender<()>)>,
+    /// How many mailboxes are being read. They may bring values that readers wait for.
+    mailbox_reads: usize,
+    files: FileState,
     /// Callers that wait until a batch is durable, oldest first.
     durable_waiters: VecDeque<(BatchId, oneshot::Sender<()>)>,
     /// Why nothing can be stored at present, or why the data is in memory only.
@@ -155,7 +160,8 @@ impl SharedReplica {
         storage: Option<StorageAccess>,
         relays: Vec<RelayStatus>,
     ) -> Self {
-        Self {
+        let has_relays = !relays.is_empty();
+        let shared = Self {
             state: Mutex::new(State {
                 replica,
                 clock,
@@ -164,6 +170,8 @@ impl SharedReplica {
                 preview: None,
                 loads: VecDeque::new(),
                 value_waiters: Vec::new(),
+                mailbox_reads: 0,
+                files: FileState::default(),
                 durable_waiters: VecDeque::new(),
                 storage_problem: None,
                 last_batch: None,
@@ -190,13 +198,19 @@ impl SharedReplica {
                 trace: None,
             }),
             node: AtomicWaker::new(),
+        };
+        if !has_relays {
+            shared.feed(Input::RelayClock { ahead_ms: 0 });
         }
+        shared
     }
 
     // Called by the handle.
 
     pub(crate) fn read<T>(&self, read: impl FnOnce(&Replica) -> T) -> T {
-        read(&self.lock().replica)
+        let mut state = self.lock();
+        state.hide_expired();
+        read(&state.replica)
     }
 
     /// Gives the replica an input that has no reply. Fails if the store is not open.
@@ -277,6 +291,7 @@ impl SharedReplica {
             state.phase = Phase::Superseded;
             state.locals.values_mut().for_each(LocalPeer::wake);
             state.outgoing.clear();
+            state.files.end();
             state.value_waiters.clear();
             state.execution_waiters.clear();
             for (_, caller) in state.replies.drain() {
@@ -395,6 +410,7 @@ impl SharedReplica {
         state.relays.clear();
         state.mailboxes.clear();
         state.outgoing.clear();
+        state.files.end();
         state.replies.clear();
         state.execution_waiters.clear();
         state.value_waiters.clear();
@@ -434,19 +450,15 @@ impl State {
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
             let traced = self.begin_trace(&input);
-            self.replica.handle(input, now);
+            if !self.on_file_input(&input) {
+                self.replica.handle(input, now);
+            }
             if let Some(traced) = traced {
                 self.end_trace(traced);
             }
             while let Some(output) = self.replica.poll_output() {
                 match output {
-                    Output::Send { peer, frame } => {
-                        self.trace(peer, MessageDirection::Sent, &frame);
-                        match self.locals.get_mut(&peer) {
-                            Some(local) => local.send(frame),
-                            None => self.outgoing.push(Outgoing::Send { peer, frame }),
-                        }
-                    }
+                    Output::Send { peer, frame } => self.send(peer, frame),
                     // Peers that are linked later receive the transaction in a session.
                     Output::Broadcast { .. } if self.peers.is_empty() => {}
                     Output::Broadcast { message } => {
@@ -478,6 +490,26 @@ impl State {
         }
         self.wake_value_waiters();
         self.wake_durable_waiters();
+        self.notice_references();
+    }
+
+    fn send(&mut self, peer: Peer, frame: Vec<u8>) {
+        self.trace(peer, MessageDirection::Sent, &frame);
+        match self.locals.get_mut(&peer) {
+            Some(local) => local.send(frame),
+            None => self.outgoing.push(Outgoing::Send { peer, frame }),
+        }
+    }
+
+    /// Hides expired entries before a read. The timer of a tab in the background fires late.
+    fn hide_expired(&mut self) {
+        while self.replica.store().next_expiry().is_some()
+            && self.phase == Phase::Open
+            && !self.replica.has_work()
+            && self.replica.has_expired(self.clock.now())
+        {
+            self.feed(Input::Expire);
+        }
     }
 
     fn emit(&mut self, event: Event) {
@@ -489,8 +521,9 @@ impl State {
                 Some(NodeEvent::Changed { revision, changes })
             }
             Event::Progress { peer, done, expected } => {
-                self.peer_name(peer)
-                    .map(|peer| NodeEvent::Progress { peer, done, expected })
+                let guest = || self.locals.get(&peer)?.name.clone();
+                let peer = self.peer_name(peer).or_else(guest);
+                peer.map(|peer| NodeEvent::Progress { peer, done, expected })
             }
             Event::Received { peer } | Event::SyncChanged { peer } => {
                 if self.peers.contains_key(&peer) {

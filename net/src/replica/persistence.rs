@@ -30,6 +30,10 @@ impl SharedReplica {
     /// See [`Handle::save_preview`](crate::Handle::save_preview).
     pub(crate) fn save_preview(&self, bytes: &[u8]) {
         let state = &mut *self.lock();
+        // The next opening could not tell which results have expired.
+        if state.replica.store().first_expiry().is_some() {
+            return;
+        }
         let stamp = PreviewStamp::new(state.replica.vector(), state.replica.store().totals());
         state.preview = Some(Preview::new(stamp, bytes));
         self.node.wake();
@@ -74,7 +78,11 @@ impl SharedReplica {
                     self.feed(Input::Loaded { peer: None, values });
                 }
             }
-            StorageEvent::Failed(StorageError::Superseded) => self.supersede(),
+            StorageEvent::Files(Err(error @ StorageError::Gone { .. })) => self.on_storage_failed(&error),
+            StorageEvent::Files(Err(StorageError::Superseded)) | StorageEvent::Failed(StorageError::Superseded) => {
+                self.supersede()
+            }
+            StorageEvent::Files(result) => self.lock().on_files_written(result),
             StorageEvent::Failed(error) => self.on_storage_failed(&error),
         }
     }
@@ -96,6 +104,7 @@ impl SharedReplica {
         if is_gone {
             state.storage = None;
             state.batches.clear();
+            state.files.on_storage_gone();
             if let Some(id) = state.last_batch {
                 state.feed(Input::Persisted { id });
             }

@@ -22,7 +22,7 @@ pub struct SimulatedNode(pub(crate) Arc<SharedReplica>);
 
 impl SimulatedNode {
     /// Continues long work until the store is closed. It never waits for anything else.
-    pub async fn run(self) {
+    pub(crate) async fn run(self) {
         poll_fn(|cx| {
             self.0.node.register(cx.waker());
             let mut state = self.0.lock();

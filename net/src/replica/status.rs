@@ -41,7 +41,7 @@ pub(crate) struct LinkedPeer {
     pub(super) id: PeerId,
     /// `None` until the peer has named it.
     pub(super) replica: Option<ReplicaId>,
-    report: PathReport,
+    pub(super) report: PathReport,
     pub(crate) bytes_in: u64,
     pub(crate) bytes_out: u64,
 }
@@ -147,6 +147,7 @@ impl State {
             },
             relays: self.relays.clone(),
             mailboxes: self.mailbox_status(),
+            files: self.files_status(),
             pending: self.replica.pending().max(self.uncopied_count()),
             refused: Refusals {
                 transactions: self.replica.dropped_txns(),

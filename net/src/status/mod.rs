@@ -5,6 +5,7 @@
 
 mod refusals;
 
+use gossipstore_core::files::Catalog;
 use libp2p::PeerId;
 use serde::Serialize;
 
@@ -19,7 +20,7 @@ pub struct Status {
     /// Whether the work on this device is saved. `saved`: a mailbox or another member has stored
     /// all of it. `saving`: some is on the way. `checking`: the first contact will tell. `offline`:
     /// some exists only here, and nobody can be reached. `blocked`: some exists only here, and the
-    /// disk or the mailboxes refuse it; see `storage.problem` and `mailboxes`.
+    /// disk or the mailboxes refuse it; see `storage.problem`, `mailboxes` and `files.problem`.
     pub sync: SyncState,
     /// Whether this tab runs the engine (`leader`) or another tab of the browser profile does.
     pub role: Role,
@@ -40,7 +41,9 @@ pub struct Status {
     /// The encrypted copies at relays. They bring members up to date who are never online together.
     /// Relays that are known to keep none are left out.
     pub mailboxes: Vec<MailboxStatus>,
-    /// The number of this device's writes that are not durable yet, or that no mailbox holds.
+    /// The files on this device.
+    pub files: FilesStatus,
+    /// The number of this device's writes and files that are not durable yet, or that no mailbox holds.
     /// Without a mailbox that has been read, the confirmation of another member counts as well. At
     /// 0, the loss of this device loses none of its writes.
     pub pending: usize,
@@ -236,6 +239,35 @@ pub(crate) struct Services {
     pub(crate) is_in_cluster: bool,
 }
 
+/// The files on this device.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
+#[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
+#[serde(rename_all = "camelCase")]
+pub struct FilesStatus {
+    /// The bytes of files that are stored here, also of those that were only read.
+    pub bytes: u64,
+    /// The number of files that were added here and have no copy yet.
+    pub pending: usize,
+    /// The size of these files in bytes.
+    pub pending_bytes: u64,
+    /// Why they get no copy, although the network works.
+    #[cfg_attr(target_arch = "wasm32", tsify(optional))]
+    pub problem: Option<String>,
+}
+
+impl FilesStatus {
+    /// Returns the status before it is known which files have a reference.
+    pub(crate) fn while_loading(catalog: &Catalog) -> Self {
+        let unsent = || catalog.unsent().filter(|(id, _)| !catalog.is_garbage(id));
+        Self {
+            bytes: catalog.bytes(),
+            pending: unsent().count(),
+            pending_bytes: unsent().map(|(_, size)| size).sum(),
+            problem: None,
+        }
+    }
+}
+
 /// The copy of the store at a relay.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
@@ -281,7 +313,8 @@ pub enum RelayState {
 }
 
 impl Status {
-    /// Returns the status with the [`Self::sync`] that follows from its other fields.
+    /// Returns the status with the [`Self::sync`] that follows from its other fields, and with the files
+    /// added to [`Self::pending`].
     /// `is_storage_failing`: whether the disk refuses writes.
     pub(crate) fn with_sync(self, is_storage_failing: bool) -> Self {
         let has_mailbox = |state| self.mailboxes.iter().any(|mailbox| mailbox.state == state);
@@ -291,11 +324,15 @@ impl Status {
         };
         let mut reachable = self.mailboxes.iter().filter(|mailbox| is_connected(&mailbox.relay));
         let is_copied = self.pending == 0 || self.storage.unsaved == 0 && self.peers.iter().any(|peer| peer.in_sync);
-        let sync = if is_copied {
+        let is_saving = |mailbox: &MailboxStatus| match mailbox.state {
+            MailboxState::Saved => self.files.pending > 0,
+            state => state == MailboxState::Saving,
+        };
+        let sync = if is_copied && self.files.pending == 0 {
             SyncState::Saved
-        } else if self.peers.iter().any(|peer| !peer.unresponsive)
-            || reachable.clone().any(|mailbox| mailbox.state == MailboxState::Saving)
-        {
+        } else if is_copied && self.files.problem.is_some() {
+            SyncState::Blocked
+        } else if !is_copied && self.peers.iter().any(|peer| !peer.unresponsive) || reachable.clone().any(is_saving) {
             SyncState::Saving
         } else if self.network == Network::Connecting || has_mailbox(MailboxState::Reading) {
             SyncState::Checking
@@ -304,7 +341,8 @@ impl Status {
         } else {
             SyncState::Offline
         };
-        Self { sync, ..self }
+        let pending = self.pending.saturating_add(self.files.pending);
+        Self { sync, pending, ..self }
     }
 }
 
@@ -413,6 +451,7 @@ mod tests {
             },
             relays: vec![relay(RelayState::Waiting, Some("refused"))],
             mailboxes: Vec::new(),
+            files: FilesStatus::default(),
             pending: 0,
             refused: Refusals {
                 unauthenticated: 4,
@@ -429,6 +468,7 @@ mod tests {
                 "storage": { "kind": "memory", "persisted": false, "usedBytes": 3, "problem": null, "quotaBytes": null },
                 "relays": [{ "address": "a", "state": "waiting", "error": "refused", "clockAheadMs": null }],
                 "mailboxes": [],
+                "files": { "bytes": 0, "pending": 0, "pendingBytes": 0, "problem": null },
                 "pending": 0,
                 "refused": {
                     "connections": 0, "unauthenticated": 4, "streams": 0, "frames": 0,

@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use gossipstore_core::{disk::Transaction, ordered::OrderedMap};
+use gossipstore_core::{
+    disk::{FIRST_PART_KEY, Transaction},
+    ordered::OrderedMap,
+};
 
 use super::{READ_BYTES, Record, Storage, StorageError};
 
@@ -195,6 +198,18 @@ async fn assert_matches_model(storage: &mut impl Storage, model: &OrderedMap<Vec
             .map(|(key, record)| key.len() + record.len());
         longest = longest.max(bytes.sum());
         read.extend(records);
+    }
+    // The records that `read` may leave out are found from the last to the first.
+    read.retain(|(key, _)| key[..] < FIRST_PART_KEY[..]);
+    let (count, mut upto) = (read.len(), vec![u8::MAX; 4]);
+    while let Some(record) = storage.reader().last(&upto).await.expect("records can be read")
+        && record.0[..] >= FIRST_PART_KEY[..]
+    {
+        upto.clone_from(&record.0);
+        if let Some(last @ 1..) = upto.pop() {
+            upto.extend([last - 1, u8::MAX, u8::MAX]);
+        }
+        read.insert(count, record);
     }
     let expected: Vec<Record> = model
         .iter()

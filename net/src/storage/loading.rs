@@ -4,6 +4,8 @@ use std::vec;
 
 use gossipstore_core::{
     budget::Budget,
+    disk::FIRST_PART_KEY,
+    files::Catalog,
     replica::{Opened, Opener, OpeningError},
 };
 
@@ -35,7 +37,8 @@ impl Records {
         if self.buffered.len() == 0
             && let Some(prefetch) = self.prefetch.take()
         {
-            let records = prefetch.await.map_err(OpenError::Unreachable)?;
+            let mut records = prefetch.await.map_err(OpenError::Unreachable)?;
+            records.retain(|(key, _)| key[..] < FIRST_PART_KEY[..]);
             // Request the next records now, so that the storage reads them while these are
             // processed.
             self.prefetch = records.last().map(|(last, _)| storage.read(Some(last)));
@@ -62,6 +65,10 @@ impl Loading {
 
     pub(crate) fn opening(&self) -> &Opener {
         &self.opening
+    }
+
+    pub(crate) fn take_catalog(&mut self) -> Catalog {
+        self.opening.take_catalog()
     }
 
     /// Loads the rest. Returns `None` if the storage is empty.

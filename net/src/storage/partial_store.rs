@@ -10,7 +10,7 @@ use gossipstore_core::{
 use crate::{
     error::{OpenError, unreadable},
     status,
-    status::{Refusals, RelayStatus, Role, Status, StorageKind, StorageStatus, SyncState},
+    status::{FilesStatus, Refusals, RelayStatus, Role, Status, StorageKind, StorageStatus, SyncState},
     storage::{Record, StorageReader},
 };
 
@@ -27,6 +27,7 @@ pub struct PartialStore {
     pub(crate) unconfirmed: u64,
     pub(crate) reader: Box<dyn StorageReader>,
     pub(crate) kind: StorageKind,
+    pub(crate) files: FilesStatus,
     pub(crate) relays: Vec<RelayStatus>,
     pub(crate) is_disconnected: bool,
 }
@@ -35,12 +36,13 @@ impl PartialStore {
     /// Returns the value of a key.
     ///
     /// # Errors
-    /// Fails if the stored data cannot be read. Loading the store then fails too.
+    /// Fails if the key expires, or if the stored data cannot be read. Then loading fails too.
     pub async fn get(&self, key: &str) -> Result<Option<Value>, OpenError> {
         let page = self.last(&PointReader::page_key(key)).await?;
         let page = page.as_ref().map(|(record_key, record)| (&record_key[..], &record[..]));
         match self.point_reader.read(key, page).map_err(|error| unreadable(&error))? {
             PointRead::Value(value) => Ok(value),
+            PointRead::Expiring => Err(unreadable(&"a key that expires is read after loading")),
             PointRead::Evicted(value_ref) => {
                 let found = self.last(&value_ref.record_key()).await?;
                 let value = found.and_then(|(record_key, record)| value_ref.read((&record_key, &record)).ok()?);
@@ -98,6 +100,7 @@ impl PartialStore {
             },
             relays: self.relays.clone(),
             mailboxes: Vec::new(),
+            files: self.files.clone(),
             pending: usize::try_from(self.unconfirmed).unwrap_or(usize::MAX),
             refused: Refusals::default(),
         };

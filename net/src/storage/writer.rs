@@ -47,6 +47,8 @@ pub(crate) struct StorageWriter {
     lost: Pending<StorageError>,
     /// The current transaction. No other one starts until it has succeeded.
     current: Option<CurrentTransaction>,
+    /// A transaction of files. It is not retried, and the current one waits for it.
+    files: Option<Pending<Result<(), StorageError>>>,
     /// Reads the values that the next checkpoint needs.
     reading: Option<Pending<Vec<Loaded>>>,
     written_at: Timestamp,
@@ -84,6 +86,8 @@ pub(crate) enum StorageEvent {
     },
     /// The values for a checkpoint were read. The storage does not have those of these entries.
     Read { missing: Vec<Dot> },
+    /// A transaction of files has ended.
+    Files(Result<(), StorageError>),
     /// A transaction has failed, or the storage was lost.
     Failed(StorageError),
 }
@@ -105,6 +109,7 @@ impl StorageWriter {
             storage,
             planner,
             current: None,
+            files: None,
             reading: None,
             written_at: Timestamp::default(),
         }
@@ -127,7 +132,23 @@ impl StorageWriter {
     /// Returns whether a transaction is running.
     pub(crate) fn is_writing(&self) -> bool {
         let is_failed = |current: &CurrentTransaction| matches!(current.step, Step::Failed(_));
-        self.current.as_ref().is_some_and(|current| !is_failed(current))
+        self.files.is_some() || self.current.as_ref().is_some_and(|current| !is_failed(current))
+    }
+
+    /// Returns whether a transaction of files can start. It may pass a failed transaction, because
+    /// deleting files can make room for that.
+    pub(crate) fn takes_files(&self) -> bool {
+        !self.is_writing() && self.current.as_ref().is_none_or(|current| !current.is_in_doubt)
+    }
+
+    /// Starts a transaction of files, after [`Self::takes_files`].
+    pub(crate) fn write_files(&mut self, transaction: Transaction) {
+        let failed = self
+            .current
+            .as_ref()
+            .and_then(|current| current.transaction.guard.clone());
+        let guard = failed.or_else(|| Some(self.planner.guard()));
+        self.files = Some(self.storage.write(Arc::new(Transaction { guard, ..transaction })));
     }
 
     /// Returns whether a new transaction can start.
@@ -214,6 +235,12 @@ impl StorageWriter {
             let missing = missing.map(|(value_ref, _)| value_ref.dot).collect();
             self.planner.supply(read);
             return Poll::Ready(StorageEvent::Read { missing });
+        }
+        if let Some(files) = &mut self.files {
+            let result = ready!(files.poll_unpin(cx));
+            self.files = None;
+            // The current transaction has waited, so it goes before further files.
+            return Poll::Ready(StorageEvent::Files(result));
         }
         let Some(current) = &mut self.current else {
             return Poll::Pending;

@@ -138,6 +138,11 @@ impl KnownRelays {
         self.with_clock(relay, |clock| clock.time(at))?
     }
 
+    /// Returns the current times at all relays that have reported one.
+    pub(crate) fn times(&self, at: Instant) -> Vec<Timestamp> {
+        self.lock().iter().filter_map(|relay| relay.clock.time(at)).collect()
+    }
+
     /// Returns by how many milliseconds a relay's clock is ahead of this device's clock (negative:
     /// behind). `None` if the difference is below 90 minutes.
     pub(crate) fn clock_skew_ms(&self, relay: &PeerId, wall: Timestamp, at: Instant) -> Option<i64> {

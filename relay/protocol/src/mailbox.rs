@@ -12,13 +12,16 @@ use zeroize::{Zeroize, ZeroizeOnDrop};
 
 use crate::bytes::{DecodeError, Reader, Writer as _};
 
-const VERSION: u8 = 2;
+const VERSION: u8 = 3;
 
 const LIST: u8 = 1;
 const GET: u8 = 2;
 const PUT: u8 = 3;
 const ERASE: u8 = 4;
 const LOCATE: u8 = 5;
+const FILES: u8 = 6;
+const READ: u8 = 7;
+const WRITE: u8 = 8;
 
 /// The HTTP status of a request that relies on an outdated list: "Reset Content". That is usual
 /// when several members write, and browsers would log each "409 Conflict" as an error.
@@ -33,6 +36,9 @@ pub const PACKS_MAX: usize = 256;
 
 /// The most bytes of a pack in one request or response.
 pub const PART_BYTES_MAX: usize = 1024 * 1024;
+
+/// The most files in one [`Action::Files`]. The request then stays below 1 MiB.
+pub const NAMED_FILES_MAX: usize = 60_000;
 
 /// The most bytes of a summary: about 50,000 authors.
 pub const SUMMARY_BYTES_MAX: usize = 1024 * 1024;
@@ -84,6 +90,50 @@ impl fmt::Debug for PackId {
     }
 }
 
+/// The name of a file in a mailbox and on a disk.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct FileId(pub [u8; 16]);
+
+/// Stands for a list of packs: their ids, combined by XOR.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct ListDigest(pub [u8; 16]);
+
+impl FromIterator<PackId> for ListDigest {
+    fn from_iter<I: IntoIterator<Item = PackId>>(ids: I) -> Self {
+        let combined = ids.into_iter().fold(0, |all, id| all ^ u128::from_le_bytes(id.0));
+        Self(combined.to_le_bytes())
+    }
+}
+
+/// The first byte of the answer to [`Action::List`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ListFlags {
+    /// Whether the list is the one that the request named. No packs follow then.
+    pub is_unchanged: bool,
+    /// Whether the mailbox has files.
+    pub has_files: bool,
+}
+
+impl ListFlags {
+    /// Encodes the flags.
+    pub fn byte(self) -> u8 {
+        u8::from(self.is_unchanged) | u8::from(self.has_files) << 1
+    }
+
+    /// Splits an answer into its flags, and the argument of [`read_list`].
+    ///
+    /// # Errors
+    /// If the answer is empty.
+    pub fn split(answer: &[u8]) -> Result<(Self, &[u8]), DecodeError> {
+        let (byte, list) = answer.split_first().ok_or(DecodeError::Truncated)?;
+        let flags = Self {
+            is_unchanged: byte & 1 != 0,
+            has_files: byte & 2 != 0,
+        };
+        Ok((flags, list))
+    }
+}
+
 /// A request to a mailbox.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Request<'a> {
@@ -96,8 +146,8 @@ pub struct Request<'a> {
 /// An action on a mailbox.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Action<'a> {
-    /// Returns the packs, oldest first.
-    List,
+    /// Returns [`ListFlags`] and the packs, oldest first, unless the member knows this list.
+    List(Option<ListDigest>),
     /// Returns up to [`PART_BYTES_MAX`] bytes of a pack.
     Get {
         /// The pack.
@@ -112,6 +162,33 @@ pub enum Action<'a> {
     /// Announces to the relay's cluster that this relay serves the store. Returns the
     /// multiaddresses of the other relays that the member shall use, one in each line.
     Locate(Locator),
+    /// Returns how many bytes the mailbox has of each of these files, as varints. It keeps them.
+    Files {
+        /// Up to [`NAMED_FILES_MAX`] files.
+        ids: Vec<FileId>,
+        /// Set if the packs of this list refer to no other files. Those are deleted later.
+        all_of: Option<ListDigest>,
+    },
+    /// Returns bytes of a file: as many as asked for, or none.
+    Read {
+        /// The file.
+        id: FileId,
+        /// The first byte to return.
+        offset: u64,
+        /// The number of bytes, up to [`PART_BYTES_MAX`].
+        length: usize,
+    },
+    /// Stores bytes of a file.
+    Write {
+        /// The file.
+        id: FileId,
+        /// The position of the first byte. It must not be beyond the stored ones.
+        offset: u64,
+        /// The length of the whole file. A file that cannot fit is refused at its first byte.
+        total: u64,
+        /// Up to [`PART_BYTES_MAX`] bytes.
+        bytes: &'a [u8],
+    },
 }
 
 /// A part of a new pack.
@@ -195,7 +272,35 @@ impl<'a> Request<'a> {
         out.byte(VERSION);
         out.put(&self.access.0);
         match &self.action {
-            Action::List => out.byte(LIST),
+            Action::List(known) => {
+                out.byte(LIST);
+                known.iter().for_each(|digest| out.put(&digest.0));
+            }
+            Action::Files { ids, all_of } => {
+                out.byte(FILES);
+                out.varint(ids.len() as u64);
+                ids.iter().for_each(|id| out.put(&id.0));
+                all_of.iter().for_each(|digest| out.put(&digest.0));
+            }
+            Action::Read { id, offset, length } => {
+                out.byte(READ);
+                out.put(&id.0);
+                out.varint(*offset);
+                out.varint(*length as u64);
+            }
+            Action::Write {
+                id,
+                offset,
+                total,
+                bytes,
+            } => {
+                out.byte(WRITE);
+                out.put(&id.0);
+                out.varint(*offset);
+                out.varint(bytes.len() as u64);
+                out.varint(*total);
+                out.put(bytes);
+            }
             Action::Get { id, offset } => {
                 out.byte(GET);
                 out.put(&id.0);
@@ -241,7 +346,28 @@ impl<'a> Request<'a> {
         }
         let access = AccessKey(reader.array()?);
         let action = match reader.byte()? {
-            LIST => Action::List,
+            LIST => Action::List(read_digest(&mut reader)?),
+            FILES => {
+                let count = reader.length("files", NAMED_FILES_MAX)?;
+                let ids = (0..count).map(|_| reader.array().map(FileId));
+                Action::Files {
+                    ids: ids.collect::<Result<_, _>>()?,
+                    all_of: read_digest(&mut reader)?,
+                }
+            }
+            kind @ (READ | WRITE) => {
+                let (id, offset) = (FileId(reader.array()?), reader.varint()?);
+                let length = reader.length("part of a file", PART_BYTES_MAX)?;
+                match kind {
+                    READ => Action::Read { id, offset, length },
+                    _ => Action::Write {
+                        id,
+                        offset,
+                        total: reader.varint()?,
+                        bytes: reader.take(length)?,
+                    },
+                }
+            }
             GET => Action::Get {
                 id: PackId::read_required(&mut reader)?,
                 offset: reader.varint()?,
@@ -278,6 +404,11 @@ impl<'a> Request<'a> {
         reader.finish()?;
         Ok(Self { access, action })
     }
+}
+
+/// Reads the digest that may end a request.
+fn read_digest(reader: &mut Reader<'_>) -> Result<Option<ListDigest>, DecodeError> {
+    (!reader.is_empty()).then(|| reader.array().map(ListDigest)).transpose()
 }
 
 impl<'a> Listing<'a> {
@@ -357,7 +488,7 @@ fn truncated(hash: blake3::Hash) -> [u8; CHECKSUM_BYTES] {
     core::array::from_fn(|at| hash.as_bytes()[at])
 }
 
-/// Decodes the response to [`Action::List`].
+/// Decodes the packs in the response to [`Action::List`].
 ///
 /// # Errors
 /// If the bytes are not a valid list.
@@ -418,7 +549,27 @@ mod tests {
             ..listing.clone()
         };
         for action in [
-            Action::List,
+            Action::List(None),
+            Action::List(Some(ListDigest([5; 16]))),
+            Action::Files {
+                ids: vec![FileId([6; 16]); 2],
+                all_of: None,
+            },
+            Action::Files {
+                ids: vec![],
+                all_of: Some(ListDigest([5; 16])),
+            },
+            Action::Read {
+                id: FileId([6; 16]),
+                offset: 1 << 33,
+                length: 300,
+            },
+            Action::Write {
+                id: FileId([6; 16]),
+                offset: 9,
+                total: 99,
+                bytes: b"sealed",
+            },
             Action::Get { id, offset: 70_000 },
             part(None),
             part(Some(listing)),
@@ -439,7 +590,8 @@ mod tests {
 
     #[test]
     fn only_the_intact_answer_to_the_same_request_is_accepted() {
-        let [list, erase] = [Action::List, Action::Erase].map(|action| Request { access: ACCESS, action }.encode());
+        let [list, erase] =
+            [Action::List(None), Action::Erase].map(|action| Request { access: ACCESS, action }.encode());
         let mut checksum = AnswerChecksum::new(&list);
         checksum.update(b"packs");
         let answer = [&b"packs"[..], &checksum.finish()].concat();

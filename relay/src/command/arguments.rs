@@ -224,7 +224,7 @@ pub(crate) struct Arguments {
     #[arg(long, help_heading = "Mailboxes")]
     pub(crate) no_mailboxes: bool,
 
-    /// Maximum size of one mailbox on the disk, in MiB. Further uploads are refused.
+    /// Maximum size of one mailbox without its files, in MiB. Further uploads are refused.
     ///
     /// A mailbox is up to twice as large as its store. Unfinished uploads may take as much again,
     /// and so may packs that were replaced in the last ten minutes.
@@ -236,6 +236,16 @@ pub(crate) struct Arguments {
         help_heading = "Mailboxes"
     )]
     pub(crate) max_mailbox_mib: u32,
+
+    /// Maximum size of the files of one mailbox, in MiB. Further files are refused, and other writes
+    /// go on.
+    #[arg(
+        long,
+        value_name = "MIB",
+        default_value_t = (mailboxes().files_bytes / (1024 * 1024)) as u32,
+        help_heading = "Mailboxes"
+    )]
+    pub(crate) max_files_mib: u32,
 
     /// Maximum size of all mailboxes on the disk, in MiB. Further uploads are refused.
     ///

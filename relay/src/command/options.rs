@@ -60,6 +60,7 @@ pub(crate) fn options(arguments: &Arguments) -> Result<Options, String> {
         mailboxes: data.filter(|_| !arguments.no_mailboxes).map(|data| MailboxOptions {
             data,
             mailbox_bytes: u64::from(arguments.max_mailbox_mib) * MIB,
+            files_bytes: u64::from(arguments.max_files_mib) * MIB,
             total_bytes: u64::from(arguments.max_mailboxes_mib) * MIB,
             retention: Duration::from_secs(u64::from(arguments.mailbox_days) * 24 * 60 * 60),
         }),

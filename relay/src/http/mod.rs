@@ -167,7 +167,10 @@ impl Http {
         }
         let (bytes, _slot) = body::read(request.into_body(), &self.large_bodies, client).await?;
         *kind = match MailboxRequest::decode(&bytes)?.action {
-            Action::List => "list",
+            Action::List(_) => "list",
+            Action::Files { .. } => "files",
+            Action::Read { .. } => "read",
+            Action::Write { .. } => "write",
             Action::Get { .. } => "get",
             Action::Put(_) => "put",
             Action::Erase => "erase",

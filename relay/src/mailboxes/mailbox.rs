@@ -12,7 +12,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use gossipstore_relay_protocol::mailbox::{Listing, Locator, PACKS_MAX, PackId, Part};
+use gossipstore_relay_protocol::mailbox::{ListDigest, Listing, Locator, PACKS_MAX, PackId, Part};
 
 use super::{
     pack::{self, Pack, PackFile},
@@ -24,8 +24,9 @@ use crate::folder;
 /// Time for which a replaced pack can still be read, by members that have just read the list.
 const REPLACED_RETENTION: Duration = Duration::from_secs(10 * 60);
 
-/// Time after which an upload without new parts is deleted.
-const UPLOAD_RETENTION: Duration = Duration::from_secs(60 * 60);
+/// Time after which an upload without new parts is deleted. Until then, a member's next visit
+/// resumes it.
+const UPLOAD_RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Maximum number of unfinished uploads. The oldest one makes room for a new one. Members upload
 /// one pack at a time, and most packs in a single request.
@@ -41,16 +42,10 @@ const LOCATOR_FILE: &str = "locator";
 /// memory at several relays.
 const LOCATOR_COST: u64 = 1024 * 1024;
 
-/// Identifies the process that began an upload. After a crash of the machine, such a file may have
-/// lost data, so the next process does not continue it.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct RunId(pub(super) u64);
-
 /// The content of a mailbox's folder.
 #[derive(Debug)]
 pub(super) struct Mailbox {
     folder: PathBuf,
-    run_id: RunId,
     /// The listed packs, oldest first.
     packs: Vec<Pack>,
     /// The replaced packs that can still be read, oldest first.
@@ -70,10 +65,9 @@ struct Upload {
 impl Mailbox {
     /// Reads a folder. A missing folder is an empty mailbox. Deletes files that nobody needs any
     /// more.
-    pub(super) fn open(folder: PathBuf, run_id: RunId, now: SystemTime) -> io::Result<Self> {
+    pub(super) fn open(folder: PathBuf, now: SystemTime) -> io::Result<Self> {
         let mut mailbox = Self {
             folder,
-            run_id,
             packs: Vec::new(),
             replaced: Vec::new(),
             uploads: Vec::new(),
@@ -99,7 +93,7 @@ impl Mailbox {
             } else if name == LOCATOR_FILE {
                 mailbox.locator = fs::read(file.path())?.try_into().ok().map(Locator);
             } else if name.ends_with(UPLOAD_SUFFIX) {
-                match upload_id(name, run_id) {
+                match upload_id(name) {
                     Some(id) if age < UPLOAD_RETENTION => mailbox.uploads.push(Upload {
                         id,
                         length: metadata.len(),
@@ -144,7 +138,11 @@ impl Mailbox {
         &self.packs
     }
 
-    /// Returns the room that the mailbox takes on the disk, in bytes. 0 for an empty mailbox.
+    pub(super) fn digest(&self) -> ListDigest {
+        self.packs.iter().map(|pack| pack.id).collect()
+    }
+
+    /// Returns the room that the mailbox takes on the disk without its files, in bytes.
     pub(super) fn size(&self) -> u64 {
         let packs = self.packs.iter().chain(&self.replaced).map(|pack| pack.length);
         let uploads = self.uploads.iter().map(|upload| upload.length);
@@ -210,7 +208,7 @@ impl Mailbox {
                 .sum()
         };
         if let Err(refusal) = admit(others + size_on_disk(length), added) {
-            // Members start again under a new id.
+            // The rest would be refused, too.
             if let Some(index) = self.uploads.iter().position(|upload| upload.id == part.id) {
                 self.remove_upload(index)?;
             }
@@ -281,7 +279,7 @@ impl Mailbox {
     /// Appends bytes to the upload of a pack. If it is the last part, lists the pack: afterwards it
     /// is on the disk. If anything fails, deletes the upload, whose end may be damaged.
     fn append(&mut self, part: &Part<'_>, new: &[u8], length: u64) -> io::Result<()> {
-        let upload = self.folder.join(upload_name(part.id, self.run_id));
+        let upload = self.folder.join(upload_name(part.id));
         let last = self.packs.iter().chain(&self.replaced).map(|pack| pack.position).max();
         let pack = part.listing.as_ref().map(|listing| Pack {
             position: last.map_or(0, |last| last + 1),
@@ -302,6 +300,9 @@ impl Mailbox {
                 file.sync_all()?;
                 fs::rename(&upload, path)?;
                 self.sync()?;
+            } else {
+                // The length must not count bytes that a crash of the machine can lose.
+                file.sync_data()?;
             }
             Ok(())
         })();
@@ -332,10 +333,7 @@ impl Mailbox {
     }
 
     fn remove_upload(&mut self, index: usize) -> io::Result<()> {
-        fs::remove_file(
-            self.folder
-                .join(upload_name(self.uploads.remove(index).id, self.run_id)),
-        )
+        fs::remove_file(self.folder.join(upload_name(self.uploads.remove(index).id)))
     }
 
     /// Makes a new file survive a crash of the machine. Its folder may be new as well, and so may
@@ -377,13 +375,13 @@ impl Mailbox {
 /// Extension of the folder of a mailbox that is being deleted.
 pub(super) const ERASED_EXTENSION: &str = "erased";
 
-fn upload_name(id: PackId, RunId(run_id): RunId) -> String {
-    format!("{id}.{run_id:016x}{UPLOAD_SUFFIX}")
+fn upload_name(id: PackId) -> String {
+    format!("{id}{UPLOAD_SUFFIX}")
 }
 
-/// Returns the pack of an upload, or `None` if another process began it.
-fn upload_id(name: &str, run_id: RunId) -> Option<PackId> {
+/// Reverses [`upload_name`].
+fn upload_id(name: &str) -> Option<PackId> {
     let id = u128::from_str_radix(name.get(..32)?, 16).ok()?;
     let id = PackId(id.to_be_bytes());
-    (upload_name(id, run_id) == name).then_some(id)
+    (upload_name(id) == name).then_some(id)
 }

@@ -4,9 +4,10 @@
 //! messages. The relay cannot read a pack. It only ensures that the parent of each listed pack is
 //! listed, so that members can read everything that the relay has acknowledged.
 //!
-//! All mailboxes lie in one folder: `mailbox` is a folder inside it, `pack` a file in that, and
-//! `sweep` deletes expired data. `sizes` tells how much is stored.
+//! All mailboxes lie in one folder: `mailbox` is a folder inside it, `pack` a file in that, `files`
+//! a folder beside the packs, and `sweep` deletes expired data. `sizes` tells how much is stored.
 
+mod files;
 mod locks;
 mod mailbox;
 mod name;
@@ -18,20 +19,22 @@ mod sweep;
 
 use std::{
     fs::{self, File, TryLockError},
-    hash::{BuildHasher as _, Hasher as _, RandomState},
     io,
+    ops::Range,
     path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, Instant, SystemTime},
 };
 
-use gossipstore_relay_protocol::mailbox::{Action, Request};
+use gossipstore_relay_protocol::mailbox::{Action, FileId, ListFlags, Request};
 use tokio::sync::Semaphore;
 
 use self::{
+    files::{Files, GARBAGE_RETENTION},
     locks::Locks,
-    mailbox::{Mailbox, RunId},
+    mailbox::Mailbox,
     name::Name,
+    pack::PackFile,
     reply::Content,
     sizes::Sizes,
 };
@@ -72,8 +75,10 @@ pub struct MailboxOptions {
     /// The folder with the data of the relay. Mailboxes lie in its subfolder `mailboxes`. Two
     /// relays cannot use the same folder.
     pub data: PathBuf,
-    /// Maximum size of one mailbox, in bytes.
+    /// Maximum size of one mailbox without its files, in bytes.
     pub mailbox_bytes: u64,
+    /// Maximum size of the files of one mailbox, in bytes.
+    pub files_bytes: u64,
     /// Maximum size of all mailboxes, in bytes.
     pub total_bytes: u64,
     /// Time after which a mailbox that nobody has read is deleted.
@@ -88,6 +93,7 @@ impl MailboxOptions {
             data,
             // Enough for a store of half this size whose entries are all overwritten.
             mailbox_bytes: 512 * MIB,
+            files_bytes: 2 * GIB,
             total_bytes: 16 * 1024 * MIB,
             retention: Duration::from_secs(90 * 24 * 60 * 60),
         }
@@ -104,7 +110,6 @@ struct Shared {
     root: PathBuf,
     options: MailboxOptions,
     cluster: Option<Cluster>,
-    run_id: RunId,
     locks: Locks,
     sizes: Sizes,
     quota: SiteBuckets,
@@ -139,7 +144,6 @@ impl Mailboxes {
             root,
             cluster,
             options,
-            run_id: RunId(RandomState::new().build_hasher().finish()),
             locks: Locks::default(),
             sizes: Sizes::default(),
             quota: SiteBuckets::new(QUOTA),
@@ -199,12 +203,45 @@ impl Shared {
     /// Executes a request. The caller holds the mailbox's lock.
     fn execute(&self, name: Name, action: &Action<'_>, source: Source) -> Result<Content, Refusal> {
         let now = SystemTime::now();
-        let mut mailbox = Mailbox::open(name.folder(&self.root), self.run_id, now)?;
-        self.sizes.set(name, mailbox.size(), &self.metrics);
+        let mut mailbox = Mailbox::open(name.folder(&self.root), now)?;
+        self.sizes.set_packs(name, mailbox.size(), &self.metrics);
         match action {
-            Action::List => {
+            Action::List(known) => {
                 record_visit(mailbox.folder(), now)?;
-                Ok(Content::list(mailbox.folder().to_owned(), mailbox.packs().to_vec()))
+                let flags = ListFlags {
+                    is_unchanged: *known == Some(mailbox.digest()),
+                    has_files: self.files_size(name)? > 0,
+                };
+                let packs = if flags.is_unchanged { &[] } else { mailbox.packs() };
+                Ok(Content::list(flags, mailbox.folder().to_owned(), packs.to_vec()))
+            }
+            Action::Files {
+                all_of: Some(digest), ..
+            } if *digest != mailbox.digest() => Err(Refusal::Conflict("the packs have changed")),
+            Action::Files { ids, all_of } => {
+                let mut reply = Vec::new();
+                let lengths = Files::of(mailbox.folder()).name(ids, all_of.is_some())?;
+                lengths
+                    .into_iter()
+                    .for_each(|length| prost::encoding::encode_varint(length, &mut reply));
+                Ok(Content::short(reply))
+            }
+            Action::Read { id, offset, length } => {
+                let length = offset.saturating_add(*length as u64);
+                let file = Files::of(mailbox.folder()).open(*id, length)?;
+                let summary = 0;
+                Ok(file.map_or_else(Content::default, |file| {
+                    Content::pack(PackFile { file, length, summary }, *offset)
+                }))
+            }
+            Action::Write {
+                id,
+                offset,
+                total,
+                bytes,
+            } => {
+                self.write_file(name, *id, *offset..*total, bytes, source)?;
+                Ok(Content::default())
             }
             Action::Get { id, offset } => {
                 let pack = mailbox.read(*id)?;
@@ -216,22 +253,60 @@ impl Shared {
             Action::Put(part) => {
                 let stored = mailbox.put(part, |size, new| self.admit(size, new, source));
                 mailbox.trim_replaced(self.options.mailbox_bytes);
-                self.sizes.set(name, mailbox.size(), &self.metrics);
+                self.sizes.set_packs(name, mailbox.size(), &self.metrics);
                 let mut reply = Vec::new();
                 prost::encoding::encode_varint(stored?, &mut reply);
                 Ok(Content::short(reply))
             }
             Action::Locate(locator) => {
                 mailbox.set_locator(*locator, |size, new| self.admit(size, new, source))?;
-                self.sizes.set(name, mailbox.size(), &self.metrics);
+                self.sizes.set_packs(name, mailbox.size(), &self.metrics);
                 Ok(Content::default())
             }
             Action::Erase => {
                 mailbox.erase()?;
-                self.sizes.set(name, 0, &self.metrics);
+                self.sizes.set_packs(name, 0, &self.metrics);
+                self.sizes.set_files(name, 0, &self.metrics);
                 Ok(Content::default())
             }
         }
+    }
+
+    /// Stores the first bytes of the rest of a file. If there is no room for that rest, garbage goes
+    /// before its time.
+    fn write_file(
+        &self,
+        name: Name,
+        id: FileId,
+        rest: Range<u64>,
+        bytes: &[u8],
+        source: Source,
+    ) -> Result<(), Refusal> {
+        let (files, max) = (Files::of(&name.folder(&self.root)), self.options.files_bytes);
+        let mut size = self.files_size(name)?;
+        let written = files.write(id, rest.start, bytes, |new| {
+            let needed = if new > 0 {
+                new.max(rest.end.saturating_sub(rest.start))
+            } else {
+                0
+            };
+            if size.saturating_add(needed) > max {
+                size = files.collect_garbage(SystemTime::now())?;
+            }
+            if size.saturating_add(needed) > max {
+                return Err(Refusal::FilesFull { max });
+            }
+            self.admit(0, new, source).map(|()| size += new)
+        });
+        self.sizes.set_files(name, size, &self.metrics);
+        written
+    }
+
+    fn files_size(&self, name: Name) -> io::Result<u64> {
+        let measure = || Files::of(&name.folder(&self.root)).collect_garbage(SystemTime::now() - GARBAGE_RETENTION);
+        let size = self.sizes.files(name).map_or_else(measure, Ok)?;
+        self.sizes.set_files(name, size, &self.metrics);
+        Ok(size)
     }
 
     /// Checks all limits for new bytes. Requests that run at the same time may together exceed the

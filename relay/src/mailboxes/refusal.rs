@@ -26,6 +26,8 @@ pub(crate) enum Refusal {
     Conflict(&'static str),
     /// The mailbox has reached its maximum size, in bytes.
     MailboxFull { max: u64 },
+    /// The files of the mailbox have reached their maximum size, in bytes.
+    FilesFull { max: u64 },
     /// The mailbox lists as many packs as it may.
     TooManyPacks,
     /// The client's address sends too many requests.
@@ -54,7 +56,9 @@ impl Refusal {
             Self::NoSuchPack | Self::Gap { .. } | Self::Conflict(_) => StatusCode::RESET_CONTENT,
             Self::TooLong => StatusCode::PAYLOAD_TOO_LARGE,
             Self::Busy | Self::OverQuota => StatusCode::TOO_MANY_REQUESTS,
-            Self::MailboxFull { .. } | Self::TooManyPacks | Self::RelayFull => StatusCode::INSUFFICIENT_STORAGE,
+            Self::MailboxFull { .. } | Self::FilesFull { .. } | Self::TooManyPacks | Self::RelayFull => {
+                StatusCode::INSUFFICIENT_STORAGE
+            }
             Self::Stopping | Self::ClusterBusy => StatusCode::SERVICE_UNAVAILABLE,
             Self::Disk(_) => StatusCode::INTERNAL_SERVER_ERROR,
         }
@@ -73,6 +77,11 @@ impl fmt::Display for Refusal {
             Self::Gap { stored } => write!(f, "the next part must begin at byte {stored}"),
             Self::Conflict(rule) => write!(f, "{rule}; read the list again"),
             Self::MailboxFull { max } => write!(f, "the mailbox is full: it may have {} MiB", max / (1024 * 1024)),
+            Self::FilesFull { max } => write!(
+                f,
+                "the mailbox has no room for more files: they may have {} MiB",
+                max / (1024 * 1024)
+            ),
             Self::TooManyPacks => write!(f, "the mailbox is full: it may list {PACKS_MAX} packs"),
             Self::Busy => write!(f, "too many requests from your address"),
             Self::OverQuota => write!(f, "your address has stored too much data today"),

@@ -24,8 +24,21 @@ pub(super) struct Sizes(Mutex<Table>);
 
 #[derive(Debug, Default)]
 struct Table {
-    mailboxes: HashMap<Name, u64>,
+    mailboxes: HashMap<Name, Size>,
     total: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Size {
+    packs: u64,
+    /// `None` until they are measured.
+    files: Option<u64>,
+}
+
+impl Size {
+    fn total(self) -> u64 {
+        self.packs + self.files.unwrap_or(0)
+    }
 }
 
 impl Sizes {
@@ -34,15 +47,35 @@ impl Sizes {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).total
     }
 
-    /// Sets the size of a mailbox in bytes. 0 removes it. The caller holds the mailbox's lock.
-    pub(super) fn set(&self, name: Name, bytes: u64, metrics: &Metrics) {
+    /// Returns the size of a mailbox's files in bytes, if it is known.
+    pub(super) fn files(&self, name: Name) -> Option<u64> {
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .mailboxes
+            .get(&name)?
+            .files
+    }
+
+    /// Sets the size of a mailbox without its files, in bytes. The caller holds the mailbox's lock.
+    pub(super) fn set_packs(&self, name: Name, bytes: u64, metrics: &Metrics) {
+        self.update(name, |size| size.packs = bytes, metrics);
+    }
+
+    /// Sets the size of a mailbox's files, in bytes. The caller holds the mailbox's lock.
+    pub(super) fn set_files(&self, name: Name, bytes: u64, metrics: &Metrics) {
+        self.update(name, |size| size.files = Some(bytes), metrics);
+    }
+
+    fn update(&self, name: Name, change: impl FnOnce(&mut Size), metrics: &Metrics) {
         let mut table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let before = if bytes == 0 {
-            table.mailboxes.remove(&name)
-        } else {
-            table.mailboxes.insert(name, bytes)
-        };
-        table.total = table.total - before.unwrap_or(0) + bytes;
+        let mut size = table.mailboxes.remove(&name).unwrap_or_default();
+        table.total -= size.total();
+        change(&mut size);
+        table.total += size.total();
+        if size.total() > 0 {
+            table.mailboxes.insert(name, size);
+        }
         metrics.set_mailboxes(table.mailboxes.len(), table.total);
     }
 }

@@ -12,11 +12,12 @@ use tokio::runtime::Handle;
 
 use super::{
     Shared,
+    files::{Files, GARBAGE_RETENTION},
     mailbox::{ERASED_EXTENSION, Mailbox},
     name::Name,
 };
 
-/// Interval between two sweeps. The longest time for which unfinished uploads are kept is an hour.
+/// Interval between two sweeps.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
 /// Sweeps until the relay stops.
@@ -68,17 +69,19 @@ fn sweep_one(shared: &Shared, folder: &Path, now: SystemTime) -> io::Result<()> 
     };
     // Read this first, because the deletion of old files counts as a visit.
     let visited = fs::metadata(folder)?.modified()?;
-    let mailbox = Mailbox::open(folder.to_owned(), shared.run_id, now)?;
+    let mailbox = Mailbox::open(folder.to_owned(), now)?;
     let is_expired = now
         .duration_since(visited)
         .is_ok_and(|age| age > shared.options.retention);
-    let size = if is_expired { 0 } else { mailbox.size() };
-    if size == 0 {
+    let files = Files::of(folder).collect_garbage(now - GARBAGE_RETENTION)?;
+    let [packs, files] = if is_expired { [0; 2] } else { [mailbox.size(), files] };
+    if packs + files == 0 {
         mailbox.erase()?;
     } else if let (Some(cluster), Some(locator)) = (&shared.cluster, mailbox.locator()) {
         cluster.announce(locator);
     }
-    shared.sizes.set(name, size, &shared.metrics);
+    shared.sizes.set_packs(name, packs, &shared.metrics);
+    shared.sizes.set_files(name, files, &shared.metrics);
     Ok(())
 }
 

@@ -1,7 +1,7 @@
 //! Shows that neither a relay nor an observer of the network learns anything about a store except
 //! sizes and times.
 //!
-//! Method: two members exchange 1,000 entries that contain a random text, through a relay with full
+//! Method: two members exchange 1,000 entries and a file that contain a random text, through a relay with full
 //! logging. The test then searches for this text, the store's name and its secret in the log, in
 //! the recorded traffic, in the relay's memory and in its mailbox files.
 //!
@@ -28,7 +28,7 @@ use gossipstore_core::{
     membership::Secret,
     replica::{Value, Write},
 };
-use gossipstore_net::{Handle, Options, mailbox::NativeHttpClient, open};
+use gossipstore_net::{FileWriter, Handle, Options, mailbox::NativeHttpClient, open};
 use libp2p::{
     Multiaddr, PeerId, Swarm, Transport as _,
     core::{transport::OrTransport, upgrade::Version},
@@ -237,11 +237,37 @@ async fn a_relay_and_the_network_learn_nothing_about_a_store() {
     tokio::time::timeout(TIMEOUT, known)
         .await
         .expect("the presence did not arrive");
+    // A file has the text as its name, its type and its contents. It passes the circuit and the mailbox.
+    let mut writer = FileWriter::new(ann.files()).unwrap();
+    writer.write(text.repeat(20_000).as_bytes()).await.unwrap();
+    let file = writer.finish().await.unwrap();
+    writer.keep();
+    let (key, value, context) = ("file".into(), file.encode(&text, &text, 0).into(), None);
+    ann.transact(vec![Write::Put { key, value, context }]).await.unwrap();
+    assert!(
+        ben.files()
+            .read(file, 0, true)
+            .await
+            .unwrap()
+            .starts_with(text.as_bytes())
+    );
     let mailboxes = ann.mailboxes(NativeHttpClient::default(), Default::default());
     tokio::spawn(mailboxes.clone().run());
     mailboxes.flush().await;
+    let mut events = ann.events();
+    let uploaded = async {
+        while ann.status().pending > 0 {
+            events.next().await.expect("the node has stopped");
+        }
+    };
+    tokio::time::timeout(TIMEOUT, uploaded)
+        .await
+        .expect("the file was not uploaded");
     let disk = contents(data.path());
-    assert!(disk.len() > ENTRIES * text.len(), "the mailbox was not filled");
+    assert!(
+        disk.len() > ENTRIES * text.len() + file.size as usize,
+        "the mailbox was not filled"
+    );
     let memory = observed.memory();
     ann.close().await;
     ben.close().await;
@@ -281,6 +307,10 @@ async fn a_relay_and_the_network_learn_nothing_about_a_store() {
         assert!(
             !contains(bytes, &*secret.mailbox_key()),
             "the {source} contains the mailbox key"
+        );
+        assert!(
+            !contains(bytes, &file.key.0),
+            "the {source} contains the key of the file"
         );
     }
 }

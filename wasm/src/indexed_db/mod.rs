@@ -22,7 +22,7 @@ use std::{
 };
 
 use futures::{channel::oneshot, future::try_join};
-use gossipstore_core::disk::Transaction;
+use gossipstore_core::disk::{FIRST_PART_KEY, Transaction};
 use gossipstore_net::{
     StorageKind,
     storage::{Pending, READ_BYTES, Record, Storage, StorageError, StorageReader},
@@ -157,9 +157,11 @@ impl IndexedDb {
 /// Requests the next records after a key.
 fn request_next(records: &IdbObjectStore, after: Option<&[u8]>, count: usize) -> Result<[IdbRequest; 2], JsValue> {
     let count = u32::try_from(count).unwrap_or(u32::MAX);
+    // One call could otherwise read hundreds of parts of files.
+    let end = bytes_to_js(&FIRST_PART_KEY);
     let range = match after {
-        Some(key) => IdbKeyRange::lower_bound_with_open(&bytes_to_js(key), true)?.into(),
-        None => JsValue::UNDEFINED,
+        Some(key) => IdbKeyRange::bound_with_lower_open_and_upper_open(&bytes_to_js(key), &end, true, true)?,
+        None => IdbKeyRange::upper_bound_with_open(&end, true)?,
     };
     Ok([
         records.get_all_keys_with_key_and_limit(&range, count)?,

@@ -1,5 +1,7 @@
 //! One open store, as the facade uses it.
 
+mod backups;
+mod files;
 mod inspection;
 mod presences;
 mod reads;

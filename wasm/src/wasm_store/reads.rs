@@ -2,7 +2,7 @@
 
 use gossipstore_core::replica::{Key, Replica};
 use gossipstore_net::{Read, StoreError, Values, storage::MaybeSend};
-use js_sys::{Array, Promise, Uint8Array};
+use js_sys::{Array, Promise};
 use serde::Serialize;
 use tsify::Tsify;
 use wasm_bindgen::prelude::*;
@@ -144,14 +144,9 @@ impl WasmStore {
         }))
     }
 
-    /// Exports the whole replica as the bytes of a file.
-    #[wasm_bindgen(js_name = exportFile, unchecked_return_type = "Promise<Bytes>")]
-    pub fn export_file(&self) -> Result<Promise, Failure> {
-        let exported = self.handle()?.export();
-        Ok(promise(async move {
-            let file = exported.await?;
-            Ok(Uint8Array::from(&file[..]).into())
-        }))
+    /// Returns when the value of a key expires, in milliseconds since 1970. For a row, pass its head.
+    pub fn expiry(&self, key: &str) -> Result<Option<f64>, Failure> {
+        self.read(|replica| Some(replica.store().siblings(key).next()?.expires?.0 as f64))
     }
 
     /// Returns the result of `read`, or a promise of it if values must be loaded first.

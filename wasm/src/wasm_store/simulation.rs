@@ -26,8 +26,9 @@ impl WasmStore {
         listener: EventListener,
     ) -> Result<WasmStore, Failure> {
         let seed = seed.try_into().map_err(|_| Failure::internal("a seed has 32 bytes"))?;
-        let (node, handle) = gossipstore_net::open_simulated(options::read(options)?, seed, Timestamp(now as u64))?;
-        spawn_local(node.clone().run());
+        let (node, tasks, handle) =
+            gossipstore_net::open_simulated(options::read(options)?, seed, Timestamp(now as u64))?;
+        spawn_local(tasks);
         Ok(Self {
             simulated: Some(node),
             ..Self::new(handle, listener, None)

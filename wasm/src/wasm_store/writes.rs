@@ -120,16 +120,6 @@ impl WasmStore {
         });
         Ok(progress.into())
     }
-
-    /// Merges an exported file, as if a peer had sent it. Resolves when that is durable.
-    #[wasm_bindgen(js_name = importFile)]
-    pub fn import_file(&self, file: Vec<u8>) -> Result<Promise, Failure> {
-        let imported = self.handle()?.import(file);
-        Ok(promise(async move {
-            imported.await?;
-            Ok(JsValue::UNDEFINED)
-        }))
-    }
 }
 
 #[wasm_bindgen(typescript_custom_section)]

@@ -3,7 +3,7 @@ import type { Dice } from '../../../scripts/random.mjs';
 import type { Client, Scene } from './client.js';
 import { type Change, describe, encoded, expectEqual, type Fields } from './model.js';
 import { FIELDS, type Plan } from './plan.js';
-import { changesOf, fieldsOf, fieldValue, mergingChangeOf, queryOf } from './values.js';
+import { changesOf, fieldsOf, fieldValue, mergingChangeOf, orFile, queryOf } from './values.js';
 
 /** Makes a call. If it returns a promise, the next call waits for that. */
 type Call = () => unknown;
@@ -37,8 +37,46 @@ export class Caller {
       if (call) await call;
       else await this.#pause();
     }
-    // `insert` has no promise. A later write resolves when the views show its real result.
-    this.#pending.push(this.#client.store.collection('barrier').delete('none'));
+    await this.#finish();
+  }
+
+  /**
+   * Writes rows and a key that expire in 1.5 seconds, and renews or changes some. The clock must stand
+   * still meanwhile. Returns a function that lets them expire in the model.
+   */
+  async expire(): Promise<() => void> {
+    const { model, name } = this.#scene;
+    const { store, rows } = this.#client;
+    const [dice, ttl, key] = [this.#dice, 1_500, this.#plan.ownKeys[this.#tab] as string];
+    const ids = [...new Set([this.#ownRow(), this.#ownRow()])];
+    const expiring = ids.filter((id) => !model.rows.has(id));
+    for (const id of ids) {
+      const fields = fieldsOf(dice);
+      model.insert(id, this.#storedFields(fields));
+      this.#lateRows.add(id);
+      this.log.push(`insert ${id} with a ttl`);
+      rows.insert(fields, { id, ttl });
+      if (dice.chance(0.5)) this.#write('update', id, changesOf(dice, FIELDS));
+    }
+    const ttls = [ttl, dice.pick([ttl, undefined, 1e9])];
+    for (const ttl of ttls) {
+      model.keys.set(key, orFile(dice, ttl ?? null));
+      this.#expect(`write ${key} for ${ttl} ms`, store.set(`${name}/${key}`, model.keys.get(key), { ttl }));
+    }
+    await this.#finish();
+    return () => {
+      for (const id of expiring) model.rows.delete(id);
+      if (ttls[1] === ttl) model.keys.delete(key);
+    };
+  }
+
+  /**
+   * `insert` has no promise. A query waits for its files, and a later write resolves when the views show
+   * its real result.
+   */
+  async #finish(): Promise<void> {
+    const { store, rows } = this.#client;
+    this.#pending.push(rows.count({ limit: 1 }), store.collection('barrier').delete('none'));
     await this.#settle();
   }
 
@@ -182,7 +220,11 @@ export class Caller {
     const { model, name } = this.#scene;
     const { store } = this.#client;
     const key = this.#plan.ownKeys[this.#tab] as string;
-    const [path, before, value] = [`${name}/${key}`, model.keys.get(key), fieldValue(this.#dice, 'rank')];
+    const [path, before, value] = [
+      `${name}/${key}`,
+      model.keys.get(key),
+      orFile(this.#dice, fieldValue(this.#dice, 'rank')),
+    ];
     const wrap = (old: unknown) => [typeof old];
     const isUpdate = this.#dice.chance(0.3);
     this.#expect(`get ${key}`, store.get(path).then(encoded), encoded(before));

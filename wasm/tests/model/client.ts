@@ -8,6 +8,7 @@ import {
   encoded,
   expectEqual,
   type Fields,
+  isFile,
   type Model,
   type ModelQuery,
   orderOf,
@@ -28,6 +29,8 @@ export interface Scene {
   readonly errors: unknown[];
   /** The plan of the round in progress. */
   plan: Plan | undefined;
+  /** A restore may take several transactions. */
+  isRestoring?: boolean;
 }
 
 const describeAll = (rows: readonly Fields[]) => rows.map((row) => describe(row, FIELDS));
@@ -119,6 +122,13 @@ export class Client {
     const rest =
       page.length > 0 ? await this.rows.find({ ...query.options, limit: undefined, after: page.at(-1) }) : [];
     expectEqual([describeAll([...page, ...rest]), count], [describeAll(all), all.length], 'the result of a query');
+    const values = [
+      ...this.keys.current.values(),
+      ...page.flatMap(({ any, style }) => [any, ...Object.values(style ?? {})]),
+    ];
+    for (const file of values.filter(isFile).slice(0, 4)) {
+      expectEqual(await file.text().then((text) => text.trim(), String), file.name, 'the contents of a file');
+    }
   }
 
   close(): void {
@@ -142,7 +152,10 @@ export class Client {
     const key = this.store.view(`${name}/transfer`);
     const row = this.store.collection(`${name} transfers`).row('last');
     const check = () =>
-      key.loaded && row.loaded && expectEqual(key.current, row.current?.n, 'the key of a transaction');
+      key.loaded &&
+      row.loaded &&
+      !this.#scene.isRestoring &&
+      expectEqual(key.current, row.current?.n, 'the key of a transaction');
     for (const view of [key, row]) this.#subscriptions.push(view.subscribe(this.#guarded(check)));
   }
 

@@ -93,7 +93,20 @@ function comparable(value: unknown): [rank: number, comparable: number | bigint 
 export function encoded(value: unknown): string {
   return value === undefined
     ? '-'
-    : Array.from(encodeValue(value), (byte) => byte.toString(16).padStart(2, '0')).join('');
+    : Array.from(encodeValue(withFileNames(value)), (byte) => byte.toString(16).padStart(2, '0')).join('');
+}
+
+/** A file is known by its name, which is also the beginning of its contents. */
+export function isFile(value: unknown): value is File {
+  return typeof (value as File | undefined)?.text === 'function';
+}
+
+/** Replaces a file, or the files among the properties of an object, by texts. */
+function withFileNames(value: unknown): unknown {
+  if (isFile(value)) return `the file ${value.name}`;
+  const properties = Object.entries(value?.constructor?.name === 'Object' ? (value as object) : {});
+  if (!properties.some(([, property]) => isFile(property))) return value;
+  return Object.fromEntries(properties.map(([name, property]) => [name, withFileNames(property)]));
 }
 
 /**

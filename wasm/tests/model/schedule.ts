@@ -17,13 +17,15 @@ export interface Counts {
   calls: number;
   undoSteps: number;
   failovers: number;
+  expiries: number;
+  restores: number;
 }
 
 /** Runs schedules on one set of members. Rejects at the first difference from the model. */
 export async function runSchedules(testing: typeof Testing, seed: number, count: number): Promise<Counts> {
   const dice = new Dice(seed);
   const world = new World(testing, `model ${seed}`, dice.pick([10, 100_000]));
-  const counts = { schedules: 0, calls: 0, undoSteps: 0, failovers: 0 };
+  const counts = { schedules: 0, calls: 0, undoSteps: 0, failovers: 0, expiries: 0, restores: 0 };
   await world.open();
   for (; counts.schedules < count; counts.schedules += 1) {
     await new Schedule(world, `s${counts.schedules}`, fork(dice), counts).run();
@@ -76,7 +78,46 @@ class Schedule {
   async #play(): Promise<void> {
     await this.#fill();
     await this.#moveFirstRows();
+    const restore = this.#dice.chance(0.08) ? await this.#backUp() : undefined;
+    if (this.#dice.chance(0.2)) await this.#expire();
     for (let rounds = 1 + this.#dice.below(2); rounds > 0; rounds -= 1) await this.#round();
+    await restore?.();
+  }
+
+  /** Exports the store. Returns a function that restores it, in any tab. */
+  async #backUp(): Promise<() => Promise<void>> {
+    const { model } = this.#scene;
+    await this.#synchronise();
+    const backup = await this.#client(this.#dice.pick(TABS)).store.export();
+    const rows = new Map(model.rows);
+    return async () => {
+      this.#scene.isRestoring = true;
+      await this.#client(this.#dice.pick(TABS)).store.restore(backup);
+      model.keys.clear();
+      model.rows.clear();
+      for (const [id, fields] of rows) model.insert(id, fields);
+      this.#counts.restores += 1;
+      await this.#checkAll();
+    };
+  }
+
+  /** Lets rows and keys expire. The rounds then use their ids again. */
+  async #expire(): Promise<void> {
+    this.#scene.plan = new Plan(this.#dice, this.#scene.model, false);
+    const expiries = await Promise.all(TABS.map((tab) => this.#caller(tab).expire()));
+    this.#scene.plan = undefined;
+    await skipTime();
+    await this.#checkAll();
+    await skipTime();
+    for (const expire of expiries) expire();
+    this.#counts.expiries += 1;
+    await this.#checkAll();
+  }
+
+  async #checkAll(): Promise<void> {
+    await this.#synchronise();
+    await Promise.all(this.#clients.map((client) => client.checkAll(queryOf(this.#dice))));
+    if (this.#scene.errors.length > 0) throw this.#scene.errors[0];
   }
 
   async #fill(): Promise<void> {

@@ -49,8 +49,15 @@ export function fieldValue(dice: Dice, field: string): unknown {
     case 'style':
       return dice.chance(0.5) ? { x: 1 } : { x: [2], y: 'y' };
     default:
-      return anyValue(dice);
+      return orFile(dice, anyValue(dice));
   }
+}
+
+/** Returns the value, or sometimes a file. A few have several chunks. */
+export function orFile(dice: Dice, value: unknown): unknown {
+  if (!dice.chance(0.15)) return value;
+  const name = String(dice.below(2 ** 32));
+  return new File([name.padEnd(dice.chance(0.01) ? 600_000 : 0)], name);
 }
 
 export function fieldsOf(dice: Dice): Fields {
@@ -63,7 +70,8 @@ export function changesOf(dice: Dice, fields: readonly string[]): Change[] {
     if (dice.chance(0.3)) return [field, 'set', fieldValue(dice, field)];
     if (field === 'likes') return [field, 'increment', dice.below(7) - 3];
     if (field === 'tags') return [field, dice.pick(['add', 'remove'] as const), dice.pick(ELEMENTS)];
-    if (field === 'style') return [field, 'assign', { [dice.pick(['x', 'y'])]: fieldValue(dice, 'rank') }];
+    if (field === 'style')
+      return [field, 'assign', { [dice.pick(['x', 'y'])]: orFile(dice, fieldValue(dice, 'rank')) }];
     return [field, 'set', fieldValue(dice, field)];
   });
 }

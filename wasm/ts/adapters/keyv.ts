@@ -8,11 +8,13 @@ import type { GossipStore } from '../replicated-store.js';
 interface KeyvEntry {
   key: string;
   value: unknown;
+  ttl?: number | undefined;
 }
 
 /**
  * The storage of one Keyv. Its entries lie under `keyv/NAMESPACE/`, with the values that Keyv
- * serialises. It has no `has`, so that Keyv reads the value and checks its expiry.
+ * serialises, and expire in the store by their `ttl`. It has no `has`, so that Keyv reads the value and
+ * checks its expiry, too.
  */
 export class KeyvGossip {
   /** Keyv expects this property. */
@@ -35,12 +37,15 @@ export class KeyvGossip {
     return (await this.#store).getMany<T>(keys.map((key) => this.#prefix + key));
   }
 
-  async set(key: string, value: unknown): Promise<void> {
-    await (await this.#store).set(this.#prefix + key, value);
+  async set(key: string, value: unknown, ttl?: number): Promise<void> {
+    // Keyv takes 0 for no expiry, and a negative time for one in the past.
+    await (await this.#store).set(this.#prefix + key, value, ttl ? { ttl: Math.max(ttl, 1) } : undefined);
   }
 
   async setMany(entries: KeyvEntry[]): Promise<void> {
-    await (await this.#store).setMany(entries.map(({ key, value }) => [this.#prefix + key, value]));
+    if (entries.some(({ ttl }) => ttl))
+      await Promise.all(entries.map(({ key, value, ttl }) => this.set(key, value, ttl)));
+    else await (await this.#store).setMany(entries.map(({ key, value }) => [this.#prefix + key, value]));
   }
 
   async delete(key: string): Promise<boolean> {

@@ -2,8 +2,8 @@
  * `@gossipstore/core/react`: hooks that render live data. All are safe under StrictMode, in
  * concurrent rendering and with hot reload.
  */
-import { useCallback, useRef, useState, useSyncExternalStore } from 'react';
-import type { Collection, FieldEditor, Row, RowQuery, Status, View } from '../replicated-store.js';
+import { useCallback, useEffect, useRef, useState, useSyncExternalStore } from 'react';
+import type { Collection, FieldEditor, Row, RowQuery, Status, StoredFile, View } from '../replicated-store.js';
 
 /** A store, as the hooks use it. */
 interface ObservedStore<P> {
@@ -80,6 +80,60 @@ export function useStatus(store: Omit<ObservedStore<unknown>, 'presence'>): Stat
   );
   const read = () => store.status;
   return useSyncExternalStore(subscribe, read, read);
+}
+
+/** The result of `useFileUrl`. */
+export interface FileUrl {
+  /** An object URL for `src` or `href`, once the whole file has arrived. */
+  readonly url: string | undefined;
+  /** The part of the file that has arrived, from 0 to 1. */
+  readonly progress: number;
+  /** Why the last attempt has failed. After `FileUnavailable` it tries again by itself. */
+  readonly error: Error | undefined;
+}
+
+const NO_URL: FileUrl = { url: undefined, progress: 0, error: undefined };
+
+/** The pause before a file that nobody had is asked for again, in milliseconds. */
+const FILE_RETRY_DELAY_MS = 2_000;
+
+/**
+ * Fetches a file, and renders an object URL of it: `<img src={useFileUrl(card.photo).url} />`. The
+ * fetch is cancelled and the URL revoked when the file changes or the component is unmounted.
+ *
+ * The file's type is the writer's choice. Show the URL in `img`, `video` or `audio`, or as a link with
+ * `download`: a page that is opened from it runs with the rights of your own.
+ */
+export function useFileUrl(file: StoredFile | null | undefined): FileUrl {
+  const [state, setState] = useState({ ...NO_URL, id: '' });
+  const id = file?.id;
+  // biome-ignore lint/correctness/useExhaustiveDependencies: all objects of one id have the same bytes.
+  useEffect(() => {
+    if (!file) return;
+    const abort = new AbortController();
+    const { signal } = abort;
+    const update = (change: Partial<FileUrl>) => signal.aborted || setState({ ...NO_URL, ...change, id: file.id });
+    let url: string | undefined;
+    let retry: ReturnType<typeof setTimeout> | undefined;
+    const load = async () => {
+      try {
+        const blob = await file.blob({ signal, onProgress: (done, total) => update({ progress: done / total }) });
+        if (!signal.aborted) url = URL.createObjectURL(blob);
+        update({ url, progress: 1 });
+      } catch (error) {
+        update({ error: error as Error });
+        if ((error as { code?: string }).code === 'FileUnavailable') retry = setTimeout(load, FILE_RETRY_DELAY_MS);
+      }
+    };
+    void load();
+    return () => {
+      abort.abort();
+      clearTimeout(retry);
+      if (url) URL.revokeObjectURL(url);
+      setState({ ...NO_URL, id: '' });
+    };
+  }, [id]);
+  return state.id === id ? state : NO_URL;
 }
 
 /** The properties of an input, a textarea or a select that is bound to a field. */

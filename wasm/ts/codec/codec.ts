@@ -22,6 +22,8 @@
  *   bytes).
  * * `Map`: tag 259 and a map in insertion order, which is part of the value.
  * * `Set`: tag 258 and an array in insertion order.
+ * * `Blob`, `File`, `StoredFile`: a reference, tag 27 and `["File", bytes, name, type, lastModified]`
+ *   (`core/src/files/reference.rs`).
  *
  * As with `structuredClone`, an object's content is its own enumerable string keys. Getters are
  * called, and symbols are left out. An object without a prototype is returned with one, and a
@@ -29,7 +31,7 @@
  *
  * Unlike with `structuredClone`, an object that is referenced twice is written twice, cycles are
  * rejected, and keys of objects are returned in canonical order. Other types that it copies
- * (`RegExp`, `Error`, `Blob` …) are rejected, because they could be stored only in part.
+ * (`RegExp`, `Error` …) are rejected, because they could be stored only in part.
  *
  * A `Map` or `Set` is read through its `size` and its iterator, as programs do. Drafts and
  * observable collections of state libraries keep their content outside the built-in slots.
@@ -38,8 +40,10 @@
  * does not know.
  */
 
+import type { FileSource } from '../files/files.js';
 import { Decoder } from './decoder.js';
 import { Encoder } from './encoder.js';
+import { NO_FILES } from './format.js';
 import type { ByteSink } from './packed-values.js';
 
 /**
@@ -50,16 +54,17 @@ let idleEncoder: Encoder | undefined;
 const decoder = new Decoder();
 
 /**
- * Returns the encoding of a value, in a new array.
+ * Returns the encoding of a value, in a new array, with its files attached.
  *
+ * @param fileDepth inside how many containers a file may lie
  * @throws GossipStoreError `ValueNotStorable`, with the path to the part that cannot be stored, or
  * `ValueTooLarge`.
  */
-export function encodeValue(value: unknown): Uint8Array {
-  return withEncoder((encoder) => encoder.encode(value));
+export function encodeValue(value: unknown, fileDepth = NO_FILES): Uint8Array {
+  return withEncoder((encoder) => encoder.encode(value, fileDepth));
 }
 
-/** As {@link encodeValue}, but appends the bytes to a sink. */
+/** As {@link encodeValue}, but appends the bytes to a sink. It refuses files. */
 export function encodeValueTo(value: unknown, sink: ByteSink): void {
   withEncoder((encoder) => encoder.encodeTo(value, sink));
 }
@@ -78,8 +83,9 @@ function withEncoder<T>(use: (encoder: Encoder) => T): T {
  * Decodes bytes that {@link encodeValue} made. For any input, time and memory are proportional to
  * its length. The result shares no memory with the input.
  *
+ * @param files the store that the bytes come from
  * @throws GossipStoreError `ValueCorrupt` for any other bytes.
  */
-export function decodeValue(bytes: Uint8Array): unknown {
-  return decoder.decode(bytes);
+export function decodeValue(bytes: Uint8Array, files?: FileSource): unknown {
+  return decoder.decode(bytes, files);
 }

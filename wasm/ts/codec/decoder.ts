@@ -1,11 +1,18 @@
 /** Decodes values from untrusted bytes. `codec.ts` describes the format. */
 
+import { classOf } from '../built-in.js';
+import { GossipStoreError } from '../errors.js';
+import { attachedTo } from '../files/attachments.js';
+import type { FileSource } from '../files/files.js';
+import { type FileContent, REFERENCE_BYTES, SIZE_OFFSET, StoredFile } from '../files/stored-file.js';
 import { fromHalf, toHalf } from './float.js';
 import {
   ARRAY,
   BIGINT_BYTES_MAX,
   BYTES,
   FALSE,
+  FILE_BYTES_MAX,
+  FILE_TEXT_LENGTH_MAX,
   FLOAT16,
   FLOAT32,
   FLOAT64,
@@ -18,6 +25,7 @@ import {
   TAG_DATE,
   TAG_MAP,
   TAG_NEGATIVE_BIGINT,
+  TAG_OBJECT,
   TAG_SET,
   TAG_WTF8,
   TEXT,
@@ -32,11 +40,24 @@ import { decodeWtf8, isWellFormed } from './text.js';
 
 const KINDS_BY_TAG = new Map(TYPED_ARRAYS.map((kind) => [kind.tag, kind]));
 
+const NO_CONTENT: FileContent = {
+  offset: 0,
+  readChunk: () =>
+    Promise.reject(new GossipStoreError('FileUnavailable', 'the file belongs to no store; store it under a key')),
+};
+
 export class Decoder {
   readonly #reader = new Reader();
   #depth = 0;
+  #source: FileSource | undefined;
+  /** The files of an encoding that this page has made, and how many of them were taken. */
+  #attached: readonly StoredFile[] | undefined;
+  #fileCount = 0;
 
-  decode(bytes: Uint8Array): unknown {
+  decode(bytes: Uint8Array, source: FileSource | undefined): unknown {
+    this.#source = source;
+    this.#attached = attachedTo(bytes);
+    this.#fileCount = 0;
     this.#reader.open(bytes);
     this.#depth = 0;
     try {
@@ -47,6 +68,8 @@ export class Decoder {
       return value;
     } finally {
       this.#reader.close();
+      this.#source = undefined;
+      this.#attached = undefined;
     }
   }
 
@@ -181,6 +204,8 @@ export class Decoder {
         return this.#magnitude();
       case TAG_NEGATIVE_BIGINT:
         return -1n - this.#magnitude();
+      case TAG_OBJECT:
+        return this.#file();
       case TAG_SET:
         return this.#set();
       case TAG_MAP:
@@ -193,6 +218,22 @@ export class Decoder {
     const bytes = this.#tagBytes();
     if (bytes.length % kind.elementBytes !== 0) throw this.#reader.corrupt(`a ${kind.name} of ${bytes.length} bytes`);
     return kind.create(bytes.buffer);
+  }
+
+  #file(): StoredFile {
+    const [className, fields, name, type, lastModified, ...rest] = this.#array(this.#headOf(ARRAY));
+    const isText = (text: unknown): text is string => typeof text === 'string' && text.length <= FILE_TEXT_LENGTH_MAX;
+    const isFile = className === 'File' && classOf(fields) === 'ArrayBuffer' && rest.length === 0;
+    const reference = new Uint8Array(isFile ? (fields as ArrayBuffer) : new ArrayBuffer(0));
+    if (reference.length !== REFERENCE_BYTES || !isText(name) || !isText(type) || typeof lastModified !== 'number') {
+      throw this.#reader.corrupt('an object that is no file');
+    }
+    const size = Number(new DataView(reference.buffer).getBigUint64(SIZE_OFFSET, true));
+    if (size > FILE_BYTES_MAX) throw this.#reader.corrupt('a file that is too large');
+    return (
+      this.#attached?.[this.#fileCount++] ??
+      new StoredFile({ name, type, size, lastModified }, this.#source?.contentOf(reference) ?? NO_CONTENT, reference)
+    );
   }
 
   #date(): Date {

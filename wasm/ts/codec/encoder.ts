@@ -2,19 +2,25 @@
 
 import { classOf, isPlainObject } from '../built-in.js';
 import { GossipStoreError } from '../errors.js';
+import { asFile, attach } from '../files/attachments.js';
+import type { StoredFile } from '../files/stored-file.js';
 import {
   ARRAY,
   BIGINT_BYTES_MAX,
   FALSE,
+  FILE_BYTES_MAX,
+  FILE_TEXT_LENGTH_MAX,
   MAP,
   NEGATIVE,
   NESTING_MAX,
+  NO_FILES,
   NULL,
   TAG,
   TAG_BIGINT,
   TAG_DATE,
   TAG_MAP,
   TAG_NEGATIVE_BIGINT,
+  TAG_OBJECT,
   TAG_SET,
   TRUE,
   TYPED_ARRAYS,
@@ -47,10 +53,14 @@ export class Encoder {
   readonly #containers: object[] = [];
   /** For each container, the key or index that is being encoded; see {@link pathOf}. */
   readonly #steps: (string | number)[] = [];
+  #fileDepth = NO_FILES;
+  /** The files of the value, in the order of their references. */
+  #files: StoredFile[] | undefined;
 
   /** Returns the encoding of a value, in a new array. */
-  encode(value: unknown): Uint8Array {
-    return this.#encode(value, () => this.#writer.copy());
+  encode(value: unknown, fileDepth: number): Uint8Array {
+    this.#fileDepth = fileDepth;
+    return this.#encode(value, () => attach(this.#writer.copy(), this.#files));
   }
 
   /** Appends the encoding of a value to a sink. */
@@ -75,6 +85,8 @@ export class Encoder {
       throw thrown;
     } finally {
       this.#writer.clear();
+      this.#fileDepth = NO_FILES;
+      this.#files = undefined;
     }
   }
 
@@ -108,7 +120,30 @@ export class Encoder {
     if (Array.isArray(value)) this.#array(value);
     else if (isPlainObject(value)) this.#plainObject(value);
     else if (ArrayBuffer.isView(value)) this.#typedArray(value);
-    else if (!this.#builtIn(value)) throw this.#unsupportedTypeError(value);
+    else if (!this.#builtIn(value)) this.#file(value);
+  }
+
+  #file(value: object): void {
+    const file = asFile(value);
+    if (!file) throw this.#unsupportedTypeError(value);
+    if (this.#containers.length > this.#fileDepth) {
+      const remedy = 'give it a key or a field of its own, or add it to an object with `assign`';
+      throw this.#error('is a file, which cannot be stored here', remedy);
+    }
+    if (file.size > FILE_BYTES_MAX)
+      throw new GossipStoreError('ValueTooLarge', 'a file may have up to 8 GiB; split it');
+    if (Math.max(file.name.length, file.type.length) > FILE_TEXT_LENGTH_MAX) {
+      throw this.#error(`is a file whose name or type has more than ${FILE_TEXT_LENGTH_MAX} characters`, 'shorten it');
+    }
+    this.#writer.head(TAG, TAG_OBJECT);
+    this.#writer.head(ARRAY, 5);
+    this.#writer.text('File');
+    this.#writer.bytes(file.reference);
+    this.#writer.text(file.name);
+    this.#writer.text(file.type);
+    this.#number(file.lastModified);
+    this.#files ??= [];
+    this.#files.push(file);
   }
 
   /** Encodes a Date, Map, Set or ArrayBuffer. Returns whether the value was one. */

@@ -15,6 +15,19 @@ export const NESTING_MAX = 128;
 /** The highest size of a bigint's magnitude: 2^20 bits, the most that every browser supports. */
 export const BIGINT_BYTES_MAX = 128 * 1024;
 
+/** The highest size of a file (`FILE_BYTES_MAX` in core). */
+export const FILE_BYTES_MAX = 8 * 1024 ** 3;
+
+/** The most characters of a file's name and of its type. A reference then stays below core's 2 KiB. */
+export const FILE_TEXT_LENGTH_MAX = 300;
+
+/**
+ * Inside how many containers a file may lie. The engine finds a file only as the value of an entry, so
+ * this is the depth at which it will cut the encoding into entries.
+ */
+export const NO_FILES = -1;
+export const FILES_ANYWHERE = Number.POSITIVE_INFINITY;
+
 /** The major types of CBOR. */
 export const UNSIGNED = 0;
 export const NEGATIVE = 1;
@@ -36,6 +49,8 @@ export const FLOAT64 = 0xfb;
 export const TAG_DATE = 1;
 export const TAG_BIGINT = 2;
 export const TAG_NEGATIVE_BIGINT = 3;
+/** An object of a class: an array of the name of the class and its arguments. */
+export const TAG_OBJECT = 27;
 export const TAG_SET = 258;
 export const TAG_MAP = 259;
 export const TAG_WTF8 = 273;

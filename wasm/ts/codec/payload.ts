@@ -1,6 +1,7 @@
 /** Converts between the application's values and the bytes that are sent to the engine. */
 
 import { GossipStoreError } from '../errors.js';
+import type { FileSource } from '../files/files.js';
 import type { ValueBytes } from '../gossipstore.js';
 import { decodeValue, encodeValue, encodeValueTo } from './codec.js';
 import type { ByteSink } from './packed-values.js';
@@ -27,9 +28,9 @@ function valueLostError(): GossipStoreError {
   return new GossipStoreError('ValueLost', `the value is not on this device, or damaged; ${remedy}`);
 }
 
-/** Encodes a value. Throws `ValueNotStorable` or `ValueTooLarge`. */
-export function toBytes(value: unknown): Uint8Array {
-  if (!(value instanceof UnreadableValue)) return encodeValue(value);
+/** Encodes a value; see `encodeValue`. Throws `ValueNotStorable` or `ValueTooLarge`. */
+export function toBytes(value: unknown, fileDepth?: number): Uint8Array {
+  if (!(value instanceof UnreadableValue)) return encodeValue(value, fileDepth);
   if (!value.bytes) throw value.error;
   return value.bytes;
 }
@@ -45,13 +46,13 @@ export function toSink(value: unknown, sink: ByteSink): void {
  * Decodes bytes from the engine; `undefined` stays `undefined`. Never throws: a value that cannot
  * be read is returned as an {@link UnreadableValue}.
  */
-export function fromBytes<V>(bytes: ValueBytes): V;
-export function fromBytes<V>(bytes: ValueBytes | undefined): V | undefined;
-export function fromBytes<V>(bytes: ValueBytes | undefined): V | undefined {
+export function fromBytes<V>(bytes: ValueBytes, files?: FileSource): V;
+export function fromBytes<V>(bytes: ValueBytes | undefined, files?: FileSource): V | undefined;
+export function fromBytes<V>(bytes: ValueBytes | undefined, files?: FileSource): V | undefined {
   if (bytes === undefined) return undefined;
   if (bytes === null) return new UnreadableValue(undefined, valueLostError()) as V;
   try {
-    return decodeValue(bytes) as V;
+    return decodeValue(bytes, files) as V;
   } catch (error) {
     return new UnreadableValue(bytes, error as GossipStoreError) as V;
   }

@@ -1,4 +1,5 @@
 import { classOf } from '../built-in.js';
+import { FILES_ANYWHERE } from './format.js';
 import { fromBytes, toBytes, UnreadableValue } from './payload.js';
 
 /** Beyond these, a value is copied by encoding it, which detects cycles and absurd lengths. */
@@ -20,5 +21,5 @@ export function snapshot<T>(value: T, depth = 0): T {
     return value.map((item) => snapshot(item, depth + 1)) as T;
   }
   const isImmutable = value instanceof UnreadableValue || classOf(value) === 'FieldOperator';
-  return isImmutable ? value : fromBytes<T>(toBytes(value));
+  return isImmutable ? value : fromBytes<T>(toBytes(value, FILES_ANYWHERE));
 }

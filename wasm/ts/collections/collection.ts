@@ -2,7 +2,14 @@
 import { checkEntry, checkIterable, invalidOptions } from '../check.js';
 import { toBytes } from '../codec/payload.js';
 
-import { type BatchOptions, checkBatch, ListSplitter, writeBatch } from '../operations/batch.js';
+import {
+  type BatchOptions,
+  checkBatch,
+  checkExpiringBatch,
+  type ExpiringBatchOptions,
+  ListSplitter,
+  writeBatch,
+} from '../operations/batch.js';
 import type { CallQueue } from '../operations/call-queue.js';
 import { Counter } from '../operations/counter.js';
 import type { PendingWrites } from '../operations/pending-writes.js';
@@ -16,7 +23,7 @@ import { FieldEditor } from './field-editor.js';
 import type { InsertOptions } from './id.js';
 import { increment } from './operators.js';
 import type { RowQuery } from './query.js';
-import type { Row, RowChanges, RowConflict, RowFields } from './row.js';
+import type { NewRow, Row, RowChanges, RowConflict, RowFields } from './row.js';
 import type { RowFormat } from './row-format.js';
 import { RowReads } from './row-reads.js';
 import { type RowStore, type RowWrite, RowWrites, type UpdateMethod } from './row-writes.js';
@@ -69,7 +76,7 @@ export class Collection<T extends object = Record<string, unknown>> {
     this.name = name;
     this.#store = store;
     this.#format = format;
-    this.#reads = new RowReads(name, format, store.queue, store.views, (cell) => this.#writes.onRead(cell));
+    this.#reads = new RowReads(name, format, store, (cell) => this.#writes.onRead(cell));
     this.#writes = new RowWrites(name, format, this.#reads.table, store);
   }
 
@@ -79,11 +86,12 @@ export class Collection<T extends object = Record<string, unknown>> {
    *
    * Does nothing if the row exists, and every update wins over these initial values. So each device
    * may insert the same row at its start.
-   * @param options the id, for a row that must have a certain one
+   * @param options the id, for a row that must have a certain one, or the id and a time to live
    */
-  insert(fields: Partial<T>, options?: string | InsertOptions): string {
-    const id = this.#begin('insert', this.#writes.idOf(options));
-    this.#store.writer.write(this.#writes.insert('insert', id, fields).write).catch(this.#store.reportError);
+  insert(fields: NewRow<T>, options?: string | InsertOptions): string {
+    this.#checkOutsideTransaction('insert');
+    const { id, ttl } = this.#writes.checkInsert(options);
+    this.#store.writer.write(this.#writes.insert('insert', id, fields, ttl).write).catch(this.#store.reportError);
     return id;
   }
 
@@ -119,16 +127,17 @@ export class Collection<T extends object = Record<string, unknown>> {
    * cannot be undone.
    */
   async insertMany(
-    rows: Iterable<(Partial<T> & { id?: string }) | readonly [id: string, fields: Partial<T>]>,
-    options?: BatchOptions,
+    rows: Iterable<(NewRow<T> & { id?: string }) | readonly [id: string, fields: NewRow<T>]>,
+    options?: ExpiringBatchOptions,
   ): Promise<string[]> {
+    const { ttl, ...batch } = checkExpiringBatch('insertMany', options);
     const ids: string[] = [];
-    await this.#writeMany('insertMany', checkIterable('insertMany', 'rows', rows), options, (row, index) => {
+    await this.#writeMany('insertMany', checkIterable('insertMany', 'rows', rows), batch, (row, index) => {
       const [id = this.#store.environment.newId(), fields] = Array.isArray(row)
         ? checkEntry('insertMany', row as never, index)
         : [(row as InsertOptions)?.id, row];
       ids.push(this.#writes.checkId('insertMany', id));
-      return this.#writes.insert('insertMany', id, fields);
+      return this.#writes.insert('insertMany', id, fields, ttl);
     });
     return ids;
   }
@@ -166,6 +175,11 @@ export class Collection<T extends object = Record<string, unknown>> {
   /** Returns the row of this id, or `undefined`. */
   async get(id: string): Promise<Row<T> | undefined> {
     return this.#reads.get(this.#writes.checkId('get', id)) as Promise<Row<T> | undefined>;
+  }
+
+  /** Returns when a row expires, in milliseconds since 1970. `undefined` if it does not, or is missing. */
+  async expiresAt(id: string): Promise<number | undefined> {
+    return this.#store.queue.call({ call: 'expiry', key: `\0${this.name}\0${this.#writes.checkId('expiresAt', id)}` });
   }
 
   /**

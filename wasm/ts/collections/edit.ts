@@ -1,8 +1,9 @@
 /** The change of one field, encoded at the call, and its effect on the value that is shown. */
 import { classOf, isPlainObject } from '../built-in.js';
 import { decodeValue, encodeValue } from '../codec/codec.js';
-import { UNDEFINED } from '../codec/format.js';
+import { FILES_ANYWHERE, UNDEFINED } from '../codec/format.js';
 import { GossipStoreError } from '../errors.js';
+import { attach, attachedTo } from '../files/attachments.js';
 import type { FieldOperator, OperatorKind } from './operators.js';
 import { compareBytes } from './sort-key.js';
 
@@ -18,8 +19,9 @@ export interface Edit {
 export function toEdit(name: string, change: unknown): Edit {
   const operator = classOf(change) === 'FieldOperator' ? (change as FieldOperator) : undefined;
   // Inside an object, as it is stored: so `undefined` is allowed, and errors name the field.
-  const wrapped = encodeValue({ [name]: operator ? operator.argument : change });
-  return { name, kind: operator?.kind ?? 'set', bytes: wrapped.subarray(1 + encodeValue(name).length) };
+  const wrapped = encodeValue({ [name]: operator ? operator.argument : change }, operator?.kind === 'assign' ? 2 : 1);
+  const bytes = attach(wrapped.subarray(1 + encodeValue(name).length), attachedTo(wrapped));
+  return { name, kind: operator?.kind ?? 'set', bytes };
 }
 
 /** Returns the value that a field has after an edit. Throws if the edit does not suit its type. */
@@ -34,7 +36,7 @@ export function applyEdit(value: unknown, { name, kind, bytes }: Edit): unknown 
     const properties = new Map([...Object.entries(value ?? {}), ...changed]);
     for (const [key, property] of changed) if (property === undefined) properties.delete(key);
     // Encoded and decoded, for the order of the properties that they will be stored in.
-    return decodeValue(encodeValue(Object.fromEntries(properties)));
+    return decodeValue(encodeValue(Object.fromEntries(properties), FILES_ANYWHERE));
   }
   if (value !== undefined && classOf(value) !== 'Set') throw wrongType(name, 'a Set');
   const elements = new Set(value as Set<unknown> | undefined);

@@ -2,6 +2,7 @@
 import { checkObject, invalidOptions } from '../check.js';
 import { snapshot } from '../codec/snapshot.js';
 import { isWellFormed } from '../codec/text.js';
+import type { Storable } from '../files/stored-file.js';
 
 export type OperatorKind = 'increment' | 'add' | 'remove' | 'assign';
 
@@ -33,7 +34,7 @@ export type OperatorOf<V> = unknown extends V
     : V extends ReadonlySet<infer Element>
       ? FieldOperator<'add' | 'remove', readonly Element[]>
       : V extends object
-        ? FieldOperator<'assign', { readonly [K in keyof V]?: V[K] | undefined }>
+        ? FieldOperator<'assign', { readonly [K in keyof V]?: Storable<V[K]> | undefined }>
         : never;
 
 /** Adds to an integer field; a negative amount subtracts. Concurrent increments add up. */

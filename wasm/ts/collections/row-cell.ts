@@ -3,6 +3,7 @@ import { isPlainObject } from '../built-in.js';
 import { decodeValue } from '../codec/codec.js';
 import { areEqual } from '../codec/equal.js';
 import { fromBytes } from '../codec/payload.js';
+import type { FileSource } from '../files/files.js';
 import type { EncodedRow } from '../gossipstore.js';
 import type { FieldSibling } from './row.js';
 
@@ -40,17 +41,17 @@ export function own<V>(fields: Fields<V>, name: string): V | undefined {
 }
 
 /** Decodes a row of the engine. Never throws. */
-export function toCell(row: EncodedRow): RowCell {
+export function toCell(row: EncodedRow, files: FileSource): RowCell {
   if ('problem' in row) return { ...newCell(row.id, NO_FIELDS, 0, ''), problem: row.problem };
   const { id, at, by, version } = row;
   const conflicts = new Map<string, FieldSibling[]>();
   for (const { field, value, ...writer } of row.conflicts ?? []) {
     const siblings = conflicts.get(field) ?? [];
-    siblings.push({ value: fromBytes(value), ...writer });
+    siblings.push({ value: fromBytes(value, files), ...writer });
     conflicts.set(field, siblings);
   }
   try {
-    const values = freeze(decodeValue(row.fields) as Fields);
+    const values = freeze(decodeValue(row.fields, files) as Fields);
     return {
       id,
       values,

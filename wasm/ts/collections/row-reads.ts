@@ -1,6 +1,7 @@
 /** Reads the rows of a collection: once, or as live views. */
 import { checkFlag, checkOptions, invalidOptions } from '../check.js';
 import { collectionPrefix } from '../engine/prefixes.js';
+import type { FileSource } from '../files/files.js';
 import type { RowQueryRequest } from '../gossipstore.js';
 import type { CallQueue } from '../operations/call-queue.js';
 import { TimeSlice } from '../operations/time-slice.js';
@@ -39,17 +40,24 @@ export class RowReads {
   readonly #format: RowFormat;
   readonly #queue: CallQueue;
   readonly #views: Views;
+  readonly #files: FileSource;
   readonly #onRead: (cell: RowCell) => void;
   readonly table: Table<RowCell>;
 
   /** @param onRead takes the rows that a single read returns */
-  constructor(collection: string, format: RowFormat, queue: CallQueue, views: Views, onRead: (cell: RowCell) => void) {
+  constructor(
+    collection: string,
+    format: RowFormat,
+    { queue, views, files }: { queue: CallQueue; views: Views; files: FileSource },
+    onRead: (cell: RowCell) => void,
+  ) {
     this.#collection = collection;
     this.#format = format;
     this.#queue = queue;
     this.#views = views;
+    this.#files = files;
     this.#onRead = onRead;
-    this.table = new Table(rowCells(collection), views);
+    this.table = new Table(rowCells(collection, files), views);
   }
 
   async get(id: string): Promise<object | undefined> {
@@ -142,7 +150,7 @@ export class RowReads {
       read: async (after, size, isFirstPage) => {
         const request = { call: 'query', ...requestOf(size, after), isFirstPage } as const;
         const { rows, last, revision } = await (isFirstPage ? this.#queue.call(request) : this.#queue.callNow(request));
-        return { cells: rows.map(toCell), last, revision };
+        return { cells: rows.map((row) => toCell(row, this.#files)), last, revision };
       },
     };
   }
@@ -182,7 +190,7 @@ export class RowReads {
         const page = await this.#queue.callNow({ call: 'query', ...requestOf(Math.min(size, PAGE_ROWS_MAX), after) });
         this.#views.expect(page.revision);
         for (const row of page.rows) {
-          const item = items.size < limit ? select(toCell(row), 'isDeleted' in row) : undefined;
+          const item = items.size < limit ? select(toCell(row, this.#files), 'isDeleted' in row) : undefined;
           if (item !== undefined) items.set(row.id, item);
         }
         after = page.last;
@@ -196,13 +204,13 @@ export class RowReads {
   }
 }
 
-function rowCells(collection: string): CellType<RowCell> {
+function rowCells(collection: string, files: FileSource): CellType<RowCell> {
   return {
     changesIn({ collections }) {
       const changes = collections.find((changes) => changes.collection === collection);
       if (changes?.isIncomplete) return undefined;
       const cells = new Map<string, RowCell | undefined>(changes?.removed.map((id) => [id, undefined]));
-      for (const row of changes?.rows ?? []) cells.set(row.id, toCell(row));
+      for (const row of changes?.rows ?? []) cells.set(row.id, toCell(row, files));
       return cells;
     },
     reuse,

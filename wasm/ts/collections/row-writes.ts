@@ -4,11 +4,13 @@ import { decodeValue, encodeValue } from '../codec/codec.js';
 import { areEqual } from '../codec/equal.js';
 import type { Environment } from '../engine/environment.js';
 import { GossipStoreError } from '../errors.js';
+import { asFile } from '../files/attachments.js';
+import type { FileSource } from '../files/files.js';
 import type { EncodedChange, Limits, WriteOperation } from '../gossipstore.js';
 import type { Write } from '../operations/writer.js';
 import type { Table } from '../views/table.js';
 import { applyEdit, type Edit, toEdit } from './edit.js';
-import { type InsertOptions, requestedId } from './id.js';
+import { checkInsert, type InsertOptions } from './id.js';
 import { type FieldSibling, RESERVED_FIELDS } from './row.js';
 import { type Fields, NO_FIELDS, newCell, own, type Result, type RowCell, versionOf, withResults } from './row-cell.js';
 import { fieldsOf, isName, type RowFormat } from './row-format.js';
@@ -28,6 +30,7 @@ export interface RowStore {
   readonly me: string;
   readonly limits: Limits;
   readonly environment: Environment;
+  readonly files: FileSource;
 }
 
 export type UpdateMethod = 'update' | 'upsert';
@@ -67,10 +70,10 @@ export class RowWrites {
     );
   }
 
-  /** Returns the id that the second argument of `insert` asks for, or a new one. */
-  idOf(options: string | InsertOptions | undefined): unknown {
-    const id = requestedId(options);
-    return id === undefined ? this.#environment.newId() : id;
+  /** Checks the second argument of `insert`. Without an id, it gets a new one. */
+  checkInsert(options: string | InsertOptions | undefined): { id: string; ttl: number | undefined } {
+    const { id = this.#environment.newId(), ttl } = checkInsert(options);
+    return { id: this.checkId('insert', id), ttl };
   }
 
   /** Notes that the application has read a row. */
@@ -82,12 +85,12 @@ export class RowWrites {
     if (this.#readVersions.size > READ_VERSIONS_MAX) this.#readVersions.delete(oldest as string);
   }
 
-  insert(method: string, id: string, fields: unknown): RowWrite {
-    return this.#insert(id, this.#initialValues(method, id, fields));
+  insert(method: string, id: string, fields: unknown, ttl: number | undefined): RowWrite {
+    return this.#insert(id, this.#initialValues(method, id, fields), ttl);
   }
 
-  #insert(id: string, values: Fields): RowWrite {
-    const bytes = encodeValue(values);
+  #insert(id: string, values: Fields, ttl?: number): RowWrite {
+    const bytes = encodeValue(values, 1);
     const inserted = (time: number) => newCell(id, decodeValue(bytes) as Fields, time, this.#me);
     return {
       size: id.length + bytes.length,
@@ -95,7 +98,7 @@ export class RowWrites {
       write: (show, time) => {
         const cell = show && this.#table.hasWindows ? inserted(time) : undefined;
         if (cell) show?.(this.#table, id, (stored) => stored ?? cell);
-        return { insert: [this.#collection, id, bytes] };
+        return { insert: [this.#collection, id, bytes, ttl] };
       },
     };
   }
@@ -262,7 +265,10 @@ export class RowWrites {
     let given = this.#fieldEntries(method, id, fields).filter(([, value]) => value !== undefined);
     if (this.#format.hasSchema) {
       const names = given.map(([name]) => name);
-      const input = this.#format.withDefaults(Object.fromEntries(given));
+      // The schema sees a file as it is read later.
+      const input = this.#format.withDefaults(
+        Object.fromEntries(given.map(([name, value]) => [name, asFile(value) ?? value])),
+      );
       const output = Object.entries(this.#format.check(method, input, names));
       const isDefault = (name: string) => !names.includes(name) && this.#format.defaultOf(name) !== undefined;
       given = output.filter(([name, value]) => value !== undefined && !isDefault(name));

@@ -1,4 +1,5 @@
 /** A row as the application sees it. */
+import type { Storable } from '../files/stored-file.js';
 import type { OperatorOf } from './operators.js';
 
 /** One of several concurrent values of a field. */
@@ -27,8 +28,11 @@ export interface RowInfo<T> {
 /** A row is frozen, with its arrays and plain objects. Change it by `update`. */
 export type Row<T> = Readonly<T> & RowInfo<T>;
 
+/** The fields of a new row. */
+export type NewRow<T> = Partial<T> | { [K in keyof T]?: Storable<T[K]> };
+
 /** New values or operators for some fields. `undefined` removes a field. */
-export type RowFields<T> = { [K in keyof T]?: T[K] | OperatorOf<NonNullable<T[K]>> | undefined };
+export type RowFields<T> = { [K in keyof T]?: Storable<T[K]> | OperatorOf<NonNullable<T[K]>> | undefined };
 
 /** Changes of a row: some fields, or a function of the row that returns them. */
 export type RowChanges<T> = RowFields<T> | ((row: Row<T>) => RowFields<T>);

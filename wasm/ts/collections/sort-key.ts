@@ -4,6 +4,7 @@
  * row without asking the engine.
  */
 import { classOf } from '../built-in.js';
+import { FILES_ANYWHERE } from '../codec/format.js';
 import { toBytes } from '../codec/payload.js';
 import { encodeWtf8 } from '../codec/text.js';
 
@@ -47,7 +48,7 @@ export function sortKey(value: unknown): string {
     default:
       return classOf(value) === 'Date'
         ? DATE + numberKey((value as Date).getTime() / 1000)
-        : OTHER + escaped(toBytes(value));
+        : OTHER + escaped(toBytes(value, FILES_ANYWHERE));
   }
 }
 

@@ -3,7 +3,7 @@ import type { Transaction } from '../operations/transaction.js';
 import type { Edit } from './edit.js';
 import type { InsertOptions } from './id.js';
 import { rowRequest } from './query.js';
-import type { Row, RowChanges, RowFields } from './row.js';
+import type { NewRow, Row, RowChanges, RowFields } from './row.js';
 import { type RowCell, toCell } from './row-cell.js';
 import type { RowFormat } from './row-format.js';
 import type { RowWrite, RowWrites, UpdateMethod } from './row-writes.js';
@@ -45,9 +45,9 @@ export class TransactionCollection<T extends object> {
   }
 
   /** Inserts a row, unless it exists, and returns its id. */
-  insert(fields: Partial<T>, options?: string | InsertOptions): string {
-    const id = this.#writes.checkId('insert', this.#writes.idOf(options));
-    const write = this.#writes.insert('insert', id, fields);
+  insert(fields: NewRow<T>, options?: string | InsertOptions): string {
+    const { id, ttl } = this.#writes.checkInsert(options);
+    const write = this.#writes.insert('insert', id, fields, ttl);
     void this.#step('insert', id, () => this.#write(id, write));
     return id;
   }
@@ -117,7 +117,7 @@ export class TransactionCollection<T extends object> {
     const draft = this.#draftOf(id);
     if (draft.read) return draft.read;
     const row = await this.#tx.readRow(rowRequest(this.#collection, id), id);
-    const stored = row && toCell(row);
+    const stored = row && toCell(row, this.#tx.files);
     draft.read = { stored, current: draft.writes.reduce((cell, { apply }) => apply(cell), stored) };
     return draft.read;
   }

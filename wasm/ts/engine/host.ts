@@ -15,9 +15,11 @@ import type {
   DotRange,
   EncodedSiblings,
   EngineEvent,
+  Exported,
   Limits,
   Page,
   PresenceEntry,
+  Restored,
   RowPage,
   RowQueryRequest,
   ScanRequest,
@@ -170,6 +172,8 @@ export interface Calls {
   scan: { request: ScanRequest & PageOptions; reply: Page };
   /** Reads rows. `isExpected` as in `siblings`. */
   query: { request: RowQueryRequest & PageOptions & { isExpected?: boolean }; reply: RowPage };
+  /** When the value of a key, or the row with this head, expires. */
+  expiry: { request: { key: string }; reply: number | undefined };
   /** The version vector. */
   vector: { request: object; reply: readonly DotRange[] };
   /** The live dots of a key. */
@@ -182,10 +186,20 @@ export interface Calls {
   setDisconnected: { request: { disconnected: boolean }; reply: undefined };
   /** Deletes the copies at the relays. */
   eraseMailbox: { request: object; reply: undefined };
-  /** Exports the whole replica as the bytes of a file. */
-  export: { request: object; reply: Uint8Array<ArrayBuffer> };
-  /** Merges an exported file, as if a peer had sent it. The reply comes when that is durable. */
-  import: { request: { file: Uint8Array }; reply: number };
+  /** Exports the whole replica. */
+  export: { request: object; reply: Exported };
+  /** Merges a snapshot, as if a peer had sent it. The reply comes when that is durable. */
+  import: { request: { snapshot: Uint8Array }; reply: number };
+  /** Makes the store read like a snapshot. The reply comes when that is durable. */
+  restore: { request: { snapshot: Uint8Array; keepsNew: boolean }; reply: Restored & { revision: number } };
+  /** Stores a chunk of a file. The reply is its hash. Like the next three, it may be repeated. */
+  addChunk: { request: { reference: Uint8Array; chunk: number; bytes: Uint8Array }; reply: Uint8Array };
+  /** Completes a file, given the hashes of its chunks. The reply is its own hash. */
+  finishFile: { request: { reference: Uint8Array; hashes: Uint8Array }; reply: Uint8Array };
+  /** Whether all bytes of a file are on this device. */
+  hasFile: { request: { reference: Uint8Array }; reply: boolean };
+  /** Reads a chunk. It may wait long for a source, so `close` does not wait for it. */
+  readChunk: { request: { reference: Uint8Array; chunk: number; waits: boolean }; reply: Uint8Array<ArrayBuffer> };
   /** Publishes this tab's presence until the next call. `undefined` withdraws it. Never rejects. */
   present: { request: { id: string; value: Uint8Array | undefined }; reply: undefined };
   /**
@@ -217,6 +231,7 @@ export const CALL_KINDS = {
   catchUp: 'read',
   scan: 'read',
   query: 'read',
+  expiry: 'read',
   vector: 'read',
   dots: 'read',
   collections: 'read',
@@ -225,6 +240,11 @@ export const CALL_KINDS = {
   eraseMailbox: 'control',
   export: 'read',
   import: 'control',
+  restore: 'control',
+  addChunk: 'control',
+  finishFile: 'control',
+  hasFile: 'control',
+  readChunk: 'control',
   present: 'notice',
   watch: 'notice',
   close: 'control',

@@ -100,7 +100,8 @@ export class LocalHost implements StoreHost {
       const page = this.#preview?.find(request);
       if (page) return Promise.resolve(page as Reply<R>);
     }
-    if (mustWait) this.#isWriteQueued ||= CALL_KINDS[request.call] === 'write' || request.call === 'import';
+    if (mustWait)
+      this.#isWriteQueued ||= CALL_KINDS[request.call] === 'write' || ['import', 'restore'].includes(request.call);
     const reply = mustWait
       ? new Promise<unknown>((resolve) => this.#queuedCalls?.push(() => resolve(this.#call(request))))
       : this.#call(request);
@@ -195,9 +196,23 @@ export class LocalHost implements StoreHost {
         return this.#whenDurable(store.catchUp(prefix, snapshot, keys, Float64Array.from(versions)));
       }
       case 'export':
-        return store.exportFile();
+        return store.exportSnapshot();
       case 'import':
-        return this.#awaitWrite(store.importFile(request.file));
+        return this.#awaitWrite(store.importSnapshot(request.snapshot));
+      case 'restore': {
+        const restored = store.restore(request.snapshot, request.keepsNew);
+        return restored.then(async (counts) => ({ ...counts, revision: await this.#awaitWrite(undefined) }));
+      }
+      case 'addChunk':
+        return store.addChunk(request.reference, request.chunk, request.bytes);
+      case 'finishFile':
+        return store.finishFile(request.reference, request.hashes);
+      case 'hasFile':
+        return store.hasFile(request.reference);
+      case 'readChunk':
+        return store.readChunk(request.reference, request.chunk, request.waits);
+      case 'expiry':
+        return this.#whenDurable(store.expiry(request.key));
       case 'vector':
         return this.#whenDurable(store.vector());
       case 'dots':

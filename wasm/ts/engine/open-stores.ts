@@ -158,8 +158,7 @@ class OpenStore {
       const message = `a store named \`${request.name}\` is open in this page, and it is not the store of the invitation or secret; ${remedy}`;
       throw { code: 'NameTaken', message } satisfies Failure;
     }
-    const { relays, ice, cache, mailbox, referrals } = request;
-    if (request !== this.#request) await this.host.call({ call: 'configure', relays, ice, cache, mailbox, referrals });
+    if (request !== this.#request) await this.host.call({ ...request, call: 'configure' });
     return { host: handle, state, place: request.storage, shared: this.host, presence };
   }
 
@@ -250,7 +249,7 @@ class StoreHandle implements StoreHost {
     }
     const reply = this.#store.host.call(request);
     // Writes of one turn share their reply.
-    if (this.#pendingCalls.has(reply)) return reply;
+    if (this.#pendingCalls.has(reply) || request.call === 'readChunk') return reply;
     this.#pendingCalls.add(reply);
     const onSettled = () => this.#pendingCalls.delete(reply);
     reply.then(onSettled, onSettled);

@@ -43,6 +43,7 @@ function* problemsOf({
   storage,
   relays,
   mailboxes,
+  files,
   refused,
   disconnected,
 }: Status): Generator<[place: string, text: string]> {
@@ -54,6 +55,7 @@ function* problemsOf({
   }
   // To be offline is no problem.
   if (disconnected || globalThis.navigator?.onLine === false) return;
+  if (files.problem) yield ['files', `${files.pending} files exist only on this device: ${files.problem}`];
   for (const { address, error, clockAheadMs } of relays) {
     const mailbox = mailboxes.find(({ relay }) => relay === address);
     if (error) {

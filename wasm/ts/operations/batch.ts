@@ -3,7 +3,7 @@
  * blocking the thread for long.
  */
 
-import { checkFunction, checkOptions, checkSignal } from '../check.js';
+import { checkFunction, checkOptions, checkSignal, checkTtl } from '../check.js';
 import { Packer } from '../codec/packed-values.js';
 import { snapshot } from '../codec/snapshot.js';
 import type { Writes } from '../engine/host.js';
@@ -54,11 +54,21 @@ export function checkBatch(method: string, options: BatchOptions | undefined): B
   return { signal: checkSignal(method, signal), onProgress };
 }
 
+export interface ExpiringBatchOptions extends BatchOptions {
+  /** After how many milliseconds each of the values or rows expires. */
+  ttl?: number | undefined;
+}
+
+export function checkExpiringBatch(method: string, options: ExpiringBatchOptions | undefined): ExpiringBatchOptions {
+  const { ttl, ...rest } = checkOptions(method, options, ['signal', 'onProgress', 'ttl']);
+  return { ...checkBatch(method, rest), ttl: checkTtl(method, ttl) };
+}
+
 /**
  * Checks the item at `index`, appends its encoded value (or a deletion) to `values`, and returns
- * its key.
+ * its key. For a file it returns a transaction of its own instead.
  */
-export type EncodeItem<T> = (item: T, index: number, values: Packer) => string;
+export type EncodeItem<T> = (item: T, index: number, values: Packer) => string | Writes;
 
 /** Checks and encodes items, and splits them into transactions of the type `B`. */
 export interface Splitter<T, B> {
@@ -201,6 +211,11 @@ export class KeySplitter<T> implements Splitter<T, Writes> {
   add(item: T): void {
     const key = this.#encodeItem(item, this.count, this.#values);
     this.count += 1;
+    if (typeof key !== 'string') {
+      if (this.#keys.length > 0) this.#endTransaction(0);
+      this.#transactions.push(key);
+      return;
+    }
     // Estimates the key's bytes of UTF-8 by its UTF-16 length. That is exact for ASCII, and the
     // reserve of `TRANSACTION_BYTES_MAX` covers most other keys.
     const size = key.length + this.#values.lastLength + WRITE_OVERHEAD_BYTES;

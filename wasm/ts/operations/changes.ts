@@ -4,6 +4,7 @@ import { checkOptions, checkSignal, checkText } from '../check.js';
 import { fromBytes } from '../codec/payload.js';
 import { ChangeBuffer } from '../engine/change-buffer.js';
 import type { ChangedEvent, HostEvent } from '../engine/host.js';
+import type { FileSource } from '../files/files.js';
 import { type CatchUp, GapFiller } from './gap-filler.js';
 import type { WatchedPrefixes } from './watched-prefixes.js';
 
@@ -70,6 +71,7 @@ interface PendingRead<V> {
  */
 export class ChangeStream<V> implements LiveStream, AsyncIterableIterator<Change<V>, undefined, undefined> {
   readonly prefix: string;
+  readonly #files: FileSource;
   readonly #onEnd: (stream: LiveStream) => void;
   readonly #buffer = new ChangeBuffer();
   /** Calls of `next` that wait for a change. */
@@ -79,7 +81,8 @@ export class ChangeStream<V> implements LiveStream, AsyncIterableIterator<Change
   /** Rejects the first call of `next` after the end. Later ones return `done`. */
   #error: { readonly reason: unknown } | undefined;
 
-  constructor(prefix: string, signal: AbortSignal | undefined, onEnd: (stream: LiveStream) => void) {
+  constructor(prefix: string, signal: AbortSignal | undefined, files: FileSource, onEnd: (stream: LiveStream) => void) {
+    this.#files = files;
     this.prefix = prefix;
     this.#onEnd = onEnd;
     this.#signal = signal;
@@ -156,7 +159,10 @@ export class ChangeStream<V> implements LiveStream, AsyncIterableIterator<Change
     const first = this.#buffer.take();
     if (!first) throw new Error('no change is waiting');
     const [key, { value, previous, version: _, ...rest }] = first;
-    return { done: false, value: { key, value: fromBytes<V>(value), previous: fromBytes<V>(previous), ...rest } };
+    return {
+      done: false,
+      value: { key, value: fromBytes<V>(value, this.#files), previous: fromBytes<V>(previous, this.#files), ...rest },
+    };
   }
 }
 
@@ -173,9 +179,9 @@ export class ChangeStreams {
     this.#catchUp = catchUp;
   }
 
-  open<V>(prefix: string, signal: AbortSignal | undefined): ChangeStream<V> {
+  open<V>(prefix: string, signal: AbortSignal | undefined, files: FileSource): ChangeStream<V> {
     let unwatch = () => {};
-    const stream = new ChangeStream<V>(prefix, signal, (endedStream) => {
+    const stream = new ChangeStream<V>(prefix, signal, files, (endedStream) => {
       this.#streams.delete(endedStream);
       unwatch();
     });

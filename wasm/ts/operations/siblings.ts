@@ -1,9 +1,10 @@
 /** Concurrent values of a key, and the context with which a write supersedes them. */
 import { bytesOf } from '../built-in.js';
-import { checkOptions } from '../check.js';
+import { checkOptions, checkTtl } from '../check.js';
 import { fromBytes } from '../codec/payload.js';
 import type { Context } from '../engine/host.js';
 import { GossipStoreError } from '../errors.js';
+import type { FileSource } from '../files/files.js';
 import type { EncodedSibling } from '../gossipstore.js';
 
 /** One of the concurrent values of a key. */
@@ -36,6 +37,21 @@ export interface WriteOptions {
   context?: Context | undefined;
 }
 
+export interface ExpiryOptions {
+  /**
+   * After how many milliseconds the value expires: it is hidden at once, and then deleted on all
+   * devices. A later write without `ttl` stays.
+   */
+  ttl?: number | undefined;
+}
+
+export interface SetOptions extends WriteOptions, ExpiryOptions {}
+
+export function checkSet(options: SetOptions | undefined): SetOptions {
+  const { context, ttl } = checkOptions('set', options, ['context', 'ttl']);
+  return { context: checkContext('set', { context }), ttl: checkTtl('set', ttl) };
+}
+
 /** Returns the context of a write. Throws if `getSiblings` cannot have returned it. */
 export function checkContext(method: string, options: WriteOptions | undefined): Context | undefined {
   const { context } = checkOptions(method, options, ['context']);
@@ -48,7 +64,10 @@ export function checkContext(method: string, options: WriteOptions | undefined):
 }
 
 /** Decodes the siblings that the engine returns. */
-export function decodeSiblings<V>(encoded: { values: readonly EncodedSibling[]; context: Context }): Siblings<V> {
-  const values = encoded.values.map((sibling) => ({ ...sibling, value: fromBytes<V>(sibling.value) }));
+export function decodeSiblings<V>(
+  encoded: { values: readonly EncodedSibling[]; context: Context },
+  files: FileSource,
+): Siblings<V> {
+  const values = encoded.values.map((sibling) => ({ ...sibling, value: fromBytes<V>(sibling.value, files) }));
   return { values, context: encoded.context };
 }

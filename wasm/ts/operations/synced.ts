@@ -53,7 +53,9 @@ export async function untilStatus(
   }
 }
 
-function isSynced({ peers, mailboxes }: Status, minPeers: number | undefined): boolean {
+function isSynced({ peers, mailboxes, files }: Status, minPeers: number | undefined): boolean {
+  // Members fetch a file only when they read it, so its copy is the mailbox's.
+  if (files.pending > 0 && mailboxes.length > 0) return false;
   if (peers.filter(({ inSync }) => inSync).length >= (minPeers ?? 1)) return true;
   // A linked member may have newer data than a mailbox, and so may a mailbox that is not read yet.
   if (minPeers !== undefined || peers.length > 0) return false;

@@ -4,19 +4,28 @@ import { checkKey, invalidOptions } from '../check.js';
 import { fromBytes, toBytes } from '../codec/payload.js';
 import type { Context } from '../engine/host.js';
 import { GossipStoreError } from '../errors.js';
+import type { FileSource } from '../files/files.js';
+import type { Storable } from '../files/stored-file.js';
 import type { EncodedRow, EncodedSiblings, Limits, RowQueryRequest } from '../gossipstore.js';
-import { checkContext, decodeSiblings, type Siblings, type WriteOptions } from './siblings.js';
+import {
+  checkContext,
+  checkSet,
+  decodeSiblings,
+  type SetOptions,
+  type Siblings,
+  type WriteOptions,
+} from './siblings.js';
 import type { Access, Commit, Write } from './writer.js';
 
 /** The store that a transaction belongs to. */
 export interface TransactionStore {
   readonly me: string;
   readonly limits: Limits;
+  readonly files: FileSource;
 }
 
-interface KeyWrite {
+interface KeyWrite extends SetOptions {
   readonly value: Uint8Array | null;
-  readonly context: Context | undefined;
 }
 
 /**
@@ -26,6 +35,8 @@ interface KeyWrite {
 export class Transaction<V = unknown> {
   /** @internal */
   readonly me: string;
+  /** @internal */
+  readonly files: FileSource;
   readonly #limits: Limits;
   readonly #read: Access['read'];
   readonly #writes = new Map<string, KeyWrite>();
@@ -39,8 +50,9 @@ export class Transaction<V = unknown> {
   #hasEnded = false;
 
   /** @internal */
-  constructor({ me, limits }: TransactionStore, read: Access['read']) {
+  constructor({ me, limits, files }: TransactionStore, read: Access['read']) {
     this.me = me;
+    this.files = files;
     this.#limits = limits;
     this.#read = read;
   }
@@ -49,13 +61,13 @@ export class Transaction<V = unknown> {
    * Sets the value of a key when the transaction is committed. Throws if the key or value cannot be
    * stored.
    */
-  set(key: string, value: V, options?: WriteOptions): void {
-    this.#write(key, toBytes(value), checkContext('set', options));
+  set(key: string, value: Storable<V>, options?: SetOptions): void {
+    this.#write(key, { value: toBytes(value, 0), ...checkSet(options) });
   }
 
   /** Deletes a key when the transaction is committed. */
   delete(key: string, options?: WriteOptions): void {
-    this.#write(key, null, checkContext('delete', options));
+    this.#write(key, { value: null, context: checkContext('delete', options) });
   }
 
   /**
@@ -79,7 +91,7 @@ export class Transaction<V = unknown> {
    */
   async getSiblings<T = V>(key: string): Promise<Siblings<T>> {
     this.#check(key);
-    return decodeSiblings(await this.#readSiblings(key));
+    return decodeSiblings(await this.#readSiblings(key), this.files);
   }
 
   /** Returns a collection whose reads and writes are part of this transaction. */
@@ -158,6 +170,7 @@ export class Transaction<V = unknown> {
       keys: [...this.#writes.keys()],
       values: written.map(({ value }) => value),
       ...(written.some(({ context }) => context) && { contexts: written.map(({ context }) => context) }),
+      ...(written.some(({ ttl }) => ttl) && { ttls: written.map(({ ttl }) => ttl) }),
       ...(rows.length > 0 && { rows }),
     };
     if (!hasRead) return writes;
@@ -170,9 +183,9 @@ export class Transaction<V = unknown> {
     return 'Transaction';
   }
 
-  #write(key: string, value: Uint8Array | null, context: Context | undefined): void {
+  #write(key: string, write: KeyWrite): void {
     this.#check(key);
-    this.#writes.set(key, { value, context });
+    this.#writes.set(key, write);
   }
 
   #bufferedWrite(key: string): KeyWrite | undefined {

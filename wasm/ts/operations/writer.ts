@@ -14,6 +14,7 @@ import type { BatchTarget } from './batch.js';
 import type { CallQueue } from './call-queue.js';
 import { EditedField } from './edited-field.js';
 import { type Direction, History } from './history.js';
+import type { SetOptions } from './siblings.js';
 
 /**
  * A write whose arguments are checked and encoded. It returns its operation when it is sent.
@@ -24,6 +25,8 @@ export type Write = (show: Show | undefined, time: number) => WriteOperation;
 
 /** The writes of a transaction, and the reads on which they depend. */
 export interface Commit extends Writes {
+  /** The time to live of each key, in milliseconds. */
+  readonly ttls?: readonly (number | undefined)[];
   readonly rows?: readonly Write[];
   readonly expected?: ReadSet;
   readonly expectedRows?: WriteRequest['expectedRows'];
@@ -37,6 +40,7 @@ export interface Access {
 
 type Options = Omit<WriteRequest, 'operations' | 'time'>;
 
+const NO_OPTIONS: SetOptions = {};
 const ALONE: Options = { isAtomic: false, isUndoable: true };
 const IN_BATCH: Options = { isAtomic: false, isUndoable: false };
 
@@ -87,8 +91,10 @@ export class Writer {
   }
 
   /** Writes one key. If a view covers it, the write can be undone. */
-  writeKey(key: string, value: Uint8Array | number | null, context?: Uint8Array): Promise<void> {
-    const writes = context ? { keys: [key], values: [value], contexts: [context] } : { keys: [key], values: [value] };
+  writeKey(key: string, value: Uint8Array | number | null, options?: SetOptions): Promise<void> {
+    const { context, ttl } = options ?? NO_OPTIONS;
+    const plain = { keys: [key], values: [value] };
+    const writes = options ? { ...plain, ...(context && { contexts: [context] }), ...(ttl && { ttls: [ttl] }) } : plain;
     if (!this.#keyViews.covers(key)) return this.#transact(writes);
     // A damaged context fails the whole request, which no other call may share then.
     return this.#show(this.#toWrites(writes), { ...ALONE, isAtomic: context !== undefined });
@@ -105,7 +111,7 @@ export class Writer {
   async #commitNow(commit: Commit, time = this.environment.turnTime(), mayBeUndone = true): Promise<void> {
     const { expected, expectedRows = [] } = commit;
     const isUndoable = mayBeUndone && this.#isUndoable(commit);
-    if (!this.#isUndoable(commit) && expectedRows.length === 0) {
+    if (!this.#isUndoable(commit) && expectedRows.length === 0 && !commit.ttls) {
       const reply = this.#queue.callNow({ call: 'transact', ...toTransact(commit) });
       if (commit.keys.length > 0) this.#status.track(reply);
       await reply;
@@ -146,13 +152,17 @@ export class Writer {
   }
 
   /** The way of `setMany` and `deleteMany`. */
-  readonly keyBatches: BatchTarget<Writes> = {
-    send: (writes) => this.#transact(writes),
-    exclusive: (write) =>
-      this.#exclusive(write, async (writes) => {
-        this.#views.expect(await this.#queue.callNow({ call: 'transact', ...writes }));
-      }),
-  };
+  keyBatches(ttl: number | undefined): BatchTarget<Writes> {
+    const expiring = (writes: Writes): Commit => ({ ...writes, ttls: writes.keys.map(() => ttl) });
+    return {
+      send: (writes) => this.#transact(ttl ? expiring(writes) : writes),
+      exclusive: (write) =>
+        this.#exclusive(write, async (writes) => {
+          if (ttl) await this.#commitNow(expiring(writes), this.environment.now(), false);
+          else this.#views.expect(await this.#queue.callNow({ call: 'transact', ...writes }));
+        }),
+    };
+  }
 
   /** The way of the batches of rows. `onFailure` takes the errors of single rows. */
   rowBatches(onFailure: (error: unknown) => void): BatchTarget<readonly { readonly write: Write }[]> {
@@ -197,7 +207,7 @@ export class Writer {
     return (rows !== undefined && rows.length > 0) || keys.some((key) => this.#keyViews.covers(key));
   }
 
-  #toWrites({ keys, values, contexts, rows = [] }: Commit): Write[] {
+  #toWrites({ keys, values, contexts, ttls, rows = [] }: Commit): Write[] {
     const unpacked = 'bytes' in values ? unpack(values) : values;
     const writes = keys.map((key, i): Write => {
       const value = unpacked[i] ?? null;
@@ -205,7 +215,9 @@ export class Writer {
       return (show) => {
         // Other siblings may remain after a deletion with a context. The engine reports which.
         if (show && (value !== null || !context)) this.#keyViews.show(key, value, show);
-        return typeof value === 'number' ? { add: [key, value] } : { put: [key, value ?? undefined, context] };
+        return typeof value === 'number'
+          ? { add: [key, value] }
+          : { put: [key, value ?? undefined, context, ttls?.[i]] };
       };
     });
     return [...writes, ...rows];
@@ -240,7 +252,10 @@ export class Writer {
   }
 
   /** Sends plain writes that cannot be undone. This is the fast way for many of them. */
-  #transact(writes: Writes): Promise<void> {
+  #transact(writes: Commit): Promise<void> {
+    if (writes.ttls) {
+      return this.#show(this.#toWrites(writes), { ...IN_BATCH, isAtomic: writes.keys.length > 1 || !!writes.contexts });
+    }
     const send = () => this.#host.call({ call: 'transact', ...toTransact(writes) });
     if (!writes.keys.some((key) => this.#keyViews.covers(key))) return this.#share(this.#queue.write(send));
     return this.#showPlain((show) => this.#toWrites(writes).map((write) => write(show, 0)), send);

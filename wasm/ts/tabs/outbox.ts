@@ -66,8 +66,12 @@ export class Outbox {
     this.#caller = caller;
   }
 
-  get size(): number {
-    return this.#queue.length + this.#sent.size;
+  /** Whether no call is waiting that `close` has to wait for. */
+  get #isDrained(): boolean {
+    for (const calls of [this.#sent.values(), this.#queue]) {
+      for (const { request } of calls) if (request.call !== 'readChunk') return false;
+    }
+    return true;
   }
 
   call<R extends ForwardedRequest>(request: R): Promise<Reply<R>> {
@@ -126,7 +130,7 @@ export class Outbox {
 
   /** Resolves when no call is waiting. */
   drained(): Promise<void> {
-    if (this.size === 0) return Promise.resolve();
+    if (this.#isDrained) return Promise.resolve();
     return new Promise((resolve) => this.#drainWaiters.push(resolve));
   }
 
@@ -150,12 +154,12 @@ export class Outbox {
     if (call) this.#countReads(call.request, -1);
     if (call && isWrite(call.request) && call.request.requestId) this.#writesInFlight.delete(call.request.requestId.n);
     // Deferred, because the callers may make further calls when they get this reply.
-    if (this.size === 0) queueMicrotask(() => this.#notifyDrained());
+    if (this.#isDrained) queueMicrotask(() => this.#notifyDrained());
     return call;
   }
 
   #notifyDrained(): void {
-    if (this.size > 0) return;
+    if (!this.#isDrained) return;
     for (const resolve of this.#drainWaiters.splice(0)) resolve();
   }
 

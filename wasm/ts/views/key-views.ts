@@ -1,6 +1,7 @@
 /** The views of plain keys. */
 import { areEqualBytes } from '../codec/equal.js';
 import { fromBytes, toBytes } from '../codec/payload.js';
+import type { FileSource } from '../files/files.js';
 import type { ValueBytes } from '../gossipstore.js';
 import type { CallQueue } from '../operations/call-queue.js';
 import { compareKeys } from './key-order.js';
@@ -23,27 +24,31 @@ export interface KeyQuery {
 class KeyCell {
   readonly id: string;
   readonly bytes: ValueBytes;
+  readonly #files: FileSource;
   #value: unknown;
 
-  constructor(id: string, bytes: ValueBytes) {
+  constructor(id: string, bytes: ValueBytes, files: FileSource) {
+    this.#files = files;
     this.id = id;
     this.bytes = bytes;
   }
 
   get value(): unknown {
-    this.#value ??= fromBytes(this.bytes);
+    this.#value ??= fromBytes(this.bytes, this.#files);
     return this.#value;
   }
 }
 
-const KEY_CELLS: CellType<KeyCell> = {
+const keyCells = (files: FileSource): CellType<KeyCell> => ({
   changesIn({ keys, values, hasDeferred }) {
     // The event lacks a part of its transactions. Reads wait for the missing values.
     if (hasDeferred) return undefined;
-    return new Map(keys.map((key, i) => [key, values[i] === undefined ? undefined : new KeyCell(key, values[i])]));
+    return new Map(
+      keys.map((key, i) => [key, values[i] === undefined ? undefined : new KeyCell(key, values[i], files)]),
+    );
   },
   reuse: (before, after) => (areEqualBytes(before.bytes, after.bytes) ? before : after),
-};
+});
 
 const valueIn = ({ item }: Placed) => (item as KeyCell).value;
 const toEntry = (placed: Placed): [string, unknown] => [placed.slot.id, valueIn(placed)];
@@ -51,12 +56,14 @@ const toEntry = (placed: Placed): [string, unknown] => [placed.slot.id, valueIn(
 export class KeyViews {
   readonly #views: Views;
   readonly #queue: CallQueue;
+  readonly #files: FileSource;
   readonly #table: Table<KeyCell>;
 
-  constructor(views: Views, queue: CallQueue) {
+  constructor(views: Views, queue: CallQueue, files: FileSource) {
+    this.#files = files;
     this.#views = views;
     this.#queue = queue;
-    this.#table = new Table(KEY_CELLS, views);
+    this.#table = new Table(keyCells(files), views);
   }
 
   /** Returns the view of the entries under a prefix. */
@@ -105,7 +112,7 @@ export class KeyViews {
         return;
       bytes = toBytes(sum + bytes);
     }
-    const cell = bytes ? new KeyCell(key, bytes) : undefined;
+    const cell = bytes ? new KeyCell(key, bytes, this.#files) : undefined;
     if (this.covers(key)) show(this.#table, key, () => cell);
   }
 
@@ -133,7 +140,7 @@ export class KeyViews {
         const { keys, values, next, revision } = await (isFirstPage
           ? this.#queue.call(request)
           : this.#queue.callNow(request));
-        const cells = keys.slice(0, count).map((key, i) => new KeyCell(key, values[i] as ValueBytes));
+        const cells = keys.slice(0, count).map((key, i) => new KeyCell(key, values[i] as ValueBytes, this.#files));
         return { cells, last: keys.length > count ? keys[count - 1] : next, revision };
       },
     };

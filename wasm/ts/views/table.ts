@@ -101,14 +101,19 @@ export class Table<C extends Cell> {
     window.close(this.#moved);
   }
 
-  /** Shows an own write, until the returned function is called. */
-  patch(id: string, patch: Patch<C>): () => void {
+  /**
+   * Shows an own write, until the returned function is called. If the write `isStored`, so are the
+   * earlier ones of its cell. Their replies may be handled later, and their patches would hide it.
+   */
+  patch(id: string, patch: Patch<C>): (isStored: boolean) => void {
     const slot = this.#slotOf(id);
     slot.patches = [...slot.patches, patch];
     this.#patched.add(slot);
     this.#setShown(slot, patch(slot.shown));
-    return () => {
-      slot.patches = slot.patches.filter((other) => other !== patch);
+    return (isStored) => {
+      const at = slot.patches.indexOf(patch);
+      if (at < 0) return;
+      slot.patches = slot.patches.filter((_, i) => (isStored ? i > at : i !== at));
       if (slot.patches.length === 0) this.#patched.delete(slot);
       this.#outdated.add(slot);
     };

@@ -35,8 +35,6 @@ export class Views implements TableHost {
   /** The revision of the last event, and the highest that a reply to this tab has named. */
   #reported: number;
   #expected = 0;
-  /** The functions that remove the patches of each write, in the order of the writes. */
-  readonly #shownWrites = new Set<readonly (() => void)[]>();
   /** The patches of answered writes, and the calls that wait for the views. */
   #answered: Waiter[] = [];
   #settling: Waiter[] = [];
@@ -79,18 +77,20 @@ export class Views implements TableHost {
    * Subscribers are called when `send` has returned, so their own writes come later.
    */
   show<R extends { readonly revision: number }>(send: (show: Show) => Promise<R>): Promise<R> {
-    const removers: (() => void)[] = [];
+    const removers: ((isStored: boolean) => void)[] = [];
     const reply = send((table, id, patch) => table.hasWindows && removers.push(table.patch(id, patch)));
     if (removers.length === 0) return reply;
-    this.#shownWrites.add(removers);
-    const onAnswered = (revision: number, proceed: () => void) => {
+    const onAnswered = (revision: number, isStored: boolean) => {
+      const proceed = () => {
+        for (const remove of removers) remove(isStored);
+      };
       this.#answered.push({ revision, proceed });
       this.#scheduleUpdate();
     };
     // The caller handles the error.
     reply.then(
-      ({ revision }) => onAnswered(revision, () => this.#hideUpTo(removers)),
-      () => onAnswered(0, () => this.#hide(removers)),
+      ({ revision }) => onAnswered(revision, true),
+      () => onAnswered(0, false),
     );
     this.#notify();
     return reply;
@@ -150,21 +150,6 @@ export class Views implements TableHost {
     this.#notify();
     const isSettled = (waiter: Waiter) => tables.every((table) => table.isSettled(waiter.revision));
     this.#settling = proceedUpTo(revision, this.#settling, isSettled);
-  }
-
-  /**
-   * Removes the patches of a write that the views have, and of all earlier ones. Their replies may
-   * be handled later, and their patches would hide the result of this write until then.
-   */
-  #hideUpTo(last: readonly (() => void)[]): void {
-    for (const removers of this.#shownWrites) {
-      if (!this.#shownWrites.has(last)) return;
-      this.#hide(removers);
-    }
-  }
-
-  #hide(removers: readonly (() => void)[]): void {
-    if (this.#shownWrites.delete(removers)) for (const remove of removers) remove();
   }
 
   /** Updates once for all replies of a turn. */

@@ -214,7 +214,7 @@ impl Replica {
         link.incoming
             .as_ref()
             // The driver ends a replay itself. It may wait long for the next part of a download.
-            .filter(|_| !link.is_replay)
+            .filter(|_| link.replay.is_none())
             .map(|_| link.active_at + self.config.session_timeout)
     }
 
@@ -239,6 +239,7 @@ impl Replica {
             self.discard_stage();
         }
         self.merge_crowded(now);
+        self.delete_expired(now);
         self.join_frontier(now);
         if due(self.gap_at) {
             self.fill_gap(now);

@@ -8,9 +8,11 @@ use super::{
 };
 use crate::{
     causality::VersionVector,
+    id::Dot,
     id::Peer,
     mutation::Mutation,
     ordered::OrderedSet,
+    replica::link::Replay,
     sync::{Incoming, Outgoing, Progress, SessionError, Staged},
     time::Timestamp,
     wire::{AuthorTable, Base, Frame, Hello, HelloFlags, INCOMPLETE, SampleRate, Tag},
@@ -105,22 +107,37 @@ impl Replica {
     /// Expects the frames of a recorded session from a guest. The session answers a HELLO that
     /// announced `since`.
     pub(in crate::replica) fn on_replay(&mut self, peer: Peer, since: Arc<VersionVector>, now: Timestamp) {
-        if !self.store.vector().dominates(&since) {
+        self.replay(peer, since, Replay::Events, OrderedSet::new(), now);
+    }
+
+    /// Handles [`Input::ReplayValues`](crate::replica::Input::ReplayValues).
+    pub(in crate::replica) fn on_replay_values(&mut self, peer: Peer, since: Arc<VersionVector>, now: Timestamp) {
+        let deferred = self.store.deferred_between(&since, self.store.vector()).collect();
+        self.replay(peer, since, Replay::Values, deferred, now);
+    }
+
+    fn replay(
+        &mut self,
+        peer: Peer,
+        since: Arc<VersionVector>,
+        replay: Replay,
+        missing: OrderedSet<Dot>,
+        now: Timestamp,
+    ) {
+        let link = self.links.get_mut(&peer);
+        let Some(link) = link.filter(|_| self.store.vector().dominates(&since)) else {
             return;
-        }
-        if let Some(link) = self.links.get_mut(&peer) {
-            let empty = (Staged::default(), OrderedSet::new());
-            let (announced, rate) = ((since, 0), SampleRate::default());
-            link.incoming = Some(Incoming::new(
-                Tag::RECORDED,
-                announced,
-                empty,
-                link.value_bytes_max,
-                rate,
-            ));
-            link.is_replay = true;
-            link.active_at = now;
-        }
+        };
+        let bytes_max = if replay == Replay::Events {
+            self.config.replay_bytes_max
+        } else {
+            0
+        };
+        let (announced, staged) = ((since, 0), (Staged::default(), missing));
+        link.incoming =
+            Some(Incoming::new(Tag::RECORDED, announced, staged, bytes_max, SampleRate::default()).recorded());
+        link.replay = Some(replay);
+        link.active_at = now;
     }
 
     /// Ends our session after NOTHING (the peer has no events that we lack) or EQUAL (the peer has
@@ -184,6 +201,11 @@ impl Replica {
             && store != self.config.store
         {
             return Err(SessionError::WrongStore);
+        }
+        if link.replay == Some(Replay::Values) && matches!(frame, Frame::Leaves { .. } | Frame::End { .. }) {
+            let ended = link.incoming.take();
+            self.discard_session(ended);
+            return Ok(());
         }
         link.active_at = now;
         let mut replies = Vec::new();

@@ -8,7 +8,7 @@ use crate::{
     limits::DOT_NUMBER_MAX,
     ordered, rows,
     store::Store,
-    time::Hlc,
+    time::{Hlc, Timestamp},
 };
 
 /// The timestamp of new entries in a draft. They rank above all others, as they will when they are
@@ -17,11 +17,13 @@ pub(super) const NOW: Hlc = Hlc(u64::MAX);
 
 /// The replica that writes.
 #[derive(Clone, Copy)]
-pub(super) struct Writer<'a> {
-    pub(super) store: &'a Store,
-    pub(super) author: AuthorId,
+pub(in crate::replica) struct Writer<'a> {
+    pub(in crate::replica) store: &'a Store,
+    pub(in crate::replica) author: AuthorId,
     /// The events that were visible when the command arrived, if a merge has ended since.
-    pub(super) visible: Option<&'a VersionVector>,
+    pub(in crate::replica) visible: Option<&'a VersionVector>,
+    /// The expiry of the present operation's value, if it has one.
+    pub(in crate::replica) expires: Option<Timestamp>,
 }
 
 impl Writer<'_> {
@@ -62,15 +64,16 @@ impl Changes {
     }
 
     pub(super) fn put(&mut self, key: Key, value: &[u8]) {
-        self.put_as(key, StoredValue::Loaded(value.into()), Kind::Value, NOW);
+        self.put_as(key, StoredValue::Loaded(value.into()), Kind::Value, NOW, None);
     }
 
-    pub(super) fn put_as(&mut self, key: Key, value: StoredValue, kind: Kind, hlc: Hlc) {
+    pub(super) fn put_as(&mut self, key: Key, value: StoredValue, kind: Kind, hlc: Hlc, expires: Option<Timestamp>) {
         self.puts.push(Entry {
             dot: Dot::default(),
             key,
             value,
             kind,
+            expires,
             hlc,
             removes: Dots::default(),
             deferred: false,

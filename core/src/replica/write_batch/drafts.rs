@@ -1,20 +1,21 @@
 //! Applies a write batch to drafts, and turns these into events.
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use super::{
     CommandError, Operation, Outcome, WriteBatch,
     draft::{Draft, NOW, Writer},
-    key_write, row_write, undo, undo_record,
+    key_write, rewrite, row_write, undo, undo_record,
 };
 use crate::{
-    causality::{Dots, Entry, Key, Kind, StoredValue, Value, VersionVector, is_reserved},
-    id::{AuthorId, Dot},
+    causality::{Dots, Entry, Key, Kind, StoredValue, Value, is_reserved},
+    id::Dot,
     limits::{REMOVES_MAX, TXN_EVENTS_MAX},
     ordered::{self, OrderedMap},
     rows::{self, RowKey, RowVersion},
-    store::Store,
-    time::Hlc,
+    store::{Put, Store},
+    time::{Hlc, Timestamp},
 };
 
 /// The transaction that a write batch makes.
@@ -33,8 +34,18 @@ pub(in crate::replica) struct Plan {
 #[derive(Debug)]
 pub(in crate::replica) struct PlannedEvent {
     /// `None` for a delete.
-    pub(in crate::replica) put: Option<(Key, Value, Kind)>,
+    pub(in crate::replica) put: Option<Put>,
     pub(in crate::replica) removes: Dots,
+}
+
+impl PlannedEvent {
+    /// Returns as few events as can remove these entries.
+    pub(in crate::replica) fn deletes(dots: &[Dot]) -> impl Iterator<Item = Self> {
+        dots.chunks(REMOVES_MAX).map(|dots| Self {
+            put: None,
+            removes: dots.iter().copied().collect(),
+        })
+    }
 }
 
 /// The drafts of all rows and keys that a batch has touched so far.
@@ -46,14 +57,14 @@ pub(in crate::replica) struct Drafts<'a> {
 }
 
 impl<'a> Drafts<'a> {
-    /// Plans the transaction of a batch, and changes nothing. `visible` are the events that were
-    /// visible when the command arrived, if there are more by now.
+    /// Plans the transaction of a batch, and changes nothing. `expiry` returns the time at
+    /// which a time to live ends.
     pub(in crate::replica) fn plan(
         batch: &'a WriteBatch,
-        store: &'a Store,
-        author: AuthorId,
-        visible: Option<&'a VersionVector>,
+        writer: Writer<'a>,
+        expiry: &dyn Fn(Duration) -> Timestamp,
     ) -> Result<Plan, CommandError> {
+        let store = writer.store;
         if let Some((row, _)) = batch
             .expected_rows
             .iter()
@@ -62,13 +73,13 @@ impl<'a> Drafts<'a> {
             return Err(CommandError::Changed { key: row.id().into() });
         }
         let mut drafts = Self {
-            writer: Writer { store, author, visible },
+            writer,
             values: &batch.values,
             drafts: OrderedMap::new(),
         };
         let mut outcome = Outcome::default();
         for (at, operation) in batch.operations.iter().enumerate() {
-            match drafts.apply(operation) {
+            match drafts.apply(operation, writer, expiry) {
                 Err(error) if batch.is_atomic || matches!(operation, Operation::Undo(_)) => return Err(error),
                 Err(error) => outcome.failures.push((at, error)),
                 Ok(()) => {}
@@ -85,18 +96,32 @@ impl<'a> Drafts<'a> {
         let stored = changed
             .clone()
             .flat_map(|draft| draft.entries.iter().chain(&draft.removed));
-        let of_rows = stored.filter(|entry| is_reserved(&entry.key));
+        // A restored value has to win over the subtotals that stay beside it.
+        let restores = batch
+            .operations
+            .iter()
+            .any(|operation| matches!(operation, Operation::Rewrite(..)));
+        let outranked = stored.filter(|entry| is_reserved(&entry.key) || restores && entry.kind == Kind::Counter);
         Ok(Plan {
             events,
-            later_than: latest(of_rows).unwrap_or_default(),
+            later_than: latest(outranked).unwrap_or_default(),
             restored_at: latest(changed.flat_map(Draft::added)),
             outcome,
         })
     }
 
-    fn apply(&mut self, operation: &Operation) -> Result<(), CommandError> {
-        let writer = self.writer;
+    fn apply(
+        &mut self,
+        operation: &Operation,
+        writer: Writer<'a>,
+        expiry: &dyn Fn(Duration) -> Timestamp,
+    ) -> Result<(), CommandError> {
         match operation {
+            Operation::Expiring(ttl, operation) => {
+                let expires = Some(expiry(*ttl));
+                self.apply(operation, Writer { expires, ..writer }, expiry)
+            }
+            Operation::Rewrite(key, entries, seen) => rewrite::apply(self.draft(key), key, entries, seen, &writer),
             Operation::Key(write) => {
                 write.validate()?;
                 key_write::apply(self.draft(write.key()), write, &writer)
@@ -128,11 +153,24 @@ impl<'a> Drafts<'a> {
 
     fn events(&self) -> Vec<PlannedEvent> {
         let (mut events, mut deleted) = (Vec::new(), Vec::new());
-        for draft in self.drafts.values() {
+        for (unit, draft) in &self.drafts {
+            // A row expires as a whole, with the last of its heads.
+            let heads = if is_reserved(unit) { draft.siblings(unit) } else { &[] };
+            let of_row = heads
+                .iter()
+                .map(|head| head.expires)
+                .reduce(|one, other| Some(one?.max(other?)));
             let mut removed: Vec<&Entry> = draft.removed.iter().collect();
             ordered::sort_by(&mut removed, |one, other| one.key < other.key);
             // Backwards: of two puts under one key, the later dot has the higher rank.
-            for Entry { key, value, kind, .. } in draft.added().rev() {
+            for Entry {
+                key,
+                value,
+                kind,
+                expires,
+                ..
+            } in draft.added().rev()
+            {
                 let mut removes = Vec::new();
                 while let Some(entry) = removed.pop_if(|entry| entry.key >= *key) {
                     // A receiver may take the key of a put from the first dot that it removes.
@@ -142,16 +180,16 @@ impl<'a> Drafts<'a> {
                     }
                 }
                 events.push(PlannedEvent {
-                    put: value.loaded().map(|value| (key.clone(), Value::clone(value), *kind)),
+                    put: value.loaded().map(|value| Put {
+                        expires: of_row.filter(|_| key != unit).unwrap_or(*expires),
+                        ..Put::new(key.clone(), Value::clone(value), *kind)
+                    }),
                     removes: removes.into_iter().collect(),
                 });
             }
             deleted.extend(removed.iter().map(|entry| entry.dot));
         }
-        events.extend(deleted.chunks(REMOVES_MAX).map(|dots| PlannedEvent {
-            put: None,
-            removes: dots.iter().copied().collect(),
-        }));
+        events.extend(PlannedEvent::deletes(&deleted));
         events
     }
 }

@@ -34,7 +34,13 @@ pub(super) fn apply(draft: &mut Draft, write: &Write, writer: &Writer<'_>) -> Re
         Write::Add { key, amount } => add(siblings, key, *amount, writer, &mut changes)?,
     }
     if let Write::Put { key, value, .. } = write {
-        changes.put_as(key.clone(), Value::clone(value).into(), Kind::Value, NOW);
+        changes.put_as(
+            key.clone(),
+            Value::clone(value).into(),
+            Kind::Value,
+            NOW,
+            writer.expires,
+        );
     }
     draft.apply(changes);
     Ok(())
@@ -57,6 +63,6 @@ pub(super) fn add(
     let overflow = || CommandError::CounterOverflow { key: key.clone() };
     let subtotal = subtotal.get().checked_add(amount).ok_or_else(overflow)?;
     changes.remove(siblings.iter().filter(is_own));
-    changes.put_as(key.clone(), counter::encode(subtotal).into(), Kind::Counter, NOW);
+    changes.put_as(key.clone(), counter::encode(subtotal).into(), Kind::Counter, NOW, None);
     Ok(())
 }

@@ -9,19 +9,23 @@ mod draft;
 mod drafts;
 mod field_write;
 mod key_write;
+mod rewrite;
 mod row_write;
 mod undo;
 mod undo_record;
 
-use alloc::vec::Vec;
+use alloc::{boxed::Box, sync::Arc, vec::Vec};
+use core::time::Duration;
 
+pub(super) use draft::Writer;
 pub(super) use drafts::{Drafts, Plan, PlannedEvent};
 pub use field_write::{FieldChange, FieldOperation, Seen};
+pub(super) use rewrite::reads_same;
 pub use row_write::RowAction;
 
 use super::{CommandError, Expected, Write};
 use crate::{
-    causality::{Entry, Key, Value, ValueRef},
+    causality::{Entry, Key, Value, ValueRef, VersionVector},
     id::Dot,
     ordered::OrderedMap,
     rows::{self, Place, RowKey, RowVersion},
@@ -61,6 +65,12 @@ pub enum Operation {
     /// Reverses earlier batches of this replica, given their undo records from the oldest to the
     /// latest. It removes no entry of another replica. Its own undo record is the redo.
     Undo(Vec<Value>),
+    /// Makes a put, an insert or an upsert whose value expires after a time. A row that exists keeps
+    /// its expiry.
+    Expiring(Duration, Box<Operation>),
+    /// Makes a plain key, or the row with this head, read like these entries of a backup. Keys with
+    /// entries that the vector does not cover stay as they are.
+    Rewrite(Key, Vec<Entry>, Arc<VersionVector>),
 }
 
 /// What a [`WriteBatch`] has done.
@@ -108,6 +118,8 @@ impl WriteBatch {
                 });
                 entries
             }
+            Operation::Expiring(_, operation) => self.entries_needed_by(operation, store),
+            Operation::Rewrite(..) => Vec::new(),
             _ if !self.is_undoable => Vec::new(),
             Operation::Row(row, RowAction::Insert(_) | RowAction::Delete(_)) => rows::entries_of(store, row),
             Operation::Key(write) => siblings(write.key()),

@@ -4,11 +4,12 @@ use alloc::vec::Vec;
 
 use super::{
     CommandError, FieldChange, FieldOperation,
-    draft::{Changes, Draft, Writer},
+    draft::{Changes, Draft, NOW, Writer},
     field_write::FieldWriter,
 };
 use crate::{
-    causality::{Entry, Value},
+    causality::{Entry, Kind, Value},
+    files::Reference,
     limits::KEY_BYTES_MAX,
     mutation::Mutation,
     ordered,
@@ -19,7 +20,7 @@ use crate::{
 };
 
 /// The longest initial value in a head, in bytes. A head is never written again, so a longer value
-/// gets the key of its field, where an update frees it.
+/// gets the key of its field, where an update frees it. So does a file.
 const INITIAL_BYTES_MAX: usize = 256;
 
 /// A write of a row.
@@ -87,7 +88,7 @@ fn insert(draft: &mut Draft, row: &RowKey, fields: &[Pair<'_>], writer: &Writer<
             .filter(|_| cbor::is_item(value))
             .ok_or(CommandError::Malformed)?;
         check_name(row, field)?;
-        if value.len() > INITIAL_BYTES_MAX {
+        if value.len() > INITIAL_BYTES_MAX || Reference::parse(value).is_some() {
             let key = row.field(field);
             changes.remove(draft.siblings(&key).iter().filter(|entry| writer.owns(entry)));
             changes.put(key, value);
@@ -95,7 +96,8 @@ fn insert(draft: &mut Draft, row: &RowKey, fields: &[Pair<'_>], writer: &Writer<
             initial.push((name, value));
         }
     }
-    changes.put(row.head().clone(), &cbor::encode_map(&initial));
+    let head = Value::from(cbor::encode_map(&initial));
+    changes.put_as(row.head().clone(), head.into(), Kind::Value, NOW, writer.expires);
     commit(draft, changes)
 }
 

@@ -168,8 +168,11 @@ impl Undo<'_> {
             .filter(|entry| entry.kind == Kind::Value)
         {
             entry.value.loaded().ok_or(CommandError::UndoValueLost)?;
+            let expires = entry
+                .expires
+                .filter(|_| !self.writer.store.mutated().is(Mutation::UndoDropsExpiry));
             self.changes
-                .put_as(key.clone(), entry.value.clone(), entry.kind, entry.hlc);
+                .put_as(key.clone(), entry.value.clone(), entry.kind, entry.hlc, expires);
         }
         Ok(())
     }

@@ -4,9 +4,9 @@
 //! leave the device.
 //!
 //! ```text
-//! record = to the end: flags (1 byte), key (length, text), hlc, length of the value,
+//! record = to the end: flags (1 byte), key (length, text), hlc, [expiry], length of the value,
 //!          the value or its hash (32)
-//! flags  = 1 added, 2 written by this replica, 4 counter, 8 hash
+//! flags  = 1 added, 2 written by this replica, 4 counter, 8 hash, 16 expires
 //! ```
 
 use alloc::vec::Vec;
@@ -18,10 +18,10 @@ use super::{
 use crate::{
     causality::{Entry, Key, Kind, StoredValue, Value},
     id::ContentHash,
-    limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX},
+    limits::{EXPIRY_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX},
     ordered::OrderedMap,
     rows::RowKey,
-    time::Hlc,
+    time::{Hlc, Timestamp},
     wire::bytes::{DecodeError, Reader, Writer as _},
 };
 
@@ -29,6 +29,7 @@ const ADDED: u8 = 1;
 const OWN: u8 = 2;
 const COUNTER: u8 = 4;
 const HASH: u8 = 8;
+const EXPIRES: u8 = 16;
 
 /// A recorded entry. Entries are recognised by their values, because an undo gives them new dots.
 #[derive(Debug)]
@@ -36,6 +37,7 @@ pub(super) struct Recorded {
     pub(super) value: StoredValue,
     pub(super) kind: Kind,
     pub(super) hlc: Hlc,
+    pub(super) expires: Option<Timestamp>,
 }
 
 impl Recorded {
@@ -72,9 +74,11 @@ fn write_entry(entry: &Entry, flags: u8, out: &mut Vec<u8>) {
         .loaded()
         .filter(|_| flags != ADDED || !entry.value.is_evictable());
     let counter = if entry.kind == Kind::Counter { COUNTER } else { 0 };
-    out.byte(flags | counter | if value.is_none() { HASH } else { 0 });
+    let expires = if entry.expires.is_some() { EXPIRES } else { 0 };
+    out.byte(flags | counter | expires | if value.is_none() { HASH } else { 0 });
     out.text(&entry.key);
     out.varint(entry.hlc.0);
+    entry.expires.iter().for_each(|at| out.varint(at.0));
     out.varint(entry.value.len() as u64);
     match value {
         Some(value) => out.put(value),
@@ -114,6 +118,8 @@ fn read_entry(reader: &mut Reader<'_>) -> Result<(u8, Key, Recorded), DecodeErro
     let flags = reader.byte()?;
     let key = reader.text(KEY_BYTES_MAX)?.into();
     let hlc = Hlc(reader.varint()?);
+    let expires = (flags & EXPIRES != 0).then(|| reader.varint()).transpose()?;
+    let expires = expires.map(|at| Timestamp(at).min(EXPIRY_MAX));
     let length = reader.length("value", VALUE_BYTES_MAX)?;
     let value = match flags & HASH {
         0 => StoredValue::Loaded(reader.take(length)?.into()),
@@ -124,7 +130,16 @@ fn read_entry(reader: &mut Reader<'_>) -> Result<(u8, Key, Recorded), DecodeErro
     } else {
         Kind::Counter
     };
-    Ok((flags, key, Recorded { value, kind, hlc }))
+    Ok((
+        flags,
+        key,
+        Recorded {
+            value,
+            kind,
+            hlc,
+            expires,
+        },
+    ))
 }
 
 impl Difference {

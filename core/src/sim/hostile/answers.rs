@@ -42,12 +42,13 @@ impl Hostile {
             }
             let (dot, removes) = (Dot::new(self.author, n), event.removes.clone());
             match &event.op {
-                Op::Put { key, value, kind } => {
+                Op::Put { key, value, kind, .. } => {
                     let entry = Entry {
                         dot,
                         key: key.clone(),
                         value: value.clone().into(),
                         kind: *kind,
+                        expires: None,
                         hlc: *hlc,
                         removes,
                         deferred: false,

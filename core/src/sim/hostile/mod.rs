@@ -358,7 +358,7 @@ impl Hostile {
         past.merge(&oracle.closure(&[Dot::new(self.author, n - 1)]));
         let event_info = EventInfo {
             put: match &op {
-                Op::Put { key, value, kind } => Some(Put::new(key, value, *kind)),
+                Op::Put { key, value, kind, .. } => Some(Put::new(key, value, *kind)),
                 Op::Delete => None,
             },
             removes: removes.clone(),
@@ -421,6 +421,7 @@ impl Hostile {
             key: Key::from(format!("key {}", random.below(self.keys))),
             value,
             kind,
+            expires: None,
         }
     }
 

@@ -17,6 +17,8 @@
 //!            2 the value of the next event is a counter's
 //!            3 no record is left of the dots that the next event, a dead one, removed
 //!            4 the value of the next event is deferred: given by its hash, and does not follow
+//!            5 the next event expires: varint zigzag(its expiry - the previous one), in ms.
+//!              Another mark may follow
 //! removes: per dot: varint zigzag(its number - base) << 1 | other
 //!          other = 0: the author is that of the previous removed dot, whose number is the base
 //!                     (before any: the event's author and number)
@@ -92,6 +94,7 @@ mod mark {
     pub(super) const COUNTER: u64 = 2;
     pub(super) const FORGOTTEN: u64 = 3;
     pub(super) const DEFERRED: u64 = 4;
+    pub(super) const EXPIRES: u64 = 5;
 }
 
 /// The value of `removes` in a header that means "a count follows".
@@ -106,6 +109,7 @@ struct Previous {
     /// The encoded form of the last live event's timestamp.
     form: StampForm,
     removed: Option<Dot>,
+    expires: u64,
 }
 
 impl Previous {

@@ -12,8 +12,8 @@ use super::{
 use crate::{
     causality::{Dots, Entry, Key, Kind, StoredValue, Value, counter},
     id::{ContentHash, Dot},
-    limits::{DOT_NUMBER_MAX, KEY_BYTES_MAX, REMOVES_MAX, VALUE_BYTES_MAX},
-    time::Hlc,
+    limits::{DOT_NUMBER_MAX, EXPIRY_MAX, KEY_BYTES_MAX, REMOVES_MAX, VALUE_BYTES_MAX},
+    time::{Hlc, Timestamp},
 };
 
 /// Reads the events of one stream.
@@ -73,9 +73,15 @@ impl EventReader {
     ) -> Result<Option<EventRecord>, WireError> {
         let mut header = reader.varint()?;
         let (mut by_hash, mut counter, mut forgotten, mut deferred) = (false, false, false, false);
+        let mut expires = None;
+        if header == mark::EXPIRES << 2 | kind::MARK {
+            self.previous.expires = self.previous.expires.wrapping_add(unzigzag(reader.varint()?) as u64);
+            expires = Some(Timestamp(self.previous.expires));
+            header = reader.varint()?;
+        }
         if header & 3 == kind::MARK {
             match header >> 2 {
-                mark::RUN => {
+                mark::RUN if expires.is_none() => {
                     self.begin_run(reader)?;
                     return Ok(None);
                 }
@@ -91,6 +97,9 @@ impl EventReader {
         let dead = kind == kind::DEAD;
         if kind == kind::MARK || dead && (by_hash || counter || steady) || forgotten && (!dead || count > 0) {
             return Err(WireError::OutOfRange("mark"));
+        }
+        if expires.is_some_and(|at| dead || counter || at > EXPIRY_MAX) {
+            return Err(WireError::OutOfRange("expiry"));
         }
         let previous = self
             .previous
@@ -134,6 +143,7 @@ impl EventReader {
             key,
             value,
             kind,
+            expires,
             hlc,
             removes,
             deferred,

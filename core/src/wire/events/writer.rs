@@ -64,6 +64,11 @@ impl EventWriter {
         let follows = inline.is_none() && !entry.deferred;
         let known = key_known && !entry.removes.is_empty();
         let gap = self.seek(entry.dot, out);
+        if let Some(expires) = entry.expires {
+            out.varint(mark::EXPIRES << 2 | kind::MARK);
+            out.varint(zigzag(expires.0.wrapping_sub(self.previous.expires) as i64));
+            self.previous.expires = expires.0;
+        }
         if entry.deferred {
             out.varint(mark::DEFERRED << 2 | kind::MARK);
         } else if follows {

@@ -33,6 +33,7 @@ use super::{
     bytes::{Reader, Writer},
     gossip, presence,
 };
+use crate::files::FileFrame;
 use crate::id::{Digest, PresenceHost, StoreId};
 
 /// Identifies the HELLO that a frame belongs to, so that a late frame of an earlier session is not
@@ -257,7 +258,7 @@ pub fn kind_name(bytes: &[u8]) -> &'static str {
         gossip::TXN => "TXN",
         gossip::ANNOUNCE => "ANNOUNCE",
         gossip::PRESENCE => "PRESENCE",
-        _ => "unknown",
+        _ => FileFrame::kind_name(bytes).unwrap_or("unknown"),
     }
 }
 

@@ -102,6 +102,7 @@ fn read_key(records: &Records, key: &str) -> Result<Option<Value>, DiskError> {
             let (record_key, record) = last(evicted.record_key()).expect("there are records");
             evicted.read((record_key, record))
         }
+        PointRead::Expiring => unreachable!("no entry of these tests expires"),
     }
 }
 

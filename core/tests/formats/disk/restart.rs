@@ -39,6 +39,7 @@ fn feed_fork(stored: &mut StoredReplica, author: u8) {
             key: Key::from("forked"),
             value: vec![value].into(),
             kind: Kind::Value,
+            expires: None,
         };
         let removes = [].into();
         let txn = Txn {

@@ -65,6 +65,7 @@ fn an_entry_added_and_removed_by_one_batch_is_removed_in_any_order_of_commits() 
         key: format!("key {n}").as_str().into(),
         value: Value::from(vec![n as u8; 5_000]).into(),
         kind: Kind::Value,
+        expires: None,
         hlc: Hlc(n),
         removes: removes.map(|n| Dot::new(author, n)).into_iter().collect(),
         deferred: false,

@@ -88,8 +88,12 @@ impl Device {
         rows::execute(&mut self.driver, batch)
     }
 
+    pub(super) fn load(&self, dot: &Dot) -> Value {
+        self.disk[dot].clone()
+    }
+
     pub(super) fn read(&self, id: &str) -> Result<Option<Row>, String> {
-        let mut load = |evicted: &ValueRef| Loaded::Found(self.disk[&evicted.dot].clone());
+        let mut load = |evicted: &ValueRef| Loaded::Found(self.load(&evicted.dot));
         let read = Row::read(self.driver.replica.store(), &rows::key(id), &mut load);
         read.expect("nothing is pending").map_err(|problem| problem.to_string())
     }

@@ -10,6 +10,7 @@
 mod device;
 mod oracle;
 mod queries;
+mod restore;
 mod undo;
 mod world;
 
@@ -38,6 +39,18 @@ fn undo_reverses_own_writes_and_no_others_in_every_schedule() {
     for seed in seeds() {
         undo::run(seed, None).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
     }
+}
+
+#[test]
+fn a_restore_makes_the_store_read_like_its_backup_in_every_schedule() {
+    for seed in seeds() {
+        restore::run(seed, None).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
+    }
+    let bug = Some(Mutation::RestoreRemovesConcurrent);
+    assert!(
+        (0..BUG_SCHEDULES_MAX).any(|seed| restore::run(seed, bug).is_err()),
+        "{bug:?} is not found"
+    );
 }
 
 #[test]

@@ -294,6 +294,7 @@ pub(crate) fn txn(author: [u8; 16], first: u64, key: &str, value: &[u8]) -> Txn 
         key: Key::from(key),
         value: value.into(),
         kind: Kind::Value,
+        expires: None,
     };
     let removes = [].into();
     Txn {

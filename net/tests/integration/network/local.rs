@@ -9,7 +9,7 @@ use super::{
     support::Member,
 };
 
-fn link(one: &Member, other: &Member) -> LocalConnection {
+pub(super) fn link(one: &Member, other: &Member) -> LocalConnection {
     let (connection, exchange) = one.handle.connect(&other.handle).unwrap();
     tokio::spawn(exchange);
     connection

@@ -14,7 +14,7 @@ use gossipstore_core::{
     budget::Budget,
     causality::VersionVector,
     id::AuthorId,
-    mailbox::{Action, Listing, PackId, Packs, Part, Request},
+    mailbox::{Action, AnswerChecksum, Listing, PackId, Packs, Part, Request, read_list},
 };
 use gossipstore_net::{
     MailboxState::Waiting,
@@ -34,14 +34,14 @@ type Tamper = dyn Fn(&mut Vec<u8>) -> Option<Answer> + Send + Sync;
 
 /// A proxy that may change or answer each request, and change each answer.
 #[derive(Clone)]
-struct Proxy {
+pub(super) struct Proxy {
     on_request: Arc<Tamper>,
     on_answer: fn(&mut Vec<u8>),
-    is_faulty: Arc<AtomicBool>,
+    pub(super) is_faulty: Arc<AtomicBool>,
 }
 
 impl Proxy {
-    fn new(on_request: impl Fn(&mut Vec<u8>) -> Option<Answer> + Send + Sync + 'static) -> Self {
+    pub(super) fn new(on_request: impl Fn(&mut Vec<u8>) -> Option<Answer> + Send + Sync + 'static) -> Self {
         Self {
             on_request: Arc::new(on_request),
             on_answer: |_| {},
@@ -49,7 +49,7 @@ impl Proxy {
         }
     }
 
-    fn open(&self, relay: &RunningRelay) -> Member {
+    pub(super) fn open(&self, relay: &RunningRelay) -> Member {
         let member = Member::open("mailbox", &[relay]);
         tokio::spawn(member.handle.mailboxes(self.clone(), Referrals::default()).run());
         member
@@ -74,7 +74,7 @@ impl HttpClient for Proxy {
     }
 }
 
-fn refusal(status: u16, reason: String) -> Option<Answer> {
+pub(super) fn refusal(status: u16, reason: String) -> Option<Answer> {
     let status = Some(status);
     Some(Err(HttpError { status, reason }))
 }
@@ -250,15 +250,24 @@ async fn upload_false_pack(relay: &RunningRelay, is_sealed: bool) {
         }),
         bytes: if is_sealed { &empty } else { b"\x03bad" },
     };
+    request(relay, Action::Put(part)).await;
+}
+
+/// Returns the bytes of all packs that a newcomer would read.
+pub(super) async fn listed_bytes(relay: &RunningRelay) -> u64 {
+    let answer = request(relay, Action::List(None)).await;
+    read_list(&answer[1..]).unwrap().iter().map(|pack| pack.length).sum()
+}
+
+async fn request(relay: &RunningRelay, action: Action<'_>) -> Vec<u8> {
     let parts = Vec::from_iter(relay.address.split('/'));
-    let access = secret.mailbox_access(&parts.last().unwrap().parse::<PeerId>().unwrap().to_bytes());
-    let action = Action::Put(part);
+    let peer = parts.last().unwrap().parse::<PeerId>().unwrap();
+    let access = Secret::from_name("mailbox").mailbox_access(&peer.to_bytes());
     let url = format!("http://127.0.0.1:{}/mailbox", parts[4]);
     let request = Request { access, action }.encode();
-    NativeHttpClient::default()
-        .post(&url, request, 100, TIMEOUT)
-        .await
-        .unwrap();
+    let checksum = AnswerChecksum::new(&request);
+    let answer = NativeHttpClient::default().post(&url, request, 1 << 24, TIMEOUT).await;
+    checksum.verify(answer.unwrap()).unwrap()
 }
 
 #[tokio::test]

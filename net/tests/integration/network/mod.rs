@@ -6,6 +6,7 @@
 
 mod catch_up;
 mod discovery;
+mod files;
 mod hostile;
 mod hostile_peer;
 mod hostile_relay;

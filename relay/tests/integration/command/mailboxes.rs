@@ -103,7 +103,7 @@ impl Mailbox {
     /// Returns the listed packs. Checks that each is complete, and follows its parent.
     async fn list(&self) -> Vec<u128> {
         let mut packs = Vec::new();
-        for pack in read_list(&self.send(Action::List).await.unwrap()).unwrap() {
+        for pack in read_list(&self.send(Action::List(None)).await.unwrap()[1..]).unwrap() {
             assert!(
                 pack.parent
                     .is_none_or(|parent| packs.contains(&u128::from_be_bytes(parent.0)))
@@ -232,8 +232,8 @@ async fn clients_that_do_not_read_a_long_list_hold_little_memory() {
     for pack in 1..=12 {
         mailbox.put_whole(pack, &[], b"pack", &summary).await;
     }
-    let list = mailbox.send(Action::List).await.unwrap();
-    let list = read_list(&list).unwrap();
+    let list = mailbox.send(Action::List(None)).await.unwrap();
+    let list = read_list(&list[1..]).unwrap();
     assert!(
         list.len() == 12
             && list
@@ -241,7 +241,7 @@ async fn clients_that_do_not_read_a_long_list_hold_little_memory() {
                 .all(|pack| pack.summary == summary && pack.pack == Some(b"pack"))
     );
     let before = super::peak_memory(relay.child.id());
-    let sockets = [(); 100].map(|()| mailbox.send_unread(&relay, Action::List, ""));
+    let sockets = [(); 100].map(|()| mailbox.send_unread(&relay, Action::List(None), ""));
     assert!(sockets.iter().all(|socket| socket.peek(&mut [0]).unwrap() == 1));
     let each = (super::peak_memory(relay.child.id()) - before) / sockets.len() as u64;
     assert!(each < 400, "{each} KiB per connection");

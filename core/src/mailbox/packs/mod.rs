@@ -7,15 +7,21 @@
 //! A pack may be the only copy of its events. So it is replaced only by a pack that covers its
 //! vector, or if it is certain to hold nothing.
 
+mod planning;
+mod spooled;
+
 use alloc::{sync::Arc, vec::Vec};
 use core::mem;
 
 use zeroize::Zeroizing;
 
-use super::{PackId, PackReader, Recorder, SUMMARY_BYTES_MAX, cipher::PackCipher, read_list};
+pub use self::spooled::Spooled;
+use super::{ListDigest, PackId, PackReader, Recorder, SUMMARY_BYTES_MAX, cipher::PackCipher, read_list};
 use crate::{
     causality::VersionVector,
+    files::FileId,
     id::AuthorId,
+    mutation::Mutation,
     ordered::OrderedSet,
     store::Store,
     wire::{
@@ -26,14 +32,6 @@ use crate::{
 
 /// The version of the summary and of the recorded session.
 const VERSION: u8 = 1;
-
-/// The estimated size of an event in a pack, in bytes. Only the decision which packs to merge
-/// depends on it.
-const EVENT_BYTES: u64 = 128;
-
-/// The number of packs above which a member merges them although it has nothing to add. Closing
-/// pages add packs without merging.
-const PACKS_UNMERGED_MAX: usize = 32;
 
 /// The packs that a mailbox lists.
 #[derive(Clone, Debug)]
@@ -154,6 +152,32 @@ impl Packs {
         &self.vector
     }
 
+    /// Returns the digest of the list.
+    pub fn digest(&self) -> ListDigest {
+        let others = self.void.iter().chain(self.newer.iter().map(|(id, _)| id));
+        self.ids().chain(others.copied()).collect()
+    }
+
+    /// Returns all files that the mailbox has to keep, if the store can tell: if it holds exactly the
+    /// events of the mailbox, with their values.
+    pub fn all_files(&self, store: &Store) -> Option<Vec<FileId>> {
+        let is_level = *store.vector() == self.vector || store.mutated().is(Mutation::GarbageNamedWhileBehind);
+        let is_known =
+            self.newer.is_empty() && self.void.is_empty() && self.packs.iter().all(|pack| self.is_sound(pack));
+        (is_level && is_known && store.deferred_count() == 0).then(|| {
+            let mut ids: Vec<_> = store.files().map(|entry| entry.id).collect();
+            ids.dedup();
+            ids
+        })
+    }
+
+    /// Iterates over the readable packs that have values which the store lacks.
+    pub fn with_deferred_values<'a>(&'a self, store: &'a Store) -> impl Iterator<Item = &'a Pack> {
+        let is_applied = |pack: &&Pack| !pack.is_damaged() && store.vector().dominates(&pack.vector);
+        let has_values = |pack: &&Pack| store.deferred_between(&pack.since, &pack.vector).next().is_some();
+        self.packs.iter().filter(is_applied).filter(has_values)
+    }
+
     /// Returns why a replica with this vector may lack events that were uploaded.
     pub fn defect(&self, vector: &VersionVector) -> Option<Defect> {
         let is_missing = |pack: &Pack| pack.is_damaged() && !vector.dominates(&pack.vector);
@@ -169,12 +193,7 @@ impl Packs {
     /// Returns whether a new pack would add entries whose values have yet to arrive in the store.
     /// The mailbox would then seem to hold them, and nobody would upload the values.
     pub fn would_lack_values(&self, store: &Store) -> bool {
-        let has_deferred = |(author, n)| {
-            store
-                .live(author, self.vector.get(&author), n)
-                .any(|entry| store.is_deferred(&entry.dot))
-        };
-        store.deferred_count() > 0 && store.vector().beyond(&self.vector).any(has_deferred)
+        store.deferred_between(&self.vector, store.vector()).next().is_some()
     }
 
     /// Notes that a pack cannot be read. Its events count as missing, and so do those of the packs
@@ -227,54 +246,6 @@ impl Packs {
     /// Returns a reader for the bytes of a pack.
     pub fn reader(&self, pack: &Pack) -> PackReader {
         PackReader::new(self.cipher(pack.id, pack.parent))
-    }
-
-    /// Plans the next pack, with a random id. Returns `None` if the mailbox holds all events of
-    /// `vector` and needs no repair. `has_all_values` tells whether the replica has all values: if
-    /// not, the new pack replaces none, because they may have values that are missing here.
-    ///
-    /// Afterwards each pack is larger than all newer ones together; the new pack replaces those
-    /// that are not. So the number of packs, and of uploads of each event, grows with the logarithm
-    /// of the size (tiered compaction, as in log-structured merge trees).
-    pub fn plan(&self, id: PackId, vector: &VersionVector, has_all_values: bool) -> Option<Upload> {
-        let missing = vector.events_beyond(&self.vector);
-        let pinned = self.pinned(vector);
-        let is_replaceable = |pack: &Pack| has_all_values && !pinned.contains(&pack.id);
-        // A member without data leaves the void packs, so that the loss stays visible.
-        let is_void_replaceable = |id: &&PackId| {
-            has_all_values && !vector.is_empty() && self.newer.iter().all(|(_, parent)| *parent != Some(**id))
-        };
-        let mut replaces: Vec<_> = self.void.iter().filter(is_void_replaceable).copied().collect();
-        let (sound, faulty): (Vec<_>, Vec<_>) = self.packs.iter().partition(|pack| self.is_sound(pack));
-        replaces.extend(faulty.iter().filter(|pack| is_replaceable(pack)).map(|pack| pack.id));
-        let mergeable = sound.iter().rev().take_while(|pack| is_replaceable(pack));
-        let has_unreported = faulty.iter().any(|pack| pack.health == Health::Damaged);
-        if missing == 0 && replaces.is_empty() && !has_unreported && mergeable.clone().count() <= PACKS_UNMERGED_MAX {
-            return None;
-        }
-        let mut newer = missing.saturating_mul(EVENT_BYTES);
-        let mut merged = 0;
-        for (at, pack) in mergeable.enumerate() {
-            if pack.length <= newer {
-                merged = at + 1;
-            }
-            newer = newer.saturating_add(pack.length);
-        }
-        let (kept, merged) = sound.split_at(sound.len() - merged);
-        replaces.extend(merged.iter().map(|pack| pack.id));
-        Some(self.upload_after(kept, id, vector, replaces))
-    }
-
-    /// Plans a pack that gets only one attempt. It replaces none, and repeats up to `repeated_max`
-    /// bytes of the newest packs instead of building on them: another upload may have merged those.
-    pub fn plan_last(&self, id: PackId, vector: &VersionVector, repeated_max: u64) -> Upload {
-        let mut bytes = 0_u64;
-        let repeated = self.packs.iter().rev().take_while(|pack| {
-            bytes = bytes.saturating_add(pack.length);
-            bytes <= repeated_max
-        });
-        let older: Vec<_> = self.packs.iter().take(self.packs.len() - repeated.count()).collect();
-        self.upload_after(&older, id, vector, Vec::new())
     }
 
     /// Starts to record the new pack from a store.
@@ -345,29 +316,6 @@ impl Packs {
             id = if is_next { pack.parent } else { id };
             is_next
         })
-    }
-
-    /// Returns the packs that a member with this vector must keep: those that it cannot cover, and
-    /// those that another kept pack builds on.
-    fn pinned(&self, vector: &VersionVector) -> OrderedSet<PackId> {
-        let uncovered = self.packs.iter().filter(|pack| !vector.dominates(&pack.vector));
-        let kept = uncovered.map(|pack| Some(pack.id));
-        let kept = kept.chain(self.newer.iter().map(|(_, parent)| *parent));
-        kept.flat_map(|id| self.lineage(id)).map(|pack| pack.id).collect()
-    }
-
-    /// Returns a pack that builds on the newest sound one of `packs` that `vector` covers.
-    fn upload_after(&self, packs: &[&Pack], id: PackId, vector: &VersionVector, replaces: Vec<PackId>) -> Upload {
-        let is_parent = |pack: &&Pack| vector.dominates(&pack.vector) && self.is_sound(pack);
-        let parent = packs.iter().copied().rev().find(is_parent);
-        let stays = |pack: &&Pack| pack.health != Health::Sound && !replaces.contains(&pack.id);
-        Upload {
-            id,
-            parent: parent.map(|pack| pack.id),
-            since: parent.map(|pack| Arc::clone(&pack.vector)).unwrap_or_default(),
-            reports: self.packs.iter().filter(stays).map(|pack| pack.id).collect(),
-            replaces,
-        }
     }
 
     fn find(&self, id: PackId) -> Option<&Pack> {

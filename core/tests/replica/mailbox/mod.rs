@@ -2,6 +2,8 @@
 //! packs at a relay. Random schedules let members work with outdated lists, lose answers and merge
 //! packs at the same time.
 
+mod files;
+
 use std::collections::BTreeSet;
 
 use gossipstore_core::{
@@ -111,10 +113,14 @@ struct Member {
 
 impl Member {
     fn new(seed: u8) -> Self {
+        Self::with(config(seed))
+    }
+
+    fn with(config: Config) -> Self {
         let driver = Driver::with(Config {
             // Few records, so that some sessions have to name live entries.
             ring_records: 8,
-            ..config(seed)
+            ..config
         });
         Self {
             driver,
@@ -166,9 +172,12 @@ impl Member {
         true
     }
 
-    /// Records the next pack. Returns the request to store it.
+    /// Records the pack of new events, or else a merged one. Returns the request to store it.
     fn record(&mut self, id: PackId, bug: Option<Bug>) -> Option<(Upload, VersionVector, Vec<u8>)> {
-        let mut upload = self.packs.plan(id, self.driver.replica.vector(), true)?;
+        let (packs, replica) = (&self.packs, &self.driver.replica);
+        let new = packs.plan(id, replica.vector(), true);
+        let is_merge = new.is_none();
+        let mut upload = new.or_else(|| packs.plan_merge(id, replica.store()))?;
         if bug == Some(Bug::ReplacesUnread) {
             upload.replaces.extend(self.packs.ids());
         }
@@ -179,6 +188,9 @@ impl Member {
                 break vector;
             }
         };
+        if is_merge {
+            self.packs.update_replaced(&mut upload, &vector);
+        }
         for is_reachable in [true, false] {
             self.driver.feed(Input::Mailbox { is_reachable });
         }
@@ -305,8 +317,8 @@ fn run(seed: u64, bug: Option<Bug>) -> Result<(), String> {
             }
         }
     }
-    // Everybody visits twice, one after the other. Then all have the same.
-    for round in 0..2 {
+    // Everybody visits three times, one after the other. Then all have the same, and have merged.
+    for round in 0..3 {
         for (at, member) in members.iter_mut().enumerate() {
             member.read_all(&relay);
             if let Some((upload, vector, request)) = member.record(PackId([100 + 4 * round + at as u8; 16]), None) {

@@ -1,0 +1,66 @@
+//! The records of files: the buckets of the catalog, and the parts.
+//!
+//! They are written in transactions of their own, so a disk that has no room for a file still takes
+//! small writes. A part has no checksum, because each reader checks its hash.
+
+use alloc::vec::Vec;
+
+use super::record::{Key, Transaction};
+use crate::{
+    files::{Catalog, FileId, Update},
+    time::Timestamp,
+};
+
+/// No record from this key on is needed to open a replica.
+pub const FIRST_PART_KEY: [u8; 1] = [5];
+
+/// Updates of files for one transaction.
+#[derive(Debug, Default)]
+pub struct FileRecords {
+    updates: Vec<Update>,
+    /// The bytes of the parts, or nothing for an update that has none.
+    parts: Vec<Vec<u8>>,
+}
+
+impl FileRecords {
+    /// Returns the key of a part's record, which contains only its bytes.
+    pub fn part_key(id: FileId, part: u32) -> Vec<u8> {
+        Key::Part(id, part).bytes()
+    }
+
+    /// Adds an update, with the bytes of its part if it has one.
+    pub fn push(&mut self, update: Update, bytes: Vec<u8>) {
+        self.updates.push(update);
+        self.parts.push(bytes);
+    }
+
+    /// Returns whether there is no update.
+    pub fn is_empty(&self) -> bool {
+        self.updates.is_empty()
+    }
+
+    /// Returns the transaction, without a guard, and the updates to apply to the catalog when it has
+    /// succeeded.
+    pub fn plan(self, catalog: &mut Catalog, now: Timestamp) -> (Transaction, Vec<Update>) {
+        let mut transaction = Transaction::default();
+        for (update, bytes) in self.updates.iter().zip(self.parts) {
+            match update {
+                Update::Add(file, part) | Update::Cache(file, part) => {
+                    transaction.put_sealed(Key::Part(file.id(), *part), bytes);
+                }
+                Update::Remove(id) => {
+                    let parts = catalog.get(id).map_or(0, |record| record.part_count());
+                    (0..parts).for_each(|part| transaction.delete(Key::Part(*id, part)));
+                }
+                Update::Note(..) => {}
+            }
+        }
+        for (number, bucket) in catalog.take_buckets(&self.updates, now) {
+            match bucket.is_empty() {
+                true => transaction.delete(Key::Catalog(number)),
+                false => transaction.put(Key::Catalog(number), bucket),
+            }
+        }
+        (transaction, self.updates)
+    }
+}

@@ -1,0 +1,81 @@
+//! The frames with which members ask each other for parts of files.
+
+use alloc::vec::Vec;
+
+use gossipstore_relay_protocol::bytes::{DecodeError, Reader, Writer as _};
+
+use super::FileId;
+
+const FETCH: u8 = 28;
+const PIECE: u8 = 29;
+const MISSING: u8 = 30;
+const HELD: u8 = 31;
+
+/// A frame about a file. Parts are named by their file and their number.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum FileFrame<'a> {
+    /// Asks for a part.
+    Fetch(FileId, u32),
+    /// The bytes of a part from an offset on.
+    Piece(FileId, u32, usize, &'a [u8]),
+    /// The sender does not have the part.
+    Missing(FileId, u32),
+    /// The sender has stored the whole file.
+    Held(FileId),
+}
+
+impl<'a> FileFrame<'a> {
+    /// The length of each piece of a part but the last, in bytes.
+    pub const PIECE_BYTES: usize = 60 * 1024;
+
+    /// Returns the name of a frame's kind, or `None` if it is not about a file.
+    pub fn kind_name(frame: &[u8]) -> Option<&'static str> {
+        ["FETCH", "PIECE", "MISSING", "HELD"]
+            .get(usize::from(frame.first()?.checked_sub(FETCH)?))
+            .copied()
+    }
+
+    /// Returns the frames that carry a part: at least one.
+    pub fn pieces(id: FileId, part: u32, bytes: &'a [u8]) -> impl Iterator<Item = Self> {
+        (0..bytes.len().max(1)).step_by(Self::PIECE_BYTES).map(move |offset| {
+            let end = bytes.len().min(offset + Self::PIECE_BYTES);
+            Self::Piece(id, part, offset, &bytes[offset..end])
+        })
+    }
+
+    /// Encodes the frame.
+    pub fn encode(&self) -> Vec<u8> {
+        let (kind, id, part) = match *self {
+            Self::Fetch(id, part) => (FETCH, id, Some(part)),
+            Self::Piece(id, part, ..) => (PIECE, id, Some(part)),
+            Self::Missing(id, part) => (MISSING, id, Some(part)),
+            Self::Held(id) => (HELD, id, None),
+        };
+        let mut frame = Vec::from([kind]);
+        frame.put(&id.0);
+        part.into_iter().for_each(|part| frame.varint(part.into()));
+        if let Self::Piece(.., offset, bytes) = self {
+            frame.varint(*offset as u64);
+            frame.put(bytes);
+        }
+        frame
+    }
+
+    /// Decodes a frame.
+    ///
+    /// # Errors
+    /// If it is malformed, or of another kind.
+    pub fn parse(frame: &'a [u8]) -> Result<Self, DecodeError> {
+        let mut reader = Reader::new(frame);
+        let (kind, id) = (reader.byte()?, FileId(reader.array()?));
+        let mut number = || reader.length("number", i32::MAX as usize);
+        let frame = match kind {
+            FETCH => Self::Fetch(id, number()? as u32),
+            PIECE => return Ok(Self::Piece(id, number()? as u32, number()?, reader.rest())),
+            MISSING => Self::Missing(id, number()? as u32),
+            HELD => Self::Held(id),
+            _ => return Err(DecodeError::OutOfRange("kind of a frame")),
+        };
+        reader.finish().map(|()| frame)
+    }
+}

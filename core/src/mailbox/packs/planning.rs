@@ -1,0 +1,183 @@
+//! Decides what a new pack builds on, and which packs it replaces.
+//!
+//! New events go first, in a pack of their own. Merging is another upload, which nothing waits for.
+
+use alloc::{sync::Arc, vec::Vec};
+
+use super::{Health, Pack, PackId, Packs, Upload};
+use crate::{causality::VersionVector, ordered::OrderedSet, store::Store};
+
+/// The most bytes of the newest packs that the pack of new events repeats and replaces. That saves a
+/// request for each few writes.
+const REPEATED_BYTES_MAX: u64 = 2 * 1024;
+
+/// A pack is merged with all newer ones when these are this many times as long (tiered compaction,
+/// as in log-structured merge trees). So each event is uploaded once for each power of four.
+const TIER_FACTOR: u64 = 3;
+
+/// A pack of this length is merged only to drop dead entries. One request more costs a reader nothing.
+const FINAL_BYTES: u64 = 8 * 1024 * 1024;
+
+/// Above this number, the packs beyond half of it are merged whatever their lengths.
+const PACKS_UNMERGED_MAX: usize = 128;
+
+/// Fewer dead or superseded bytes are not worth an upload.
+const WASTE_BYTES_MIN: u64 = 64 * 1024;
+
+/// The most events by which a pack may be behind and still take the place of others.
+const CATCH_UP_EVENTS_MAX: u64 = 65_536;
+
+impl Packs {
+    /// Plans the pack of the events that the mailbox lacks, with a random id. Returns `None` if it
+    /// holds all events of `vector` and needs no repair. `has_all_values` tells whether the replica
+    /// has all values: if not, the new pack replaces none, because they may have missing values.
+    pub fn plan(&self, id: PackId, vector: &VersionVector, has_all_values: bool) -> Option<Upload> {
+        let pinned = self.pinned(vector);
+        let is_replaceable = |pack: &Pack| has_all_values && !pinned.contains(&pack.id);
+        // A member without data leaves the void packs, so that the loss stays visible.
+        let is_void_replaceable = |id: &&PackId| {
+            has_all_values && !vector.is_empty() && self.newer.iter().all(|(_, parent)| *parent != Some(**id))
+        };
+        let mut replaces: Vec<_> = self.void.iter().filter(is_void_replaceable).copied().collect();
+        let (sound, faulty): (Vec<_>, Vec<_>) = self.packs.iter().partition(|pack| self.is_sound(pack));
+        replaces.extend(faulty.iter().filter(|pack| is_replaceable(pack)).map(|pack| pack.id));
+        let has_unreported = faulty.iter().any(|pack| pack.health == Health::Damaged);
+        if self.vector.dominates(vector) && replaces.is_empty() && !has_unreported {
+            return None;
+        }
+        let repeated = newest_within(&sound, REPEATED_BYTES_MAX).take_while(|pack| is_replaceable(pack));
+        let (kept, repeated) = sound.split_at(sound.len() - repeated.count());
+        replaces.extend(repeated.iter().map(|pack| pack.id));
+        Some(self.upload_after(self.nearest(kept, vector), id, replaces))
+    }
+
+    /// Plans a pack that gets only one attempt. It replaces none, and repeats up to `repeated_max`
+    /// bytes of the newest packs instead of building on them: another upload may have merged those.
+    pub fn plan_last(&self, id: PackId, vector: &VersionVector, repeated_max: u64) -> Upload {
+        let all: Vec<_> = self.packs.iter().collect();
+        let older = &all[..all.len() - newest_within(&all, repeated_max).count()];
+        self.upload_after(self.nearest(older, vector), id, Vec::new())
+    }
+
+    /// Plans a pack that takes the place of others, if that is worth its bytes. Call
+    /// [`Self::update_replaced`] before it is listed.
+    pub fn plan_merge(&self, id: PackId, store: &Store) -> Option<Upload> {
+        let pinned = self.pinned(store.vector());
+        if store.deferred_count() > 0 || !self.packs.iter().all(|pack| self.is_sound(pack)) {
+            return None;
+        }
+        let is_dead = self.bytes() > 2 * store.snapshot_bytes() + WASTE_BYTES_MIN && self.packs.len() > 1;
+        let parent = match self.superseding(store).filter(|_| pinned.is_empty()) {
+            Some(pack) => Some(pack),
+            None if is_dead && pinned.is_empty() => None,
+            None => {
+                let first = self.first_to_merge(&pinned)?;
+                self.nearest(&Vec::from_iter(self.packs.iter().take(first)), store.vector())
+            }
+        };
+        Some(self.upload_after(parent, id, Vec::new()))
+    }
+
+    /// Plans a snapshot for a mailbox that is full, if that would make room. Call
+    /// [`Self::update_replaced`] before it is listed.
+    pub fn plan_shrink(&self, id: PackId, store: &Store) -> Option<Upload> {
+        let is_smaller = store.snapshot_bytes() < self.bytes();
+        let can_replace = store.deferred_count() == 0 && self.pinned(store.vector()).is_empty();
+        (is_smaller && can_replace).then(|| self.upload_after(None, id, Vec::new()))
+    }
+
+    /// Lets a merged pack with this vector replace all packs that nobody needs beside it.
+    pub fn update_replaced(&self, upload: &mut Upload, vector: &VersionVector) {
+        let mut kept = self.pinned(vector);
+        kept.extend(self.lineage(upload.parent).map(|pack| pack.id));
+        upload.replaces = self.ids().filter(|id| !kept.contains(id) && *id != upload.id).collect();
+    }
+
+    fn bytes(&self) -> u64 {
+        total_length(&self.packs)
+    }
+
+    /// Returns a pack that makes many bytes of others needless, once the few events since are added.
+    /// A merged pack is such, if new packs were built on the old ones during its upload.
+    fn superseding(&self, store: &Store) -> Option<&Pack> {
+        let neighbours = self.packs.iter().zip(self.packs.iter().skip(1)).rev();
+        let mut branches = neighbours.filter_map(|(before, pack)| (pack.parent != Some(before.id)).then_some(pack));
+        branches.find(|pack| {
+            let waste = self.bytes().saturating_sub(total_length(self.lineage(Some(pack.id))));
+            let authors = store.vector().beyond(&pack.vector);
+            let entries = authors.flat_map(|(author, n)| store.live(author, pack.vector.get(&author), n));
+            waste > WASTE_BYTES_MIN
+                && store.vector().events_beyond(&pack.vector) <= CATCH_UP_EVENTS_MAX
+                && entries
+                    .map(|entry| (entry.key.len() + entry.value.len()) as u64)
+                    .sum::<u64>()
+                    < waste / 4
+        })
+    }
+
+    /// Returns the position of the oldest pack that is merged with all newer ones.
+    fn first_to_merge(&self, pinned: &OrderedSet<PackId>) -> Option<usize> {
+        let is_crowded = self.packs.len() > PACKS_UNMERGED_MAX;
+        let (mut newer, mut first) = (0_u64, None);
+        for (at, pack) in self
+            .packs
+            .iter()
+            .enumerate()
+            .rev()
+            .take_while(|(_, pack)| !pinned.contains(&pack.id))
+        {
+            let is_surplus = is_crowded && at >= PACKS_UNMERGED_MAX / 2;
+            if pack.length >= FINAL_BYTES && !is_surplus {
+                break;
+            }
+            if pack.length.max(REPEATED_BYTES_MAX / 2).saturating_mul(TIER_FACTOR) <= newer || is_surplus && newer > 0 {
+                first = Some(at);
+            }
+            newer = newer.saturating_add(pack.length);
+        }
+        first
+    }
+
+    /// Returns the packs that a member with this vector must keep: those that it cannot cover, and
+    /// those that another kept pack builds on.
+    fn pinned(&self, vector: &VersionVector) -> OrderedSet<PackId> {
+        let uncovered = self.packs.iter().filter(|pack| !vector.dominates(&pack.vector));
+        let kept = uncovered.map(|pack| Some(pack.id));
+        let kept = kept.chain(self.newer.iter().map(|(_, parent)| *parent));
+        kept.flat_map(|id| self.lineage(id)).map(|pack| pack.id).collect()
+    }
+
+    /// Returns the sound one of `packs` that `vector` covers and exceeds least: the best parent.
+    fn nearest<'a>(&self, packs: &[&'a Pack], vector: &VersionVector) -> Option<&'a Pack> {
+        let parents = packs
+            .iter()
+            .copied()
+            .rev()
+            .filter(|pack| vector.dominates(&pack.vector) && self.is_sound(pack));
+        parents.min_by_key(|pack| vector.events_beyond(&pack.vector))
+    }
+
+    pub(super) fn upload_after(&self, parent: Option<&Pack>, id: PackId, replaces: Vec<PackId>) -> Upload {
+        let stays = |pack: &&Pack| pack.health != Health::Sound && !replaces.contains(&pack.id);
+        Upload {
+            id,
+            parent: parent.map(|pack| pack.id),
+            since: parent.map(|pack| Arc::clone(&pack.vector)).unwrap_or_default(),
+            reports: self.packs.iter().filter(stays).map(|pack| pack.id).collect(),
+            replaces,
+        }
+    }
+}
+
+/// Iterates over the newest packs, as far as they have at most `bytes_max` together.
+fn newest_within<'a>(packs: &'a [&'a Pack], bytes_max: u64) -> impl Iterator<Item = &'a &'a Pack> {
+    let mut bytes = 0_u64;
+    packs.iter().rev().take_while(move |pack| {
+        bytes = bytes.saturating_add(pack.length);
+        bytes <= bytes_max
+    })
+}
+
+fn total_length<'a>(packs: impl IntoIterator<Item = &'a Pack>) -> u64 {
+    packs.into_iter().fold(0, |sum, pack| sum.saturating_add(pack.length))
+}

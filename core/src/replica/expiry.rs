@@ -1,0 +1,163 @@
+//! Expiry: hides entries by this device's time, and deletes them by an event (PROTOCOL.md, "Expiry").
+//!
+//! Two clocks take part, the own one and that of a relay. Writing and hiding use the later of them,
+//! and deleting the earlier. So one wrong clock can delay a deletion, but never hasten it.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use super::{Origin, Replica, pending_command::CommandKind};
+use crate::{
+    id::Dot,
+    limits::EXPIRY_MAX,
+    mutation::Mutation,
+    rows::{self, RowKey},
+    time::Timestamp,
+};
+
+/// The wait before expired entries are deleted. A random delay of up to the same length is added, so
+/// that mostly one replica writes the event. It also covers the error of a relay's time.
+const DELETE_DELAY: Duration = Duration::from_secs(5);
+
+/// The shortest time between two deletions. Each is an event, and an upload.
+const DELETE_INTERVAL: Duration = Duration::from_secs(60);
+
+/// How many entries are hidden in one step, and deleted in one transaction.
+const HIDDEN_PER_STEP: usize = 4_000;
+const DELETED_PER_TXN: usize = 32_000;
+
+/// How long updates stay that were concurrent with the delete of their row.
+const STALE_UPDATE_AGE: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+
+/// The search for such updates: the pause between two searches, and between their slices.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
+const SEARCH_PAUSE: Duration = Duration::from_millis(50);
+const ROWS_PER_SLICE: usize = 1_000;
+
+#[derive(Debug, Default)]
+pub(super) struct Expiry {
+    /// By how many milliseconds the clock of a relay is ahead of the own one.
+    pub(super) relay_ahead_ms: i64,
+    /// `None` until a relay has reported its time in this opening.
+    deletion: Option<Deletion>,
+}
+
+#[derive(Debug)]
+struct Deletion {
+    /// When to delete. `None` while nothing has expired.
+    at: Option<Timestamp>,
+    not_before: Timestamp,
+    search_at: Timestamp,
+    /// The last row that the present search has looked at.
+    searched: Option<RowKey>,
+}
+
+impl Expiry {
+    /// Returns the time for writing and hiding.
+    pub(super) fn later(&self, now: Timestamp) -> Timestamp {
+        Timestamp(now.0.saturating_add_signed(self.relay_ahead_ms.max(0)))
+    }
+
+    /// Returns the expiry of an entry that is written now.
+    pub(super) fn after(&self, now: Timestamp, ttl: Duration) -> Timestamp {
+        (self.later(now) + ttl).min(EXPIRY_MAX)
+    }
+
+    fn earlier(&self, now: Timestamp) -> Timestamp {
+        Timestamp(now.0.saturating_add_signed(self.relay_ahead_ms.min(0)))
+    }
+}
+
+impl Replica {
+    /// Returns whether an entry has expired that readers still see. The next input hides it.
+    pub fn has_expired(&self, now: Timestamp) -> bool {
+        self.store.next_expiry().is_some_and(|at| at <= self.expiry.later(now))
+    }
+
+    /// Hides some entries that have expired, or shows them again if the time has gone back.
+    pub(super) fn hide_expired(&mut self, now: Timestamp) {
+        if self.store.is_idle() && self.merge.is_none() && self.write_job.is_none() {
+            let changes = self.store.hide_until(self.expiry.later(now), HIDDEN_PER_STEP);
+            self.report_changes(changes);
+        }
+    }
+
+    /// Handles [`super::Input::RelayClock`].
+    pub(super) fn on_relay_clock(&mut self, ahead_ms: i64, now: Timestamp) {
+        self.expiry.deletion.get_or_insert(Deletion {
+            at: None,
+            not_before: now,
+            search_at: now + DELETE_INTERVAL,
+            searched: None,
+        });
+        if core::mem::replace(&mut self.expiry.relay_ahead_ms, ahead_ms) != ahead_ms {
+            let mut edit = self.store.edit();
+            edit.set_relay_ahead(ahead_ms);
+            let (batch, _) = edit.finish(Origin::Local);
+            self.persist(batch);
+            self.hide_expired(now);
+        }
+    }
+
+    /// Returns when an entry has to be hidden or deleted next, by the own clock.
+    pub(super) fn expiry_timeout(&self) -> Option<Timestamp> {
+        let ahead = self.expiry.relay_ahead_ms;
+        let own = |time: Timestamp, ahead: i64| Timestamp(time.0.saturating_add_signed(ahead.saturating_neg()));
+        let hide_at = self.store.next_expiry().map(|at| own(at, ahead.max(0)));
+        let Some(deletion) = &self.expiry.deletion else {
+            return hide_at;
+        };
+        let expired_at = self
+            .store
+            .first_expiry()
+            .map(|at| own(at, ahead.min(0)).max(deletion.not_before));
+        let search_at = (self.store.totals().row_keys > 0).then_some(deletion.search_at);
+        [hide_at, deletion.at.or(expired_at), search_at]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    /// Deletes expired entries and stale updates, if that is due.
+    pub(super) fn delete_expired(&mut self, now: Timestamp) {
+        let is_trusting = self.config.mutated.is(Mutation::OneClockDeletes);
+        let time = if is_trusting { now } else { self.expiry.earlier(now) };
+        let Some(deletion) = &mut self.expiry.deletion else {
+            return;
+        };
+        let mut dots = Vec::new();
+        if deletion.at.take_if(|at| *at <= now).is_some() {
+            dots = self.store.expired(time, DELETED_PER_TXN);
+            deletion.at = (dots.len() >= DELETED_PER_TXN).then_some(now);
+            deletion.not_before = now + DELETE_INTERVAL;
+        } else if deletion.at.is_none()
+            && deletion.not_before <= now
+            && self.store.first_expiry().is_some_and(|at| at <= time)
+        {
+            let jitter = Duration::from_millis(self.random.below(DELETE_DELAY.as_millis() as u64));
+            deletion.at = Some(now + DELETE_DELAY + jitter);
+        } else if deletion.search_at <= now {
+            let before = Timestamp(time.0.saturating_sub(STALE_UPDATE_AGE.as_millis() as u64));
+            (dots, deletion.searched) =
+                rows::stale_updates(&self.store, deletion.searched.as_ref(), before, ROWS_PER_SLICE);
+            deletion.search_at = now + deletion.searched.as_ref().map_or(SEARCH_INTERVAL, |_| SEARCH_PAUSE);
+        }
+        self.remove_dots(dots);
+    }
+
+    /// Writes an event that removes these entries. It names dots, so a renewal of their keys stays.
+    fn remove_dots(&mut self, mut dots: Vec<Dot>) {
+        #[cfg(feature = "mutations")]
+        if self.config.mutated.is(Mutation::ExpiredWithoutEvent) {
+            return dots.iter().for_each(|dot| self.drop_entry(dot));
+        }
+        if self.config.mutated.is(Mutation::ExpiredByKey) {
+            let keys: Vec<_> = dots.iter().filter_map(|dot| self.store.key_of(dot)).collect();
+            dots.extend(keys.into_iter().flat_map(|key| self.store.dots(key)));
+        }
+        if !dots.is_empty() {
+            self.renew_author_if_offline();
+            self.queue_own_command(CommandKind::Remove(dots));
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! Makes a plain key or a row read as in a backup (PROTOCOL.md, "Restore").
+
+use alloc::vec::Vec;
+
+use super::{
+    CommandError,
+    draft::{Changes, Draft, NOW, Writer},
+    key_write,
+};
+use crate::{
+    causality::{Entry, Key, Kind, VersionVector, counter::Sum},
+    mutation::Mutation,
+    ordered,
+    rows::{RowKey, siblings_in},
+};
+
+/// `wanted` are the backup's entries, in the order of [`crate::rows::entries_of`].
+pub(super) fn apply(
+    draft: &mut Draft,
+    unit: &Key,
+    wanted: &[Entry],
+    seen: &VersionVector,
+    writer: &Writer<'_>,
+) -> Result<(), CommandError> {
+    let row = RowKey::of(unit);
+    let belongs = |entry: &Entry| row.as_ref().map_or(entry.key == *unit, |row| row.contains(&entry.key));
+    if !wanted
+        .iter()
+        .all(|entry| belongs(entry) && entry.value.loaded().is_some())
+    {
+        return Err(CommandError::Malformed);
+    }
+    let mut keys: Vec<&Key> = draft.entries.iter().chain(wanted).map(|entry| &entry.key).collect();
+    ordered::sort(&mut keys);
+    keys.dedup();
+    let is_blind = writer.store.mutated().is(Mutation::RestoreRemovesConcurrent);
+    let is_seen = |entry: &Entry| seen.covers(&entry.dot) || is_blind;
+    // A row that was inserted or changed since is not deleted.
+    if wanted.is_empty() && !draft.entries.iter().all(is_seen) {
+        return Ok(());
+    }
+    let mut changes = Changes::default();
+    for key in keys {
+        let (present, wanted) = (draft.siblings(key), siblings_in(wanted, key));
+        if present.iter().all(is_seen) && !reads_same(present, wanted) {
+            rewrite_key(key, present, wanted, writer, &mut changes)?;
+        }
+    }
+    draft.apply(changes);
+    Ok(())
+}
+
+fn rewrite_key(
+    key: &Key,
+    present: &[Entry],
+    wanted: &[Entry],
+    writer: &Writer<'_>,
+    changes: &mut Changes,
+) -> Result<(), CommandError> {
+    let (present_sum, wanted_sum) = (sum(present), sum(wanted));
+    // The author of a subtotal goes on counting from it, so a counter gets the difference.
+    changes.remove(
+        present
+            .iter()
+            .filter(|entry| entry.kind == Kind::Value || wanted_sum.is_none()),
+    );
+    let mut difference = wanted_sum.map(|sum| sum.saturating_sub(present_sum.unwrap_or(0)));
+    // Backwards, because of entries with one timestamp the later one has the higher rank.
+    for entry in wanted.iter().rev() {
+        if entry.kind == Kind::Value {
+            changes.put_as(key.clone(), entry.value.clone(), Kind::Value, NOW, entry.expires);
+        } else if is_first_counter(wanted, entry)
+            && let Some(amount) = difference.take()
+        {
+            key_write::add(present, key, amount, writer, changes)?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether two lists of entries read the same: keys, values, their order and expiry.
+pub(in crate::replica) fn reads_same(one: &[Entry], other: &[Entry]) -> bool {
+    let is_shown = |all: &[Entry], entry: &Entry| entry.kind == Kind::Value || is_first_counter(all, entry);
+    let mut others = other.iter().filter(|entry| is_shown(other, entry));
+    let are_equal = one.iter().filter(|entry| is_shown(one, entry)).all(|one| {
+        others.next().is_some_and(|other| {
+            (&one.key, one.kind, one.expires) == (&other.key, other.kind, other.expires)
+                && (one.kind == Kind::Counter || one.value == other.value)
+        })
+    });
+    are_equal && others.next().is_none() && sum(one) == sum(other)
+}
+
+fn is_first_counter(siblings: &[Entry], entry: &Entry) -> bool {
+    let first = siblings.iter().find(|sibling| sibling.kind == Kind::Counter);
+    first.is_some_and(|first| first.dot == entry.dot)
+}
+
+fn sum(siblings: &[Entry]) -> Option<i64> {
+    let mut sum = None;
+    for entry in siblings.iter().filter(|entry| entry.kind == Kind::Counter) {
+        sum.get_or_insert_with(Sum::default).add_stored(&entry.value);
+    }
+    sum.map(|sum| sum.get())
+}

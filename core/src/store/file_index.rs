@@ -1,0 +1,83 @@
+//! The live entries that refer to files. So garbage is found without an event.
+
+use super::{Store, entry_slot::Slot};
+use crate::{
+    causality::Value,
+    files::{FileId, Reference},
+    id::Dot,
+    mutation::Mutation,
+    ordered::OrderedSet,
+};
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct FileIndex {
+    entries: OrderedSet<(FileId, Slot)>,
+    /// How often an entry was added or removed.
+    changes: u64,
+}
+
+/// A live entry that refers to a file.
+#[derive(Clone, Copy, Debug)]
+pub struct FileEntry<'a> {
+    /// The id of the file.
+    pub id: FileId,
+    /// The file.
+    pub file: Reference,
+    /// The event that wrote the entry.
+    pub dot: Dot,
+    /// The value of the entry.
+    pub value: &'a Value,
+}
+
+impl FileIndex {
+    pub(super) fn set(&mut self, file: Option<Reference>, slot: Slot, is_live: bool) {
+        let Some(entry) = file.map(|file| (file.id(), slot)) else {
+            return;
+        };
+        match is_live {
+            true => self.entries.insert(entry),
+            false => self.entries.remove(&entry),
+        };
+        self.changes += 1;
+    }
+}
+
+impl Store {
+    /// Iterates over the entries that refer to files, by their ids. That includes siblings, hidden
+    /// entries, and those that the step under way adds or removes, but no deferred values.
+    pub fn files(&self) -> impl Iterator<Item = FileEntry<'_>> {
+        self.file_index
+            .entries
+            .iter()
+            .filter_map(|entry| self.file_entry(entry))
+    }
+
+    /// Returns whether one of [`Self::files`] refers to this file.
+    pub fn refers_to(&self, id: &FileId) -> bool {
+        self.file(id).is_some()
+    }
+
+    /// Returns the file with this id, if one of [`Self::files`] refers to it.
+    pub fn file(&self, id: &FileId) -> Option<Reference> {
+        let mut entries = self.file_index.entries.range((*id, 0)..=(*id, Slot::MAX));
+        entries.find_map(|entry| Some(self.file_entry(entry)?.file))
+    }
+
+    /// Returns a number that changes with [`Self::files`]. It is 0 until the first file.
+    pub fn files_version(&self) -> u64 {
+        self.file_index.changes
+    }
+
+    fn file_entry(&self, &(id, slot): &(FileId, Slot)) -> Option<FileEntry<'_>> {
+        let entry = &self.slots[slot];
+        if self.mutated.is(Mutation::SiblingFilesIgnored) && self.keys.get(entry.key).head != slot {
+            return None;
+        }
+        Some(FileEntry {
+            id,
+            file: entry.value.file()?,
+            dot: self.authors.dot(entry.dot()),
+            value: entry.value.loaded()?,
+        })
+    }
+}

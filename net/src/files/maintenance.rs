@@ -1,0 +1,131 @@
+//! The tasks that run beside a node: they serve parts, evict files, and fetch all of them if asked to.
+
+use std::time::Duration;
+
+use futures::{
+    StreamExt as _,
+    future::{Either, select},
+    stream::FuturesUnordered,
+};
+use futures_timer::Delay;
+use gossipstore_core::{
+    files::{CONFIRMATION_LIFETIME, FileFrame, FileId, Update},
+    ordered::OrderedSet,
+};
+
+use super::Files;
+use crate::{error::StoreError, options::FileLimit, storage::Pending};
+
+/// The shortest time between two looks at all files.
+const SCAN_PAUSE: Duration = Duration::from_millis(250);
+
+/// The pause before files that nobody had are asked for again, at first and at the longest.
+const FETCH_RETRY_DELAY: Duration = Duration::from_secs(1);
+const FETCH_RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
+
+impl Files {
+    /// Runs all tasks. It never ends.
+    pub(crate) async fn maintain(self) {
+        let mut tasks = FuturesUnordered::<Pending<()>>::new();
+        tasks.push(Box::pin(self.clone().serve()));
+        tasks.push(Box::pin(self.clone().keep_tidy()));
+        if self.store.with_files(|files, _, _| files.limit == FileLimit::All) {
+            tasks.push(Box::pin(self.fetch_all()));
+        }
+        while tasks.next().await.is_some() {}
+    }
+
+    /// Deletes garbage and evicts files, and stores the changes of the catalog.
+    /// `bytes_max` takes the place of the store's limit.
+    pub(super) async fn tidy(&self, bytes_max: Option<u64>) -> Result<(), StoreError> {
+        let removed = self.store.with_files(|files, store, now| {
+            let is_referenced = |id: &FileId| store.refers_to(id);
+            let is_referenced = (store.deferred_count() == 0).then_some(&is_referenced as _);
+            let bytes_max = match files.limit {
+                FileLimit::Bytes(limit) => bytes_max.unwrap_or(limit),
+                FileLimit::All => u64::MAX,
+            };
+            let (removed, unconfirmed) = files.catalog.tidy(is_referenced, bytes_max, now);
+            if files.unconfirmed != unconfirmed {
+                files.unconfirmed = unconfirmed;
+                files.notify();
+            }
+            (files.catalog.is_dirty() || !removed.is_empty()).then_some(removed)
+        });
+        let Some(removed) = removed else { return Ok(()) };
+        self.store
+            .update_files(removed.into_iter().map(|id| (Update::Remove(id), Vec::new())).collect())
+            .await
+    }
+
+    async fn serve(self) {
+        loop {
+            let changed = self.store.files_changed();
+            while let Some((peer, id, part)) = self.store.next_asked_part() {
+                // The reader verifies the bytes.
+                match self.store.load_part(id, part).await {
+                    Ok(Some(bytes)) => self
+                        .store
+                        .send_file_frames(Some(peer), FileFrame::pieces(id, part, &bytes)),
+                    _ => self
+                        .store
+                        .send_file_frames(Some(peer), [FileFrame::Missing(id, part)].into_iter()),
+                }
+            }
+            changed.await;
+        }
+    }
+
+    async fn keep_tidy(self) {
+        loop {
+            let changed = self.store.files_changed();
+            if self.store.with_files(|files, _, _| files.catalog.is_empty()) {
+                changed.await;
+                continue;
+            }
+            if let Err(error) = self.tidy(None).await {
+                tracing::warn!(%error, "the catalog of files was not updated");
+            }
+            Delay::new(SCAN_PAUSE).await;
+            select(changed, Delay::new(CONFIRMATION_LIFETIME)).await;
+        }
+    }
+
+    async fn fetch_all(self) {
+        let (mut unavailable, mut delay) = (OrderedSet::new(), FETCH_RETRY_DELAY);
+        let mut retry = Delay::new(delay);
+        loop {
+            let changed = self.store.files_changed();
+            let missing: Vec<_> = self.store.with_files(|files, store, _| {
+                let wanted = store.files().filter(|entry| !unavailable.contains(&entry.id));
+                wanted
+                    .map(|entry| entry.file)
+                    .filter(|file| !files.catalog.has_all(file))
+                    .collect()
+            });
+            for file in missing {
+                for chunk in 0..file.chunks() {
+                    let is_stored = || {
+                        self.store
+                            .with_files(|files, _, _| files.catalog.has_part(&file, chunk))
+                    };
+                    let is_needed = !is_stored() || chunk == 0 && !self.has_all(&file);
+                    if is_needed && (self.read(file, chunk, false).await.is_err() || !is_stored()) {
+                        unavailable.insert(file.id());
+                        break;
+                    }
+                }
+            }
+            Delay::new(SCAN_PAUSE).await;
+            if unavailable.is_empty() {
+                delay = FETCH_RETRY_DELAY;
+                changed.await;
+                retry.reset(delay);
+            } else if let Either::Left(_) = select(&mut retry, changed).await {
+                unavailable.clear();
+                delay = (delay * 2).min(FETCH_RETRY_DELAY_MAX);
+                retry.reset(delay);
+            }
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! Files: adds them to the disk, and reads their parts from there, from members or from mailboxes
+//! (PROTOCOL.md, section 9). `crate::mailbox` uploads them.
+
+mod fetching;
+mod maintenance;
+mod writer;
+
+use std::sync::Arc;
+
+use gossipstore_core::{
+    files::{Reference, Update},
+    id::ContentHash,
+    replica::CommandError,
+};
+
+pub use self::writer::FileWriter;
+use crate::{error::StoreError, replica::SharedReplica};
+
+/// How many verified indexes stay in memory. One of a file of 1 GB has 64 KB.
+const INDEXES_MAX: usize = 8;
+
+/// The files of a store. Cheap to clone.
+///
+/// To store a file, add its bytes, and then write [`Reference::encode`] as a value. A file without a
+/// reference is deleted after a day, or after ten minutes if space is needed.
+#[derive(Clone, Debug)]
+pub struct Files {
+    store: Arc<SharedReplica>,
+}
+
+impl Files {
+    pub(crate) fn new(store: Arc<SharedReplica>) -> Self {
+        Self { store }
+    }
+
+    /// Stores a chunk of a file, and returns its hash. The hash of `file` is not used. Repeating the
+    /// call is harmless. After all chunks, call [`Self::finish`].
+    ///
+    /// # Errors
+    /// Fails if the bytes have the wrong length, or if the storage refuses them.
+    pub async fn add_chunk(&self, file: Reference, chunk: u32, bytes: Vec<u8>) -> Result<ContentHash, StoreError> {
+        if chunk >= file.chunks() || file.part_len(chunk) != Some(bytes.len()) {
+            return Err(StoreError::FileDamaged);
+        }
+        let hash = ContentHash::of(&bytes);
+        self.add_part(Reference { hash, ..file }, chunk, bytes).await?;
+        Ok(hash)
+    }
+
+    /// Completes a file, given the hashes of all its chunks. Returns its reference, whose bytes are
+    /// durable.
+    ///
+    /// # Errors
+    /// Fails if a chunk is missing, if the storage refuses the index, or if `file` has a hash and that is
+    /// another one.
+    pub async fn finish(&self, given: Reference, hashes: Vec<u8>) -> Result<Reference, StoreError> {
+        let hash = match given.index() {
+            None => ContentHash(hashes[..].try_into().map_err(|_| StoreError::FileDamaged)?),
+            Some(index) if given.part_len(index) == Some(hashes.len()) => ContentHash::of(&hashes),
+            Some(_) => return Err(StoreError::FileDamaged),
+        };
+        let file = Reference { hash, ..given };
+        if given.hash != Reference::UNFINISHED && given != file {
+            // The wrong bytes would stand in the way of the right ones.
+            if self.store.with_files(|files, _, _| files.catalog.accepts(&file)) {
+                self.store
+                    .update_files(vec![(Update::Remove(file.id()), Vec::new())])
+                    .await?;
+            }
+            return Err(StoreError::FileDamaged);
+        }
+        if let Some(index) = file.index() {
+            self.add_part(file, index, hashes).await?;
+        }
+        // The caller is about to write the first reference, so the file must not pass for garbage.
+        self.store
+            .with_files(|files, _, now| files.catalog.touch(&file.id(), now));
+        self.has_all(&file).then_some(file).ok_or(StoreError::FileDamaged)
+    }
+
+    /// Returns whether all bytes of a file are on this device.
+    pub fn has_all(&self, file: &Reference) -> bool {
+        self.store.with_files(|files, _, _| files.catalog.has_all(file))
+    }
+
+    /// Reads a part from the disk and verifies it. `None` if it is not there, or damaged.
+    pub(crate) async fn read_stored(&self, file: &Reference, part: u32) -> Result<Option<Vec<u8>>, StoreError> {
+        let index = match file.index().filter(|_| file.needs_index(part)) {
+            None => Some(Arc::default()),
+            Some(index) => match self.known_index(file) {
+                None => self
+                    .load(file, index, &[])
+                    .await?
+                    .map(|index| self.remember_index(file, index)),
+                known => known,
+            },
+        };
+        let Some(index) = index else { return Ok(None) };
+        self.load(file, part, &index).await
+    }
+
+    async fn load(&self, file: &Reference, part: u32, index: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+        if !self.store.with_files(|files, _, _| files.catalog.has_part(file, part)) {
+            return Ok(None);
+        }
+        let bytes = self.store.load_part(file.id(), part).await?;
+        let bytes = bytes.filter(|bytes| file.verifies(part, bytes, index));
+        self.store.with_files(|files, _, now| match bytes {
+            Some(_) => files.catalog.touch(&file.id(), now),
+            None => files.catalog.on_damaged(&file.id(), part),
+        });
+        Ok(bytes)
+    }
+
+    async fn add_part(&self, file: Reference, part: u32, bytes: Vec<u8>) -> Result<(), StoreError> {
+        let is_stored = self.store.with_files(|files, _, now| {
+            files.catalog.touch(&file.id(), now);
+            files
+                .catalog
+                .get(&file.id())
+                .is_some_and(|record| record.has_part(part))
+        });
+        if is_stored {
+            return Ok(());
+        }
+        let update = Update::Add(file, part);
+        match self.store.update_files(vec![(update.clone(), bytes.clone())]).await {
+            Err(StoreError::Command(CommandError::StorageFails(failure))) => {
+                // A lost connection to the storage is restored by a read, and a full one needs room.
+                self.store.load_part(file.id(), part).await?;
+                if failure.is_full {
+                    self.tidy(Some(0)).await?;
+                }
+                self.store.update_files(vec![(update, bytes)]).await
+            }
+            written => written,
+        }
+    }
+
+    fn known_index(&self, file: &Reference) -> Option<Arc<[u8]>> {
+        self.store.with_files(|files, _, _| {
+            let known = files.indexes.iter().find(|(known, _)| known == file);
+            known.map(|(_, index)| Arc::clone(index))
+        })
+    }
+
+    fn remember_index(&self, file: &Reference, index: Vec<u8>) -> Arc<[u8]> {
+        let index = Arc::from(index);
+        self.store.with_files(|files, _, _| {
+            files.indexes.retain(|(known, _)| known != file);
+            files.indexes.push((*file, Arc::clone(&index)));
+            files.indexes.drain(..files.indexes.len().saturating_sub(INDEXES_MAX));
+        });
+        index
+    }
+}

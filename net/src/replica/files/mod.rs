@@ -1,0 +1,390 @@
+//! The state of files behind the replica's lock. `crate::files` has the tasks that work with it.
+
+mod exchange;
+
+use std::{fmt, sync::Arc};
+
+use futures::{FutureExt as _, channel::oneshot};
+use gossipstore_core::{
+    disk::{FileRecords, Transaction},
+    files::{Catalog, FileFrame, FileId, Reference, Update},
+    id::Peer,
+    ordered::OrderedMap,
+    replica::{CommandError, Input, StorageFailure},
+    store::Store,
+    time::Timestamp,
+};
+
+use self::exchange::Exchange;
+use super::{Phase, SharedReplica, State, events::NodeEvent};
+use crate::{
+    error::StoreError,
+    options::FileLimit,
+    status::{FilesStatus, PeerPath},
+    storage::{MaybeSend, MaybeSync, Pending, StorageError},
+};
+
+type Caller = oneshot::Sender<Result<(), StoreError>>;
+
+/// A mailbox that parts can be read from.
+pub(crate) trait FileMailbox: MaybeSend + MaybeSync {
+    /// Returns the bytes that the mailbox has for a part, decrypted but not verified.
+    fn read(&self, file: Reference, part: u32) -> Pending<Option<Vec<u8>>>;
+}
+
+/// Where a part can come from.
+#[derive(Clone)]
+pub(crate) enum Source {
+    Member(Peer),
+    Mailbox(Arc<dyn FileMailbox>),
+}
+
+#[derive(Default)]
+pub(crate) struct FileState {
+    pub(crate) catalog: Catalog,
+    pub(crate) limit: FileLimit,
+    /// The files that would be evicted if a mailbox confirmed them.
+    pub(crate) unconfirmed: Vec<FileId>,
+    /// The indexes that were verified last, the latest last.
+    pub(crate) indexes: Vec<(Reference, Arc<[u8]>)>,
+    /// The source of the last part that was fetched. It is asked first for the same file.
+    pub(crate) last_source: Option<(FileId, Source)>,
+    /// The updates that wait for the storage, and those that it is writing.
+    queued: (FileRecords, Vec<Caller>),
+    writing: (Vec<Update>, Vec<Caller>),
+    /// The records of a store that has no storage.
+    memory: OrderedMap<Vec<u8>, Vec<u8>>,
+    exchange: Exchange,
+    mailboxes: Vec<Arc<dyn FileMailbox>>,
+    /// Why a mailbox does not take files, by the URL of its relay.
+    problems: OrderedMap<String, String>,
+    /// The tasks that wait for any change.
+    waiters: Vec<oneshot::Sender<()>>,
+    /// The [`Store::files_version`] that they know of.
+    version: u64,
+}
+
+impl fmt::Debug for FileState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("FileState").finish_non_exhaustive()
+    }
+}
+
+impl FileState {
+    /// Wakes all tasks.
+    pub(crate) fn notify(&mut self) {
+        self.waiters.clear();
+    }
+
+    /// Returns whether the storage writer has something to take.
+    pub(super) fn has_work(&self) -> bool {
+        self.writing.1.is_empty() && !self.queued.1.is_empty()
+    }
+
+    /// Ends all waits and transfers. Only the catalog stays, for the last status.
+    pub(super) fn end(&mut self) {
+        *self = Self {
+            catalog: std::mem::take(&mut self.catalog),
+            ..Self::default()
+        };
+    }
+
+    /// Forgets the parts, because the storage that had them is gone.
+    pub(super) fn on_storage_gone(&mut self) {
+        self.catalog = Catalog::default();
+        (self.queued, self.writing) = Default::default();
+    }
+}
+
+impl SharedReplica {
+    /// Calls `change` with the state of files, the store and the time.
+    pub(crate) fn with_files<T>(&self, change: impl FnOnce(&mut FileState, &Store, Timestamp) -> T) -> T {
+        let state = &mut *self.lock();
+        change(&mut state.files, state.replica.store(), state.clock.now())
+    }
+
+    /// Resolves at the next change of references, parts, members or mailboxes.
+    pub(crate) fn files_changed(&self) -> impl Future<Output = ()> + Unpin + use<> {
+        let (waiter, changed) = oneshot::channel();
+        let waiters = &mut self.lock().files.waiters;
+        waiters.retain(|waiter| !waiter.is_canceled());
+        waiters.push(waiter);
+        // The sender is dropped when the wait is over.
+        changed.map(drop)
+    }
+
+    /// Writes updates, and all changes of the catalog. The future resolves when they are durable.
+    pub(crate) fn update_files(&self, updates: Vec<(Update, Vec<u8>)>) -> Pending<Result<(), StoreError>> {
+        let (caller, written) = oneshot::channel();
+        let mut state = self.lock();
+        // Otherwise `caller` is dropped here.
+        if state.phase == Phase::Open {
+            let (records, callers) = &mut state.files.queued;
+            updates
+                .into_iter()
+                .for_each(|(update, bytes)| records.push(update, bytes));
+            callers.push(caller);
+            if state.storage.is_none()
+                && let Some(transaction) = state.take_file_transaction()
+            {
+                transaction.apply(&mut state.files.memory);
+                state.on_files_written(Ok(()));
+            }
+        }
+        drop(state);
+        self.node.wake();
+        Box::pin(written.map(|written| written.unwrap_or(Err(StoreError::Closed))))
+    }
+
+    /// Returns whether [`Self::take_file_transaction`] has one.
+    pub(crate) fn has_file_updates(&self) -> bool {
+        self.lock().files.has_work()
+    }
+
+    /// Takes the next transaction of files, unless one is being written.
+    pub(crate) fn take_file_transaction(&self) -> Option<Transaction> {
+        self.lock().take_file_transaction()
+    }
+
+    /// Reads a part from the storage, without verifying it.
+    pub(crate) fn load_part(&self, id: FileId, part: u32) -> Pending<Result<Option<Vec<u8>>, StorageError>> {
+        let (state, key) = (self.lock(), FileRecords::part_key(id, part));
+        let Some(storage) = &state.storage else {
+            return Box::pin(std::future::ready(Ok(state.files.memory.get(&key).cloned())));
+        };
+        let last = storage.reader.last(&key);
+        Box::pin(async move { Ok(last.await?.filter(|(found, _)| *found == key).map(|(_, bytes)| bytes)) })
+    }
+
+    /// Returns whether parts and long packs are kept outside the memory.
+    pub(crate) fn has_storage(&self) -> bool {
+        self.lock().storage.is_some()
+    }
+
+    /// Returns the sources in the order in which they are asked: members with a direct connection,
+    /// mailboxes, and the other members. `None` if none can appear.
+    pub(crate) fn file_sources(&self, id: FileId) -> Option<Vec<Source>> {
+        let state = self.lock();
+        let is_near = |peer: &Peer| {
+            let is_direct = state
+                .peers
+                .get(peer)
+                .is_some_and(|linked| linked.report.path != PeerPath::Relayed);
+            is_direct && !state.files.exchange.is_suspect(*peer)
+        };
+        let members = |near| {
+            state
+                .peers
+                .keys()
+                .filter(move |peer| is_near(peer) == near)
+                .map(|peer| Source::Member(*peer))
+        };
+        let last = state
+            .files
+            .last_source
+            .iter()
+            .filter(|(last, _)| *last == id)
+            .map(|(_, source)| source.clone());
+        let mailboxes = state.files.mailboxes.iter().cloned().map(Source::Mailbox);
+        let sources: Vec<_> = last
+            .chain(members(true))
+            .chain(mailboxes)
+            .chain(members(false))
+            .collect();
+        let is_alone = state.peers.is_empty() && (state.relays.is_empty() || state.is_disconnected);
+        (state.phase == Phase::Open && !is_alone).then_some(sources)
+    }
+
+    /// Asks a member for a part. The future resolves with `None` if it lacks the part or is gone.
+    pub(crate) fn request_part(&self, peer: Peer, file: &Reference, part: u32) -> oneshot::Receiver<Vec<u8>> {
+        let (reply, answer) = oneshot::channel();
+        let mut state = self.lock();
+        if state.peers.contains_key(&peer) && state.files.exchange.request(peer, file, part, reply) {
+            state.send(peer, FileFrame::Fetch(file.id(), part).encode());
+        }
+        drop(state);
+        self.node.wake();
+        answer
+    }
+
+    /// Returns how many requested pieces a member has sent.
+    pub(crate) fn pieces_from(&self, peer: Peer) -> u64 {
+        self.lock().files.exchange.pieces_from(peer)
+    }
+
+    /// Asks a member last from now on, because it has sent wrong bytes or none.
+    pub(crate) fn suspect(&self, peer: Peer) {
+        let files = &mut self.lock().files;
+        files.exchange.suspect(peer);
+        files.last_source = None;
+    }
+
+    /// Takes the next part that a member has asked for, and whose link has room.
+    pub(crate) fn next_asked_part(&self) -> Option<(Peer, FileId, u32)> {
+        self.lock().files.exchange.next_asked()
+    }
+
+    /// Sends frames about files to a member, or with `None` to all.
+    pub(crate) fn send_file_frames<'a>(&self, to: Option<Peer>, frames: impl Iterator<Item = FileFrame<'a>>) {
+        let mut state = self.lock();
+        let peers = state
+            .peers
+            .keys()
+            .copied()
+            .filter(|peer| to.is_none_or(|to| to == *peer));
+        let peers: Vec<_> = peers.collect();
+        for frame in frames {
+            peers.iter().for_each(|peer| state.send(*peer, frame.encode()));
+        }
+        drop(state);
+        self.node.wake();
+    }
+
+    /// Sets the mailboxes that are connected.
+    pub(crate) fn set_file_mailboxes(&self, mailboxes: Vec<Arc<dyn FileMailbox>>) {
+        let mut state = self.lock();
+        if state.phase == Phase::Open {
+            state.files.mailboxes = mailboxes;
+            state.files.last_source = None;
+            state.files.notify();
+        }
+    }
+
+    /// Sets why a mailbox does not take files.
+    pub(crate) fn set_file_problem(&self, url: &str, problem: Option<String>) {
+        let mut state = self.lock();
+        let before = match problem.clone() {
+            Some(problem) => state.files.problems.insert(url.into(), problem),
+            None => state.files.problems.remove(url),
+        };
+        if before != problem {
+            state.subscribers.notify(&NodeEvent::StatusChanged);
+        }
+    }
+
+    /// Notes that a mailbox has whole files, and that it lacks others of this device.
+    pub(crate) fn confirm_files(&self, ids: &[FileId], missing: &[Reference]) {
+        let mut state = self.lock();
+        let now = state.clock.now();
+        ids.iter().for_each(|id| state.files.catalog.on_confirmed(*id, now));
+        missing.iter().for_each(|file| state.files.catalog.on_missing(file));
+        if !missing.is_empty() {
+            state.subscribers.notify(&NodeEvent::StatusChanged);
+        }
+        if !ids.is_empty() {
+            state.files.notify();
+            state.subscribers.notify(&NodeEvent::StatusChanged);
+        }
+    }
+}
+
+impl State {
+    /// Handles the part of an input that concerns files. Returns whether that was all of it.
+    pub(super) fn on_file_input(&mut self, input: &Input) -> bool {
+        match input {
+            Input::Received { peer, frame }
+                if FileFrame::kind_name(frame).is_some() && self.peers.contains_key(peer) =>
+            {
+                self.on_file_frame(*peer, frame);
+                return true;
+            }
+            Input::Drained { peer } if self.files.exchange.on_drained(*peer) => self.files.notify(),
+            Input::PeerDown { peer } | Input::PeerLeft { peer } => self.files.exchange.remove(*peer),
+            Input::PeerUp { .. } => self.files.notify(),
+            Input::MailboxErased => {
+                self.files.catalog.on_mailboxes_erased();
+                self.files.notify();
+            }
+            _ => {}
+        }
+        false
+    }
+
+    fn on_file_frame(&mut self, peer: Peer, frame: &[u8]) {
+        let files = &mut self.files;
+        match FileFrame::parse(frame) {
+            Ok(FileFrame::Fetch(id, part)) => {
+                let has_part = files.catalog.get(&id).is_some_and(|record| record.has_part(part));
+                match files.exchange.on_fetch(peer, id, part, has_part) {
+                    Some(true) => files.notify(),
+                    Some(false) => self.send(peer, FileFrame::Missing(id, part).encode()),
+                    None => self.violations.push(peer),
+                }
+            }
+            Ok(FileFrame::Piece(id, part, offset, bytes)) => files.exchange.on_piece(peer, (id, part), offset, bytes),
+            Ok(FileFrame::Missing(id, part)) => files.exchange.on_missing(peer, (id, part)),
+            Ok(FileFrame::Held(id)) if self.mailboxes.is_empty() => {
+                files.catalog.on_held(id, self.clock.now());
+                files.notify();
+                self.subscribers.notify(&NodeEvent::StatusChanged);
+            }
+            Ok(FileFrame::Held(_)) => {}
+            Err(_) => self.violations.push(peer),
+        }
+    }
+
+    /// Wakes the tasks if references were added or removed.
+    pub(super) fn notice_references(&mut self) {
+        let version = self.replica.store().files_version();
+        if std::mem::replace(&mut self.files.version, version) != version {
+            self.files.notify();
+        }
+    }
+
+    fn take_file_transaction(&mut self) -> Option<Transaction> {
+        let files = &mut self.files;
+        files.has_work().then(|| {
+            let (records, callers) = std::mem::take(&mut files.queued);
+            let (transaction, updates) = records.plan(&mut files.catalog, self.clock.now());
+            files.writing = (updates, callers);
+            transaction
+        })
+    }
+
+    /// Handles the end of the last transaction of files.
+    pub(super) fn on_files_written(&mut self, result: Result<(), StorageError>) {
+        let (updates, callers) = std::mem::take(&mut self.files.writing);
+        let now = self.clock.now();
+        let result = result.map_err(|error| match error {
+            StorageError::Superseded => StoreError::Superseded,
+            error => StoreError::Command(CommandError::StorageFails(StorageFailure {
+                is_full: matches!(error, StorageError::Full { .. }),
+                reason: error.to_string().into(),
+            })),
+        });
+        if result.is_ok() {
+            updates.iter().for_each(|update| self.files.catalog.apply(update, now));
+        }
+        for caller in callers {
+            // An error means that the caller has dropped its future.
+            let _ = caller.send(result.clone());
+        }
+        if !updates.is_empty() {
+            self.files.notify();
+            self.subscribers.notify(&NodeEvent::StatusChanged);
+        }
+    }
+
+    pub(super) fn files_status(&self) -> FilesStatus {
+        let unsent = self.files.catalog.unsent();
+        let pending: Vec<u64> = unsent
+            .filter(|(id, _)| self.replica.store().refers_to(id))
+            .map(|(_, size)| size)
+            .collect();
+        let problem = match self.files.problems.values().next() {
+            _ if pending.is_empty() => None,
+            _ if self.mailboxes.is_empty() && !self.peers.is_empty() => Some(NO_MAILBOX.into()),
+            problem => problem
+                .filter(|_| self.files.problems.len() >= self.files.mailboxes.len())
+                .cloned(),
+        };
+        FilesStatus {
+            bytes: self.files.catalog.bytes(),
+            pending: pending.len(),
+            pending_bytes: pending.iter().sum(),
+            problem,
+        }
+    }
+}
+
+const NO_MAILBOX: &str = "no mailbox keeps them; a member gets a copy when it reads them, or opens with `files: 'all'`";

@@ -1,0 +1,195 @@
+/** Files as values and fields. Their way through mailboxes is tested in `net` and `e2e`. */
+import { readFileSync } from 'node:fs';
+import { assign, GossipStore, StoredFile } from '@gossipstore/core';
+import { connect, createNetwork } from '@gossipstore/core/testing';
+import { describe, expect, it } from 'vitest';
+import { z } from 'zod';
+import { decodeValue, encodeValue } from '../ts/codec/codec.js';
+import { collect, failure, meet, member, open, temporaryFolder } from './store.js';
+
+const CHUNK = 512 * 1024;
+
+const contents = (length: number) => Uint8Array.from({ length }, (_, at) => at % 251);
+const photo = (length = 3) => new File([contents(length)], 'a.jpg', { type: 'image/jpeg', lastModified: 5 });
+const read = async (store: GossipStore, key: string) => (await store.get(key)) as StoredFile;
+const same = async (file: StoredFile, bytes: Uint8Array) => Buffer.from(await file.bytes()).equals(bytes);
+
+/** Returns a file whose bytes can be read only after `release`. */
+function slowFile(): { file: File; release: () => void } {
+  let release = () => {};
+  const released = new Promise<void>((resolve) => (release = resolve));
+  const file = photo();
+  const slice = () => ({ arrayBuffer: () => released.then(() => file.arrayBuffer()) });
+  return { file: Object.assign(file, { slice }), release };
+}
+
+it.each([0, 1, CHUNK, CHUNK + 1, 5 * CHUNK - 1])('keeps a file of %i bytes over a restart', async (length) => {
+  const options = { storage: { directory: temporaryFolder() }, relays: [] };
+  const before = await open(options, 'files');
+  void before.set('photo', photo(length));
+  await before.close();
+  const store = await open(options, 'files');
+  const file = await read(store, 'photo');
+  expect({ ...file }).toEqual({ name: 'a.jpg', type: 'image/jpeg', size: length, lastModified: 5 });
+  expect(await same(file, contents(length))).toBe(true);
+  expect(await file.blob()).toMatchObject({ type: 'image/jpeg', size: length });
+  expect(store.status).toMatchObject({ sync: 'offline', files: { pending: 1, pendingBytes: length } });
+});
+
+it('reads the reference of the golden vectors', () => {
+  const { reference } = JSON.parse(
+    readFileSync(new URL('../../core/tests/vectors/files.json', import.meta.url), 'utf8'),
+  );
+  const file = decodeValue(Buffer.from(reference, 'hex'));
+  expect(file).toMatchObject({ name: 'a.txt', type: 'text/plain', size: 5, lastModified: 1_700_000_000_000 });
+  expect(Buffer.from(encodeValue(file, 0)).toString('hex')).toBe(reference);
+});
+
+it('fetches only the chunks that are read, with progress and cancel', async () => {
+  const [ada, ben] = [await member(), await member()];
+  const bytes = contents(12 * CHUNK);
+  await ada.set('film', new Blob([bytes]));
+  await meet(ada, ben);
+  const film = await read(ben, 'film');
+  await failure('FileUnavailable', () => film.text());
+  await connect(ada, ben);
+  expect(await same(film.slice(CHUNK - 5, -1).slice(2, 12), bytes.subarray(CHUNK - 3, CHUNK + 7))).toBe(true);
+  await ben.synced();
+  expect(ben.status.files.bytes).toBeLessThan(2.01 * CHUNK);
+
+  const abort = new AbortController();
+  await expect(film.blob({ signal: abort.signal, onProgress: () => abort.abort('enough') })).rejects.toBe('enough');
+  const progress: number[] = [];
+  const pieces = await collect(film.stream({ onProgress: (done, total) => progress.push(done / total) }) as never);
+  expect(Buffer.concat(pieces as Uint8Array[]).equals(bytes)).toBe(true);
+  expect([progress.length, progress.at(-1)]).toEqual([12, 1]);
+  await ben.close();
+  await failure('Closed', () => film.text());
+});
+
+it('shares the bytes of a copy in one store, and copies those of a slice and for another store', async () => {
+  const [store, other] = [await open(), await open()];
+  await store.set('a', photo(2 * CHUNK));
+  const file = await read(store, 'a');
+  await store.setMany([
+    ['n', 1],
+    ['b', file],
+    ['end', file.slice(-3)],
+  ]);
+  await other.set('c', file);
+  expect((await read(store, 'b')).id).toBe(file.id);
+  await expect.poll(() => store.status.files.pendingBytes).toBe(2 * CHUNK + 3);
+  expect(await same(await read(store, 'end'), contents(2 * CHUNK).slice(-3))).toBe(true);
+  await store.close();
+  expect(await same(await read(other, 'c'), contents(2 * CHUNK))).toBe(true);
+});
+
+it('gives readable files in views, changes, siblings, iterators and transactions', async () => {
+  const [ada, ben] = [await member(), await member()];
+  const [view, changes] = [ben.view('a'), ben.changes()];
+  await connect(ada, ben);
+  await ada.transaction((tx) => tx.set('a', new Blob(['text'])));
+  await Promise.all([ada.synced(), ben.synced()]);
+  const files = [
+    view.current,
+    (await changes.next()).value?.value,
+    (await ben.getSiblings('a')).values[0]?.value,
+    (await ben.getMany(['a']))[0],
+    (await ben.toArray())[0]?.[1],
+    (await collect(ben.values()))[0],
+    await ben.transaction((tx) => tx.get('a')),
+  ] as StoredFile[];
+  expect(await Promise.all(files.map((file) => file.text()))).toEqual(files.map(() => 'text'));
+});
+
+describe('while a file is being added', () => {
+  it('views show it, other keys and rows pass, and its own key waits', async () => {
+    const store = await open();
+    const cards = store.collection('cards');
+    const [view, { file, release }] = [store.view<StoredFile>('a'), slowFile()];
+    const order: string[] = [];
+    const calls = {
+      file: store.set('a', file),
+      read: store.get<StoredFile>('a').then((file) => expect(file?.name).toBe('a.jpg')),
+    };
+    const shown = view.current;
+    cards.insert({ photo: file }, 'r');
+    const later = [store.set('a', 'later'), cards.update('r', { title: 'later' })];
+    for (const [name, call] of Object.entries(calls)) void call.then(() => order.push(name));
+    await Promise.all([store.set('b', 1), cards.upsert('s', {}), store.get('b')]);
+    expect([order, shown?.name, view.current, store.status.pending > 0]).toEqual([[], 'a.jpg', 'later', true]);
+    release();
+    await Promise.all([...Object.values(calls), ...later]);
+    expect([await store.get('a'), await cards.get('r')]).toMatchObject([
+      'later',
+      { title: 'later', photo: { size: 3 } },
+    ]);
+  });
+
+  it('a failure rejects only its own write', async () => {
+    const store = await open();
+    await store.set('a', 'before');
+    const view = store.view('a');
+    const broken = Object.assign(photo(), { slice: () => ({ arrayBuffer: () => Promise.reject(new Error('gone')) }) });
+    const [failed, value] = [failure('InvalidFile', () => store.set('a', broken)), store.get('a')];
+    await Promise.all([failed, store.set('b', 1)]);
+    expect([await value, await view.ready]).toEqual(['before', 'before']);
+  });
+});
+
+it('takes files as fields and by `assign`, with a schema, conflicts and undo', async () => {
+  const schema = z.object({
+    photo: z.instanceof(StoredFile as never as typeof File).optional(),
+    more: z.any().optional(),
+  });
+  const [ada, ben] = [await member(), await member()];
+  type Card = { photo?: StoredFile; more?: Record<string, StoredFile> };
+  const cards = ada.collection<Card>('cards', { schema: schema as never });
+  cards.insert({ photo: new Blob(['first']) }, 'r');
+  await cards.update('r', { more: assign({ a: new Blob(['a']), b: new Blob(['b']) }) });
+  await connect(ada, ben).then(async (separate) => {
+    await Promise.all([ada.synced(), ben.synced()]);
+    expect(await (await ben.collection<Card>('cards').get('r'))?.more?.b?.text()).toBe('b');
+    separate();
+  });
+  await ben.collection<Card>('cards').update('r', { photo: new Blob(['Ben']) });
+  await cards.update('r', { photo: new Blob(['Ada']) });
+  await connect(ada, ben);
+  await Promise.all([ada.synced(), ben.synced()]);
+  const texts = (await cards.get('r'))?.conflicts.photo?.map(({ value }) => value?.text()) ?? [];
+  expect((await Promise.all(texts)).sort()).toEqual(['Ada', 'Ben']);
+  await ben.collection('cards').delete('r');
+  await ben.undo();
+  await ben.undo();
+  expect(await (await ben.collection<Card>('cards').get('r'))?.more?.a?.text()).toBe('a');
+});
+
+it('refuses a file where the engine would not find it', async () => {
+  const store = await open();
+  const cards = store.collection('cards');
+  await cards.upsert('r', {});
+  for (const call of [
+    () => store.set('a', { file: photo() }),
+    () => store.setMany([['a', [photo()]]]),
+    () => cards.insert({ all: [photo()] }),
+    () => cards.update('r', { all: { a: photo() } }),
+    () => cards.update('r', { all: assign({ a: [photo()] }) }),
+    () => store.collection('other', { defaults: { photo: photo() } }),
+    () => store.presence.set(photo()),
+    () => store.set('a', new File([], 'n'.repeat(301))),
+  ]) {
+    await failure('ValueNotStorable', call);
+  }
+  for (const files of [5, 'none', {}, null, { maxBytes: -1 }]) {
+    await failure('InvalidOptions', () => GossipStore.open('x', { files: files as never }));
+  }
+});
+
+it('passes files over a simulated network', async () => {
+  const network = createNetwork({ seed: 1 });
+  const [ada, ben] = [await network.add(), await network.add()];
+  void ada.set('a', photo(2 * CHUNK));
+  await ada.synced();
+  expect(await same(await read(ben, 'a'), contents(2 * CHUNK))).toBe(true);
+  await network.close();
+});

@@ -1,0 +1,132 @@
+/** Backups: a snapshot, and the bytes of its files (PROTOCOL.md, "Backups"). */
+import { checkFlag, checkFunction, checkOptions } from '../check.js';
+import { fromBytes } from '../codec/payload.js';
+import { GossipStoreError } from '../errors.js';
+import type { Exported } from '../gossipstore.js';
+import { contentOf } from './attachments.js';
+import type { Files } from './files.js';
+import { checkRead, type ReadOptions, StoredFile } from './stored-file.js';
+
+export interface ExportOptions extends ReadOptions {
+  /** Whether the backup has the bytes of files, and not only their references. Default: `true`. */
+  files?: boolean | undefined;
+  /**
+   * Called with each file that nobody who can be reached has. The backup is then made without its
+   * bytes. Default: the export rejects with `FileUnavailable`.
+   */
+  onMissingFile?: ((file: StoredFile) => void) | undefined;
+}
+
+export interface RestoreOptions extends ReadOptions {
+  /** Whether keys and rows stay that the backup lacks. Default: they are deleted. */
+  keepNewKeys?: boolean | undefined;
+}
+
+/** A backup that is being read. */
+export interface Backup {
+  readonly snapshot: Uint8Array;
+  readonly files: readonly StoredFile[];
+}
+
+/** The beginning of a backup with files. One without any is only the snapshot. */
+const MAGIC = 'GossipStore full';
+const HEADER_BYTES = MAGIC.length + 4 + 8;
+
+export function checkExport(options: ExportOptions | undefined): ExportOptions {
+  const { files, onMissingFile, ...rest } = checkOptions('export', options, [
+    'files',
+    'onMissingFile',
+    'signal',
+    'onProgress',
+  ]);
+  if (onMissingFile !== undefined) checkFunction('export', 'onMissingFile', onMissingFile);
+  return { ...checkRead('export', rest), files: checkFlag('export', 'files', files ?? true), onMissingFile };
+}
+
+export function checkRestore(options: RestoreOptions | undefined): RestoreOptions {
+  const { keepNewKeys, ...rest } = checkOptions('restore', options, ['keepNewKeys', 'signal', 'onProgress']);
+  return { ...checkRead('restore', rest), keepNewKeys: checkFlag('restore', 'keepNewKeys', keepNewKeys) };
+}
+
+/** Fetches the files of a snapshot, and returns the backup. */
+export async function writeBackup(exported: Exported, store: Files, options: ExportOptions): Promise<Blob> {
+  const { signal, onProgress, onMissingFile } = options;
+  const values = options.files ? exported.files : [];
+  const total = values.reduce((sum, value) => sum + (fromBytes<Partial<StoredFile>>(value).size ?? 0), 0);
+  const entries: Blob[] = [];
+  let done = 0;
+  let waits = true;
+  for (const value of values) {
+    const file = fromBytes(value, { contentOf: (reference) => store.contentOf(reference, waits) });
+    // No reader can get the bytes of a reference that it cannot decode.
+    if (!(file instanceof StoredFile)) continue;
+    try {
+      const bytes = await file.blob({ signal, onProgress: (arrived) => onProgress?.(done + arrived, total) });
+      entries.push(new Blob([Uint8Array.of(value.length, value.length >> 8), value, bytes]));
+    } catch (error) {
+      if ((error as GossipStoreError)?.code !== 'FileUnavailable') throw error;
+      const remedy = 'try again when the device that added it is online, or pass `onMissingFile`';
+      if (!onMissingFile)
+        throw new GossipStoreError('FileUnavailable', `nobody has the file "${file.name}"; ${remedy}`);
+      onMissingFile(file);
+      // Whoever could come has had the time.
+      waits = false;
+    }
+    done += file.size;
+  }
+  const header = new DataView(new ArrayBuffer(HEADER_BYTES - MAGIC.length));
+  header.setUint32(0, entries.length, true);
+  header.setBigUint64(4, BigInt(exported.snapshot.length), true);
+  const parts = entries.length > 0 ? [MAGIC, header, exported.snapshot, ...entries] : [exported.snapshot];
+  return new Blob(parts, { type: 'application/octet-stream' });
+}
+
+/** Splits a backup. The engine checks its snapshot, and the files when they are added. */
+export async function readBackup(backup: Blob): Promise<Backup> {
+  let offset = 0;
+  const damaged = () => new GossipStoreError('InvalidFile', 'the backup is damaged or incomplete; nothing was changed');
+  const take = (length: number) => {
+    offset += length;
+    if (offset > backup.size) throw damaged();
+    return backup.slice(offset - length, offset);
+  };
+  const read = async (length: number) => new Uint8Array(await take(length).arrayBuffer());
+  const header = await read(Math.min(HEADER_BYTES, backup.size));
+  if (header.length < HEADER_BYTES || String.fromCharCode(...header.subarray(0, MAGIC.length)) !== MAGIC) {
+    return { snapshot: new Uint8Array(await backup.arrayBuffer()), files: [] };
+  }
+  const numbers = new DataView(header.buffer, MAGIC.length);
+  const snapshot = await read(Number(numbers.getBigUint64(4, true)));
+  const files: StoredFile[] = [];
+  while (files.length < numbers.getUint32(0, true)) {
+    const file = fromBytes(await read(new DataView((await read(2)).buffer).getUint16(0, true)));
+    if (!(file instanceof StoredFile)) throw damaged();
+    files.push(new StoredFile(file, contentOf(take(file.size)), file.reference));
+  }
+  if (offset < backup.size) throw damaged();
+  return { snapshot, files };
+}
+
+/** Adds the files of a backup to a store, and has `apply` merge or restore its snapshot. */
+export async function applyBackup<T>(
+  { snapshot, files }: Backup,
+  store: Files,
+  { signal, onProgress }: ReadOptions,
+  apply: (snapshot: Uint8Array) => Promise<T>,
+): Promise<T> {
+  const add = async (file: StoredFile, signal?: AbortSignal) => {
+    if (!(await store.has(file))) await store.finish(file, await store.addChunks(file, signal));
+  };
+  const total = files.reduce((sum, { size }) => sum + size, 0);
+  let done = 0;
+  for (const file of files) {
+    await add(file, signal);
+    done += file.size;
+    onProgress?.(done, total);
+  }
+  signal?.throwIfAborted();
+  const result = await apply(snapshot);
+  // While it had no reference, a file may have been deleted to make room.
+  for (const file of files) await add(file);
+  return result;
+}
