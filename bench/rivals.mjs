@@ -21,6 +21,7 @@ export const RIVALS = {
   'idb-keyval': { packages: ['idb-keyval'], usage: 'with its default database' },
   IndexedDB: { packages: [], usage: "the browser's database without a library: one object store" },
   RTCDataChannel: { packages: [], usage: "the browser's direct connection without a library" },
+  HTTP: { packages: [], usage: '`fetch` and a server of `node:http`' },
   'lru-cache': { packages: ['lru-cache'], usage: 'limited by `max`, and for bytes also by `maxSize`' },
   mnemonist: { packages: ['mnemonist'], usage: 'its `LRUMap`' },
   'lru.min': { packages: ['lru.min'], usage: 'with its defaults' },

@@ -17,7 +17,20 @@ const PAGE = join(ROOT, 'docs', 'performance.md');
  * The modules in `suites/`, in the order of the page. Each exports a `title`, a `description`, the
  * `parts` of the build that it needs, and `measure(harness)`, which returns rows; see `rows.mjs`.
  */
-const NAMES = ['visit', 'api', 'rows', 'durable', 'direct', 'networks', 'engine', 'frames', 'joining', 'relay', 'lru'];
+const NAMES = [
+  'visit',
+  'api',
+  'rows',
+  'durable',
+  'files',
+  'direct',
+  'networks',
+  'engine',
+  'frames',
+  'joining',
+  'relay',
+  'lru',
+];
 const SUITES = new Map();
 for (const name of NAMES) SUITES.set(name, await import(`./suites/${name}.mjs`));
 

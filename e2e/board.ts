@@ -133,7 +133,7 @@ export const test = base.extend<{
       const checkAddress = (url: string) => {
         const { protocol, host } = new URL(url);
         const isOwn = [site.port, line.port].some((port) => host === `127.0.0.1:${port}`);
-        if (protocol !== 'data:' && !isOwn) errors.push(`a request to ${url}`);
+        if (!['data:', 'blob:'].includes(protocol) && !isOwn) errors.push(`a request to ${url}`);
       };
       context.on('request', (request) => checkAddress(request.url()));
       context.on('weberror', (error) => errors.push(String(error.error().stack)));

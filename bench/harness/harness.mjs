@@ -117,6 +117,15 @@ export class Harness {
     return relay.address;
   }
 
+  /** Starts a relay with mailboxes. Returns its port, and its data folder. */
+  async startMailboxRelay() {
+    const folder = mkdtempSync(join(this.folder, 'relay-'));
+    const port = await freePort();
+    const relay = await startRelay({ binary: this.relayBinary, port, identity: join(folder, 'relay.key') });
+    this.defer(() => relay.stop());
+    return { port, folder };
+  }
+
   /** Returns a new context of the suite's browser, or of a new browser with a profile folder. */
   async newContext(profile) {
     const options = { executablePath: findChromium(), args: [...CHROMIUM_FLAGS, '--js-flags=--expose-gc'] };

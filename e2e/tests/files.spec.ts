@@ -15,7 +15,7 @@ function addFile(page: Page, megabytes: number): Promise<string> {
 
 function hashOfFile(page: Page): Promise<string> {
   return page.evaluate(async () => {
-    const file = (await (window.gossipstore?.store as GossipStore).get('file')) as StoredFile;
+    const file = (await (window.gossipstore as { store: GossipStore }).store.get('file')) as StoredFile;
     return new Uint8Array(
       await crypto.subtle.digest('SHA-256', await new Response(file.stream()).arrayBuffer()),
     ).join();

@@ -1,4 +1,5 @@
 // The inspector, beside the page of the tests and under the strictest Content Security Policy.
+import { text } from 'node:stream/consumers';
 import type { GossipStore } from '@gossipstore/core';
 import type * as Inspector from '@gossipstore/inspector';
 import type { Page } from '@playwright/test';
@@ -88,6 +89,27 @@ test('an edit keeps a counter a counter, and overwrites nothing that has changed
   }
   await visit();
   expect(await page.evaluate(() => gossipstore.store.get('visits'))).toBe(13);
+});
+
+test('files are listed and downloaded, and an edit keeps the expiry of a key', async ({ join }) => {
+  const { page } = await join('Ada');
+  const expiresAt = () => page.evaluate(() => gossipstore.store.expiresAt('draft'));
+  await page.evaluate(async () => {
+    await gossipstore.store.set('plan', new File(['Tram 28'], 'plan.txt', { type: 'text/plain' }));
+    await gossipstore.store.set('draft', 'old', { ttl: 3_600_000 });
+  });
+  const before = Number(await expiresAt());
+  const { panel, button, rows } = await inspect(page);
+  await expect(rows).toContainText(['old', 'File(plan.txt, text/plain, 7 B)']);
+  await expect(panel.locator('thead')).toContainText('expires');
+  await button('plan').click();
+  const [download] = await Promise.all([page.waitForEvent('download'), button('Download plan.txt').click()]);
+  expect(await text(await download.createReadStream())).toBe('Tram 28');
+  await button('draft').click();
+  await panel.getByLabel('value').fill('"new"');
+  await button('Save').click();
+  await expect(rows).toContainText(['new']);
+  expect(Math.abs(Number(await expiresAt()) - before)).toBeLessThan(10_000);
 });
 
 test('no tab and no report has the secret, and the report has no data or address', async ({ join, relay }) => {

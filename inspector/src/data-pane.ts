@@ -1,8 +1,9 @@
 // Rows and keys, a page at a time.
-import type { GossipStoreError, Row } from '@gossipstore/core';
+import { type GossipStoreError, type Row, StoredFile } from '@gossipstore/core';
 import { problemOf, storedRows } from '@gossipstore/core/inspect';
 import { html, nothing } from 'lit';
 import { keyed } from 'lit/directives/keyed.js';
+import { download } from './download.js';
 import { fromJson, plural, show, time, toJson } from './format.js';
 import { type Pane, type Shell, table, textOf } from './pane.js';
 import type { Session } from './session.js';
@@ -18,6 +19,7 @@ interface Entry {
   readonly fields: Readonly<Record<string, unknown>>;
   readonly by: string | undefined;
   readonly at: number | undefined;
+  readonly expiresAt: number | undefined;
   readonly row?: Row<Record<string, unknown>>;
   readonly problem?: string | undefined;
 }
@@ -62,6 +64,7 @@ export class DataPane implements Pane {
     const collection = this.#collection ?? '';
     const entries = this.#entries.slice(0, PAGE_ENTRIES);
     const columns = [...new Set(entries.flatMap(({ fields }) => Object.keys(fields)))].slice(0, COLUMNS_MAX);
+    const hasExpiry = entries.some(({ expiresAt }) => expiresAt !== undefined);
     const option = (name: string) =>
       html`<option value=${name} .selected=${name === collection}>${name || 'Plain keys'}</option>`;
     return html`<div class="bar">
@@ -74,8 +77,8 @@ export class DataPane implements Pane {
       </div>
       ${this.#selected ? keyed(this.#selected, this.#editor(this.#selected)) : nothing}
       ${table(
-        [collection ? 'id' : 'key', ...columns, 'by', 'at'],
-        entries.map((entry) => this.#line(entry, columns)),
+        [collection ? 'id' : 'key', ...columns, 'by', 'at', ...(hasExpiry ? ['expires'] : [])],
+        entries.map((entry) => this.#line(entry, columns, hasExpiry)),
         'There is nothing here.',
       )}`;
   }
@@ -85,14 +88,15 @@ export class DataPane implements Pane {
     this.#shell.update();
   }
 
-  #line(entry: Entry, columns: readonly string[]) {
-    const { id, fields, by, at, problem, row } = entry;
+  #line(entry: Entry, columns: readonly string[], hasExpiry: boolean) {
+    const { id, fields, by, at, expiresAt, problem, row } = entry;
     const changedAt = this.#session.changedAt.get(`${this.#collection ?? ''}\0${id}`) ?? -Infinity;
     return html`<tr class=${performance.now() - changedAt < FLASH_MS ? 'flash' : ''}>
       <th scope="row"><button class="link" @click=${() => this.#edit(entry)}>${id.slice(0, 60)}</button>
         ${problem ? html`<span class="fault">does not fit</span>` : nothing}</th>
       ${columns.map((name) => html`<td class=${row && Object.hasOwn(row.conflicts, name) ? 'waiting' : ''}>${Object.hasOwn(fields, name) ? show(fields[name], 60) : ''}</td>`)}
       <td class="soft">${this.#session.nameOf(by)}</td><td class="soft">${at === undefined ? '' : time(at)}</td>
+      ${hasExpiry ? html`<td class="soft">${expiresAt === undefined ? '' : time(expiresAt)}</td>` : nothing}
     </tr>`;
   }
 
@@ -131,6 +135,7 @@ export class DataPane implements Pane {
         ({ name, value, json }, index) => html`<label class="field"><span>${name}</span>
           ${json === undefined || isReadOnly ? html`<output>${show(value, 2_000)}</output>` : html`<input name=${index} value=${json} spellcheck="false" />`}</label>`,
       )}
+      ${fields.map(({ name, value }) => (value instanceof StoredFile ? this.#downloadButton(value, value.name || name) : nothing))}
       ${
         entry.row && !isReadOnly
           ? html`<p class="field"><input name="name" aria-label="New field" placeholder="new field" /><input name="value" aria-label="Its value as JSON" placeholder="JSON" /></p>
@@ -149,6 +154,11 @@ export class DataPane implements Pane {
         <button type="button" @click=${() => this.#edit(undefined)}>Close</button>
       </p>
     </form>`;
+  }
+
+  #downloadButton(file: StoredFile, name: string) {
+    const save = async () => download(await file.blob(), name);
+    return html`<button type="button" @click=${() => this.#shell.run(save)}>Download ${name.slice(0, 40)}</button> `;
   }
 
   /** Throws, and shows the present values, if these fields have changed since they were shown. */
@@ -178,7 +188,9 @@ export class DataPane implements Pane {
     } catch (error) {
       if ((error as GossipStoreError).code !== 'NotACounter') throw error;
     }
-    return store.set(id, fields.value);
+    // A write without a time to live would make the value stay.
+    const expiresAt = await store.expiresAt(id);
+    return store.set(id, fields.value, { ttl: expiresAt && Math.max(1, expiresAt - Date.now()) });
   }
 
   async #delete(id: string): Promise<void> {
@@ -215,22 +227,23 @@ export class DataPane implements Pane {
         ? { id: { gte: prefix, lt: `${prefix}\u{10FFFF}` } }
         : undefined;
     const found = await rows.find({ where, after: after?.row, limit: PAGE_ENTRIES + 1 });
-    const entries = found.map((row) => {
+    const entries = found.map(async (row) => {
       const { id, updatedAt: at, updatedBy: by, conflicts: _, ...fields } = row;
-      return { id, fields, by, at, row, problem: problemOf(store, name, row) };
+      return { id, fields, by, at, expiresAt: await rows.expiresAt(id), row, problem: problemOf(store, name, row) };
     });
-    return [entries, await rows.count()];
+    return [await Promise.all(entries), await rows.count()];
   }
 
   async #loadKeys(after: Entry | undefined): Promise<[Entry[], number]> {
     const { store } = this.#session;
+    const load = async (id: string): Promise<Entry> => {
+      const [{ values }, expiresAt] = await Promise.all([store.getSiblings(id), store.expiresAt(id)]);
+      const [winner] = values;
+      return { id, fields: { value: winner?.value }, by: winner?.by, at: winner?.at, expiresAt };
+    };
     const entries: Promise<Entry>[] = [];
     for await (const id of store.keys({ prefix: this.#filter, gt: after?.id, limit: PAGE_ENTRIES + 1 })) {
-      entries.push(
-        store
-          .getSiblings(id)
-          .then(({ values: [winner] }) => ({ id, fields: { value: winner?.value }, by: winner?.by, at: winner?.at })),
-      );
+      entries.push(load(id));
     }
     return [await Promise.all(entries), store.size];
   }

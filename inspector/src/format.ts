@@ -1,4 +1,5 @@
 // Values and facts as text. Nothing of a store is ever rendered as markup.
+import { StoredFile } from '@gossipstore/core';
 
 /** Limits that keep a huge or cyclic value from blocking the page. */
 const DEPTH_MAX = 6;
@@ -28,6 +29,8 @@ export function show(value: unknown, max = 120): string {
     else if (typeof value === 'bigint') text += `${value}n`;
     else if (typeof value !== 'object' || value === null) text += String(value);
     else if (value instanceof Date) text += `Date(${value.toJSON()})`;
+    else if (value instanceof StoredFile)
+      text += `File(${[value.name, value.type, bytes(value.size)].filter(Boolean).join(', ')})`;
     else if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer)
       text += `${value.constructor.name}(${bytes(value.byteLength)})`;
     else if (depth === DEPTH_MAX) text += '…';

@@ -55,10 +55,11 @@ export async function recheck(store: Store, problem: Problem): Promise<Problem |
   return undefined;
 }
 
-function* lastingProblems({ relays, mailboxes, storage, disconnected }: Status): Iterable<Problem> {
+function* lastingProblems({ relays, mailboxes, storage, files, disconnected }: Status): Iterable<Problem> {
   if (storage.problem)
     yield { title: 'Writes are not stored on this device', text: storage.problem, page: 'guides/offline.md' };
   if (disconnected) return;
+  if (files.problem) yield { title: 'Files get no copy', text: files.problem, page: 'guides/files.md' };
   for (const { address, state, error, clockAheadMs } of relays) {
     const host = hostOf(address);
     if (error && state !== 'connected') {
@@ -85,13 +86,15 @@ function* lastingProblems({ relays, mailboxes, storage, disconnected }: Status):
 
 /** Returns a report for a bug tracker. It has only numbers, flags and fixed words. */
 export function report(store: Store): string {
-  const { sync, role, network, disconnected, pending, refused, storage, peers, relays, mailboxes } = store.status;
+  const { sync, role, network, disconnected, pending, refused, storage, files, peers, relays, mailboxes } =
+    store.status;
   const { problem, lost, ...numbers } = storage;
   const facts = {
     browser: navigator.userAgent,
     status: { sync, role, network, disconnected, pending, refused },
     keys: store.size,
     storage: { ...numbers, hasProblem: problem !== undefined, wasLost: lost !== undefined },
+    files: { ...files, problem: undefined, hasProblem: files.problem !== undefined },
     peers: peers.map(({ path, rttMs, inSync, unresponsive, bytesIn, bytesOut }) => ({
       path,
       rttMs,

@@ -1,11 +1,9 @@
 // Where the data of this device is.
 import { html, nothing } from 'lit';
+import { download } from './download.js';
 import { bytes } from './format.js';
 import type { Pane, Shell } from './pane.js';
 import { Session } from './session.js';
-
-/** The browser needs the address of a download for a moment. */
-const DOWNLOAD_MS = 60_000;
 
 export class StoragePane implements Pane {
   readonly #session: Session;
@@ -19,22 +17,20 @@ export class StoragePane implements Pane {
   render() {
     const { store, kind } = this.#session;
     const { run, confirm, add } = this.#shell;
-    const { storage, role, pending } = store.status;
+    const { storage, role, pending, files } = store.status;
     const facts = {
       'Kept in': storage.kind,
       'Keys and values': bytes(storage.usedBytes),
+      Files: bytes(files.bytes),
       Quota: storage.quotaBytes === undefined ? 'unknown' : bytes(storage.quotaBytes),
       'Safe from eviction': storage.persisted ? 'yes' : 'no',
       'This tab': role,
       'Writes not stored yet': storage.unsaved ?? 0,
       'Writes without a copy elsewhere': pending,
+      'Files without a copy elsewhere': files.pending && `${files.pending} (${bytes(files.pendingBytes)})`,
       'Values still to fetch': storage.missing ?? 0,
     };
-    const download = async () => {
-      const href = URL.createObjectURL(await store.export());
-      Object.assign(document.createElement('a'), { href, download: `${store.name}.gossipstore` }).click();
-      setTimeout(() => URL.revokeObjectURL(href), DOWNLOAD_MS);
-    };
+    const save = async () => download(await store.export(), `${store.name}.gossipstore`);
     const openExport = ({ target }: Event) => {
       const [file] = (target as HTMLInputElement).files ?? [];
       if (file) run(async () => add(await Session.openExport(file), 'export'));
@@ -45,7 +41,7 @@ export class StoragePane implements Pane {
         : 'Delete from this device? A peer that was added here keeps no copy.';
     const forget = () => store.forget({ discard: pending > 0 }).then(() => 'The store is deleted. Reload the page.');
     return html`<table><tbody>${Object.entries(facts).map(([name, fact]) => html`<tr><th scope="row">${name}</th><td>${fact}</td></tr>`)}</tbody></table>
-      <p class="bar"><button @click=${() => run(download)}>Export</button> ${kind === 'app' ? confirm('Forget', question, forget) : nothing}</p>
+      <p class="bar"><button @click=${() => run(save)}>Export</button> ${kind === 'app' ? confirm('Forget', question, forget) : nothing}</p>
       <label class="bar">Open an export, read-only <input type="file" @change=${openExport} /></label>`;
   }
 }

@@ -128,7 +128,7 @@ describe('the buffer', () => {
   };
 
   it('does not grow while keys are created and deleted', async () => {
-    const stream = new ChangeStream<number>('', undefined, () => {});
+    const stream = new ChangeStream<number>('', undefined, undefined as never, () => {});
     stream.push(event('stays', undefined, 1));
     for (let n = 0; n < 10_000; n++) {
       stream.push(event(`passing ${n}`, undefined, n));
@@ -139,7 +139,7 @@ describe('the buffer', () => {
   });
 
   it('delivers changes to several pending `next` calls in order', async () => {
-    const stream = new ChangeStream<number>('', undefined, () => {});
+    const stream = new ChangeStream<number>('', undefined, undefined as never, () => {});
     const steps = Promise.all([stream.next(), stream.next(), stream.next()]);
     stream.push(event('a', undefined, 1));
     stream.push(event('b', undefined, 2));

@@ -37,11 +37,11 @@ const BUGS: [name: string, code: RegExp, replacement: string, difference: RegExp
   ['a call overtakes an update by a function', /this\.#barrier\.closeUntil\(new Promise/, '(new Promise', /differs/],
   [
     'an entry is committed before the chunks of its file',
-    /if \(!hasAttachments\) return/,
-    'if (true) return',
-    /the contents of a file differs/,
+    /if \(!hasAttachments\)/,
+    'if (true)',
+    /the contents of a file differs|never ends/,
   ],
-  ['a call overtakes the file of its row', /overlap\(held\.scope, scope\)/, 'false', /differs/],
+  ['a call overtakes the file of its row', /overlap\(held\.scope, \w+\)/, 'false', /differs/],
 ];
 
 let script: string;

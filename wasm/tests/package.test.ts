@@ -36,7 +36,7 @@ it('has no side effects when it is imported', () => {
     const exported = Object.keys(await import('${pathToFileURL(join(built, 'index.js'))}')).sort().join(' ');
     console.log(exported, before === Object.getOwnPropertyNames(globalThis).join(), process.getActiveResourcesInfo().length);`;
   const exported =
-    'ConflictEvent GossipStore GossipStoreError LRUCache StatusEvent StoreErrorEvent SyncProgressEvent UnreadableValue add assign between heapSize increment remove';
+    'ConflictEvent GossipStore GossipStoreError LRUCache StatusEvent StoreErrorEvent StoredFile SyncProgressEvent UnreadableValue add assign between heapSize increment remove';
   expect(node(script)).toMatch(new RegExp(`^${exported} true \\d$`));
 });
 

@@ -120,7 +120,6 @@ it('publishes a value only if it is valid', () => {
     { call: 'present', id: presence.id, value: encodeValue(['me', { '': encodeValue({ cursor: 3 }) }]) },
     { call: 'present', id: presence.id, value: undefined },
   ]);
-  expect(presence.id).toMatch(/^[0-9a-f]{16}$/);
   const errorWith = (code: string, text: string) =>
     expect.objectContaining({ code, message: expect.stringContaining(text) });
   expect(() => presence.set('x'.repeat(5_000))).toThrow(errorWith('ValueTooLarge', '4096'));

@@ -62,14 +62,12 @@ it.each<[string, Blob | ArrayBuffer | Uint8Array]>([
   ['Uint8Array', runInNewContext('Uint8Array.of(0, 97, 98, 99).subarray(1)')],
   ['Buffer', Buffer.from('abc')],
 ])('accepts a file as a %s', async (_name, file) => {
-  const bytes = await checkFile('x', file);
-  expect(bytes).toBeInstanceOf(Uint8Array);
-  expect(String.fromCharCode(...bytes)).toBe('abc');
+  expect(await checkFile('x', file).text()).toBe('abc');
 });
 
-it('rejects values that are not files', async () => {
+it('rejects values that are not files', () => {
   for (const file of ['abc', null, [97], { byteLength: 3 }]) {
-    await expect(checkFile('x', file as never)).rejects.toMatchObject({ code: 'InvalidOptions' });
+    expect(() => checkFile('x', file as never)).toThrow(expect.objectContaining({ code: 'InvalidOptions' }));
   }
 });
 

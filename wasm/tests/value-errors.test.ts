@@ -55,11 +55,7 @@ describe('values that cannot be stored', () => {
     ['Error', new Error('x'), 'value is an instance of Error'],
     ['DataView', new DataView(new ArrayBuffer(1)), 'value is an instance of DataView'],
     ['boxed number', Object(1), 'value is an instance of Number'],
-    [
-      'Blob',
-      new Blob(['x']),
-      'value is an instance of Blob, which cannot be stored; store its bytes: await blob.arrayBuffer()',
-    ],
+    ['Blob', new Blob(['x']), 'value is a file, which cannot be stored here; give it a key or a field of its own'],
     [
       'DOM node',
       new (class HTMLElement {

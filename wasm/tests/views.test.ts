@@ -1,8 +1,9 @@
 /** Live views of entries and values: what they show, when, and as which objects. */
 import { between } from '@gossipstore/core';
 import { expect, it } from 'vitest';
-import type { Table } from '../ts/views/table.js';
+import { Table } from '../ts/views/table.js';
 import { Views } from '../ts/views/views.js';
+import type { Cell } from '../ts/views/window.js';
 import { open } from './store.js';
 
 it('has the writes of this tab when the call returns, in key order', async () => {
@@ -83,22 +84,13 @@ it('makes keys that sort between two others', () => {
     expect(() => between(...bounds)).toThrow(/between/);
 });
 
-it('removes the patches of earlier writes with those of a later one, unless that has failed', async () => {
-  const views = new Views(0, undefined as never, () => {});
-  const shown = new Set<string>();
-  const patch = (id: string) => shown.add(id) && (() => shown.delete(id));
-  const table = { hasWindows: true, patch } as unknown as Table<never>;
-  const write = async (id: string, reply: Promise<{ revision: number }>) => {
-    const sent = views.show((show) => {
-      show(table, id, () => undefined);
-      return reply;
-    });
-    await sent.catch(() => {});
-    views.update();
-  };
-  void write('unanswered', new Promise(() => {}));
-  await write('failed', Promise.reject(new Error('refused')));
-  expect([...shown]).toEqual(['unanswered']);
-  await write('stored', Promise.resolve({ revision: 0 }));
-  expect([...shown]).toEqual([]);
+it('removes the patches of earlier writes with those of a later one, unless that has failed', () => {
+  const type = { changesIn: () => undefined, reuse: (_: Cell, after: Cell) => after };
+  const table = new Table<Cell>(type, new Views(0, undefined as never, () => {}));
+  const write = () => table.patch('key', () => ({ id: 'key' }));
+  write();
+  write()(false);
+  expect(table.isUnused).toBe(false);
+  write()(true);
+  expect(table.isUnused).toBe(true);
 });

@@ -136,14 +136,12 @@ impl World {
         let put = Operation::Key(put_with_context(key, &value, Some(shown.context)));
         let undo = rows::write(driver, [expiring(ttl, put)]);
         let dot = driver.replica.last_event().expect("it has written");
-        let mut replaced = Vec::new();
         for old in self
             .written
             .iter_mut()
             .filter(|old| old.key == key && before.covers(&old.dot))
         {
             if shown.values.iter().any(|sibling| sibling.dot == old.dot) {
-                replaced.push(old.clone());
                 old.replaced_by.push(dot);
             }
             old.dropped_by.push(dot);
@@ -163,13 +161,15 @@ impl World {
             new.replaced_by.extend(driver.replica.last_event());
             new.dropped_by.extend(driver.replica.last_event());
             for entry in &driver.batches.last().expect("it has written").entries {
-                let is_copy = |old: &Written| {
+                let is_copy = |old: &&Written| {
                     entry
                         .value
                         .loaded()
                         .is_some_and(|value| **value == *old.value.as_bytes())
                 };
-                let old = replaced.remove(replaced.iter().position(is_copy).expect("a value that it had replaced"));
+                // It may also be a value that had expired. Its copy has, too.
+                let mut dropped = self.written.iter().filter(|old| old.dropped_by.contains(&dot));
+                let old = dropped.find(is_copy).expect("a value that it had replaced").clone();
                 let (replaced_by, dropped_by) = (Vec::new(), Vec::new());
                 self.written.push(Written {
                     dot: entry.dot,

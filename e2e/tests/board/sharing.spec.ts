@@ -1,7 +1,7 @@
 // Invitations, and the words for problems with links, relays and storage.
 import { GossipStore } from '@gossipstore/core';
 import jsQR from 'jsqr';
-import { expect, test } from '../../board.ts';
+import { type BoardView, expect, test } from '../../board.ts';
 import { invitationToList, newSecret } from '../../invitation.mjs';
 
 test('the QR code is a link for a week, which works through the mailbox alone', async ({ visit }) => {
@@ -59,6 +59,34 @@ test('a pasted link joins a board beside the own one, and ends the tour of the h
   await cleo.page.goto(new URL('/', cleo.page.url()).href);
   await cleo.page.getByRole('button', { name: 'Go back' }).click();
   await expect(cleo.page).toHaveTitle(/^Porto/);
+});
+
+test('a photo becomes a cover, also in a browser that was never online with its author', async ({ visit }) => {
+  const ada = await visit();
+  await ada.button('Pack').click();
+  const choose = async (mimeType: string, buffer: Buffer) => {
+    const chooser = ada.page.waitForEvent('filechooser');
+    await ada.button('Cover with a photo').click();
+    await (await chooser).setFiles({ name: 'photo', mimeType, buffer });
+  };
+  await choose('image/svg+xml', Buffer.from('<svg xmlns="http://www.w3.org/2000/svg"/>'));
+  await expect(ada.page.getByText('Please choose a photo')).toBeVisible();
+  await choose('image/png', Buffer.from('no image'));
+  await expect(ada.openCard).toContainText('This photo cannot be shown.');
+  await choose('image/png', await ada.page.screenshot());
+  const expectPhoto = (board: BoardView) =>
+    expect(board.card('Pack').locator('> img.cover')).toHaveJSProperty('naturalWidth', 1440);
+  await expectPhoto(ada);
+  await expectPhoto(ada.phone);
+  const path = await ada.invite();
+  await ada.page.evaluate(() => window.gossipstore?.store.synced());
+  await ada.page.goto('about:blank');
+
+  const cleo = await visit({ path });
+  await expectPhoto(cleo);
+  cleo.line.cut();
+  await cleo.page.reload();
+  await expectPhoto(cleo);
 });
 
 test('a bad link is explained, and a link cannot choose a relay', async ({ visit }) => {

@@ -4,6 +4,7 @@ import type { Client, Scene } from './client.js';
 import { type Change, describe, encoded, expectEqual, type Fields } from './model.js';
 import { FIELDS, type Plan } from './plan.js';
 import { changesOf, fieldsOf, fieldValue, mergingChangeOf, orFile, queryOf } from './values.js';
+import { LONG_SKIP_MS } from './world.js';
 
 /** Makes a call. If it returns a promise, the next call waits for that. */
 type Call = () => unknown;
@@ -41,13 +42,13 @@ export class Caller {
   }
 
   /**
-   * Writes rows and a key that expire in 1.5 seconds, and renews or changes some. The clock must stand
-   * still meanwhile. Returns a function that lets them expire in the model.
+   * Writes rows and a key that expire at the second long skip, and renews or changes some.
+   * Returns a function that lets them expire in the model.
    */
   async expire(): Promise<() => void> {
     const { model, name } = this.#scene;
     const { store, rows } = this.#client;
-    const [dice, ttl, key] = [this.#dice, 1_500, this.#plan.ownKeys[this.#tab] as string];
+    const [dice, ttl, key] = [this.#dice, 1.9 * LONG_SKIP_MS, this.#plan.ownKeys[this.#tab] as string];
     const ids = [...new Set([this.#ownRow(), this.#ownRow()])];
     const expiring = ids.filter((id) => !model.rows.has(id));
     for (const id of ids) {

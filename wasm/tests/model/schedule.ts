@@ -6,7 +6,7 @@ import { Client, type Scene } from './client.js';
 import { expectEqual, Model } from './model.js';
 import { IDS, Plan, TABS } from './plan.js';
 import { fieldsOf, queryOf } from './values.js';
-import { FRAME, PAGE, skipTime, type Tab, World } from './world.js';
+import { FRAME, LONG_SKIP_MS, PAGE, skipTime, type Tab, World } from './world.js';
 
 /** A schedule takes a fraction of a second. One that hangs fails with its calls. */
 const SCHEDULE_TIMEOUT_MS = 30_000;
@@ -106,9 +106,10 @@ class Schedule {
     this.#scene.plan = new Plan(this.#dice, this.#scene.model, false);
     const expiries = await Promise.all(TABS.map((tab) => this.#caller(tab).expire()));
     this.#scene.plan = undefined;
-    await skipTime();
+    await this.#synchronise();
+    await skipTime(LONG_SKIP_MS);
     await this.#checkAll();
-    await skipTime();
+    await skipTime(LONG_SKIP_MS);
     for (const expire of expiries) expire();
     this.#counts.expiries += 1;
     await this.#checkAll();

@@ -19,8 +19,11 @@ const OPTIONS = { secret: new Uint8Array(32).fill(7), relays: [] };
 /** The clock of all tabs. It moves only by `skipTime`, so that undo steps are known. */
 let now = Date.now();
 
-export async function skipTime(): Promise<void> {
-  now += 1_000;
+/** The engines' clocks also run by themselves. This is longer than any run, so a skip moves them, too. */
+export const LONG_SKIP_MS = 600_000;
+
+export async function skipTime(ms = 1_000): Promise<void> {
+  now += ms;
   // All calls of a turn have one time.
   await undefined;
 }

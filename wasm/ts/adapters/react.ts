@@ -107,7 +107,7 @@ const FILE_RETRY_DELAY_MS = 2_000;
 export function useFileUrl(file: StoredFile | null | undefined): FileUrl {
   const [state, setState] = useState({ ...NO_URL, id: '' });
   const id = file?.id;
-  // biome-ignore lint/correctness/useExhaustiveDependencies: all objects of one id have the same bytes.
+  // All objects of one id have the same bytes.
   useEffect(() => {
     if (!file) return;
     const abort = new AbortController();

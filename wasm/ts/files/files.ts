@@ -46,8 +46,8 @@ export class Files implements FileSource {
   }
 
   /** Returns whether all bytes of a file are on this device. */
-  has({ reference }: StoredFile): Promise<boolean> {
-    return this.#host.call({ call: 'hasFile', reference }).catch(rethrow);
+  has(file: StoredFile): Promise<boolean> {
+    return this.#host.call({ call: 'hasFile', reference: file.reference }).catch(rethrow);
   }
 
   /** Stores the chunks of a file. Resolves with their hashes, for `finish`. */

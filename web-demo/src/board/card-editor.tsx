@@ -8,6 +8,7 @@ import { COVERS, DAYS, TAGS } from '../data/sample.js';
 
 import { Cover, TITLE_CHARS_MAX } from './card-parts.js';
 import { colourOf, nameOf, useBoard, usePeople } from './context.js';
+import { PhotoButton } from './photo.js';
 
 /** The editor of notes is large, so the board does not wait for it. */
 export const loadNoteEditor = () => import('./note-editor.js');
@@ -70,6 +71,7 @@ export function CardEditor({ card, onMove, onClose }: { card: Card; onMove(day: 
             {cover ? <Cover name={cover} /> : <ImageOff />}
           </button>
         ))}
+        <PhotoButton card={card} />
       </fieldset>
       <div className="row">
         <select

@@ -17,6 +17,7 @@ import { CardEditor, TitleField } from './card-editor.js';
 import { Cover, isShort, Tags, titleOf } from './card-parts.js';
 import { Checklist } from './checklist.js';
 import { useBoard, useDelivery, usePerson } from './context.js';
+import { Photo } from './photo.js';
 import { Cursors, cursorHandlers } from './presence.js';
 import { Versions } from './versions.js';
 
@@ -85,7 +86,7 @@ export const CardView = memo((props: Props) => {
       onKeyDown={({ key }) => key === 'Escape' && isOpen && close()}
       {...cursorHandlers(board, id)}
     >
-      <Cover name={card.cover} />
+      {typeof card.cover === 'string' ? <Cover name={card.cover} /> : <Photo file={card.cover} />}
       <div className="row title-row">
         <h3 className="title grow" aria-label={title}>
           {isOpen ? (

@@ -1,5 +1,5 @@
 // The data of a board: its collections, and every change that a person can make.
-import { add, between, type GossipStore, increment, type Row, remove } from '@gossipstore/core';
+import { add, between, type GossipStore, increment, type Row, remove, StoredFile } from '@gossipstore/core';
 import { GossipProvider } from '@gossipstore/core/yjs';
 import { Doc } from 'yjs';
 import * as z from 'zod/mini';
@@ -12,7 +12,8 @@ const Card = z.object({
   title: z.string(),
   /** The day and the order are one field, so that two concurrent moves never mix. */
   place: Place,
-  cover: z.string(),
+  /** A photo, or the name of a drawing. */
+  cover: z.union([z.string(), z.instanceof(StoredFile)]),
   tags: z.set(z.string()),
   likes: z.int(),
   deletedBy: z.string(),

@@ -9,6 +9,7 @@ const HEALTHY = {
   relays: [{ state: 'connected' }],
   mailboxes: [{ state: 'saved' }],
   pending: 0,
+  files: { pending: 0 },
 };
 const DOWN = { relays: [{ state: 'waiting', error: 'refused' }], mailboxes: [{ state: 'waiting' }] };
 
@@ -20,6 +21,7 @@ it.each<[object, string]>([
   [{ peers: [peer('Cleo', { unresponsive: true })] }, 'going to Cleo'],
   [{ peers: [...'ABCDE'].map((name) => peer(name)) }, 'with C; with 2 more'],
   [{ storage: { kind: 'indexeddb', problem: 'full' } }, 'not saved on this device'],
+  [{ files: { pending: 2 } }, 'mailbox; 2 photos still to go out'],
   [DOWN, 'on this device; not in the mailbox yet'],
 ])('says where the changes are: %j', (changes, expected) => {
   const parts = describeWhereabouts(statusWith(changes), [], (by) => by);
@@ -32,6 +34,7 @@ it.each<[object, boolean, string | undefined]>([
   [DOWN, false, 'Offline. Keep going.'],
   [DOWN, true, 'The relay cannot be reached. Keep going.'],
   [{ ...DOWN, storage: { kind: 'indexeddb', problem: 'full' } }, true, 'This device cannot save at the moment.'],
+  [{ sync: 'blocked', files: { problem: 'full' } }, true, 'The mailbox takes no photos at the moment.'],
   [{ sync: 'blocked' }, true, 'The mailbox takes no changes at the moment.'],
   [{ relays: [{ state: 'connected', clockAheadMs: 1e8 }] }, true, 'The clock of this device may be wrong.'],
 ])('names the worst problem: %j, online: %s', (changes, isOnline, title) => {

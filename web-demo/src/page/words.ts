@@ -12,6 +12,7 @@ const ERRORS: Partial<Record<ErrorCode, string>> = {
   ValueCorrupt: 'Somebody sent something that this version of the board cannot read. It is skipped.',
   NoSuchRow: 'That is no longer on the board.',
   ValueTooLarge: 'That is too long to be saved. Please shorten it.',
+  InvalidFile: 'That photo could not be read. Please choose it again.',
   QuotaExceeded: 'This device has no space left, so the change is not saved yet. Please free some.',
   NotDurable: 'The browser could not save the change on this device yet.',
   StorageLost: 'The browser has deleted this board from this device. It comes back from the mailbox and the others.',
@@ -47,7 +48,7 @@ const NAMED_PEERS_MAX = 3;
 
 /** @param behind the people who have left before this device's last change */
 export function describeWhereabouts(
-  { storage, peers, mailboxes }: Status,
+  { storage, peers, mailboxes, files }: Status,
   behind: readonly string[],
   nameOf: (by: string) => string,
 ): Whereabouts[] {
@@ -67,6 +68,7 @@ export function describeWhereabouts(
   if (mailboxes.some(({ state }) => state === 'saved')) parts.push(['encrypted', 'in the encrypted mailbox']);
   else if (mailboxes.some(({ state }) => state !== 'waiting')) parts.push(['waiting', 'going to the mailbox']);
   else if (mailboxes.length > 0) parts.push(['waiting', 'not in the mailbox yet']);
+  if (files.pending > 0) parts.push(['waiting', `${plural(files.pending, 'photo')} still to go out`]);
   if (behind.length > 0)
     parts.push(['waiting', `not with ${listOf(behind.slice(0, NAMED_PEERS_MAX).map(nameOf))} yet`]);
   return parts;
@@ -96,6 +98,10 @@ export function describeProblem(status: Status, isOnline: boolean): Problem | un
   if (isRelayDown) {
     const text = peers.length > 0 ? 'People who are connected still get your changes; the others later.' : kept;
     return { kind: 'waiting', title: 'The relay cannot be reached. Keep going.', text };
+  }
+  if (status.files.problem && mailboxes.length > 0) {
+    const text = 'It may be full. Other changes go out, and people get your photos while they are online with you.';
+    return { kind: 'waiting', title: 'The mailbox takes no photos at the moment.', text };
   }
   if (status.sync === 'blocked' && mailboxes.length > 0) {
     const text = 'It may be full. People get your changes while they are online with you.';
