@@ -26,6 +26,8 @@ const contentSecurityPolicy = {
     const content = [
       "default-src 'self'",
       `script-src 'self' 'wasm-unsafe-eval' '${integrityOf(/<script>(.*?)<\/script>/s.exec(html)[1])}'`,
+      // Photos.
+      "img-src 'self' blob:",
       // The libraries for dragging and for notes insert style elements.
       "style-src 'self' 'unsafe-inline'",
       // The relays are a setting, which is read at run time.

@@ -7,8 +7,8 @@ import { connect, createServer } from 'node:net';
 const BURST_MS = 20;
 
 /**
- * Forwards a free port to another. Returns the line: its `port`, the bytes that went `up` and `down`,
- * and `bitsPerSecond`, which may be changed and applies to each direction.
+ * Forwards a free port to another. Returns the line: its `port`, the bytes that went `up` and
+ * `down`, and `bitsPerSecond`, which may be changed and applies to each direction.
  */
 export async function openLine(harness, target, bitsPerSecond = Number.POSITIVE_INFINITY) {
   const line = { port: 0, up: 0, down: 0, bitsPerSecond };

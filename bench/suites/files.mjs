@@ -138,6 +138,7 @@ async function expiry(harness, newDevice, relay) {
   for (const [n, share] of [0.4, 0.3, 0.3].entries()) {
     await devices[n].call('setSessions', n * count, share * count, { ttl: harness.scale(20_000, 1_000) });
     await devices[n].call('synced');
+    await devices[n].call('uploaded');
   }
   const before = sum(packsOf(relay).values());
   await Promise.all(devices.map((device) => device.call('emptied', count + 1, devices.length - 1)));
@@ -162,7 +163,10 @@ async function restore(harness, newDevice) {
   ];
 }
 
-/** Sends a file from one device to another, through the mailbox and by plain HTTP. Rates are in MB/s. */
+/**
+ * Sends a file from one device to another, through the mailbox and by plain HTTP. Rates are in
+ * MB/s.
+ */
 async function transfer(harness, newDevice, megabytes, bitsPerSecond) {
   const path = join(mkdtempSync(join(harness.folder, 'file-')), 'video.mp4');
   for (let n = 0; n < megabytes; n += 1) appendFileSync(path, randomBytes(1e6));
@@ -200,7 +204,10 @@ async function transfer(harness, newDevice, megabytes, bitsPerSecond) {
   };
 }
 
-/** Returns the result of `work`, and by how much the live memory has grown at most, sampled each second. */
+/**
+ * Returns the result of `work`, and by how much the live memory has grown at most, sampled each
+ * second.
+ */
 async function peakMemory({ page, call }, work) {
   const used = async () => (await heapBytes(page)) + (await call('wasmMegabytes')) * 1e6;
   const before = await used();
@@ -213,7 +220,10 @@ async function peakMemory({ page, call }, work) {
   }
 }
 
-/** @param {{ isDirect?: boolean }} options `isDirect` leaves out the line, which costs processor time */
+/**
+ * @param {{ isDirect?: boolean }} options `isDirect` leaves out the line, which costs processor
+ * time
+ */
 async function openDevice(harness, origin, relay, { clockErrorMs, bitsPerSecond, isDirect, ...options } = {}) {
   const context = await harness.newContext(mkdtempSync(join(harness.folder, 'profile-')));
   if (clockErrorMs) await context.addInitScript(`{ const { now } = Date; Date.now = () => now() + ${clockErrorMs}; }`);
@@ -236,7 +246,9 @@ async function serveFile(harness, path) {
   return server.address().port;
 }
 
-/** Returns the sizes of the packs that a relay lists. It keeps replaced ones for ten more minutes. */
+/**
+ * Returns the sizes of the packs that a relay lists. It keeps replaced ones for ten more minutes.
+ */
 function packsOf({ folder }) {
   const paths = readdirSync(folder, { recursive: true }).filter((path) => /-[0-9a-f]{32}-[0-9a-f]{32}$/.test(path));
   return new Map(paths.map((path) => [path, statSync(join(folder, path), { throwIfNoEntry: false })?.size ?? 0]));

@@ -55,7 +55,8 @@ pub(crate) struct Arguments {
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Keeps a full replica, with all its files, in a file and serves it to other members, until it is stopped.
+    /// Keeps a full replica, with all its files, in a file and serves it to other members, until it
+    /// is stopped.
     Replicate {
         /// The invitation or link. Only the first start needs it. Prefer the variable
         /// GOSSIPSTORE_INVITATION: other users of this machine can see arguments.
@@ -169,7 +170,8 @@ pub(crate) struct Place {
 
 #[derive(Args)]
 pub(crate) struct Expiry {
-    /// Lets the value, or a row that is created, expire after this time: 500ms, 90s, 15m, 12h or 30d.
+    /// Lets the value, or a row that is created, expire after this time: 500ms, 90s, 15m, 12h or
+    /// 30d.
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     ttl: Option<Duration>,
 }

@@ -22,8 +22,8 @@ impl<'a> Output<'a> {
         let opened = if path.symlink_metadata().is_ok_and(|metadata| !metadata.is_file()) {
             File::create(path).map(|file| (file, None))
         } else {
-            // A new file under a random name, which only its owner can read. An existing one could be
-            // another user's link.
+            // A new file under a random name, which only its owner can read. An existing one could
+            // be another user's link.
             let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
             let created = NamedTempFile::new_in(folder.unwrap_or(Path::new(".")));
             created

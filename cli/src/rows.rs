@@ -62,8 +62,8 @@ pub(crate) async fn execute(command: RowsCommand, member: &Member) -> Result<Exi
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the changes that set fields to encoded values. That resolves their conflicts, as it does in
-/// the package.
+/// Returns the changes that set fields to encoded values. That resolves their conflicts, as it does
+/// in the package.
 pub(crate) async fn changes(
     store: &Handle,
     key: &RowKey,

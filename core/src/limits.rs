@@ -38,5 +38,6 @@ pub const DOT_NUMBER_MAX: u64 = 1 << 52;
 /// equivocate, so a higher limit would only help members that forge evidence.
 pub const FORKS_MAX: usize = 64;
 
-/// The latest expiry, in the year 10889 like the latest timestamp. Arithmetic on it cannot overflow.
+/// The latest expiry, in the year 10889 like the latest timestamp. Arithmetic on it cannot
+/// overflow.
 pub const EXPIRY_MAX: Timestamp = Timestamp(1 << 48);

@@ -1,4 +1,5 @@
-// Files between browsers: through the mailbox, over WebRTC, and while tabs and the relay are killed.
+// Files between browsers: through the mailbox, over WebRTC, and while tabs and the relay are
+// killed.
 import type { GossipStore, StoredFile } from '@gossipstore/core';
 import type { Page } from '@playwright/test';
 import { synced } from '../store.ts';

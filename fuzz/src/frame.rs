@@ -1,5 +1,5 @@
-//! Decodes arbitrary bytes as each message that others hand in: a frame of a session or about a file, a
-//! gossip message, and the context of a write.
+//! Decodes arbitrary bytes as each message that others hand in: a frame of a session or about a
+//! file, a gossip message, and the context of a write.
 //!
 //! Decoding must end without a panic. Decoded values are encoded again. Where a value has a single
 //! encoding, this must give the same bytes. Streams of events, vectors and leaves have several

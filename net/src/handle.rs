@@ -267,8 +267,8 @@ impl Handle {
     /// It may take several transactions. Resolves when the result is durable.
     ///
     /// # Errors
-    /// Fails without changing anything if the file was not made by [`Handle::export`]. After any other
-    /// error, calling it again completes it.
+    /// Fails without changing anything if the file was not made by [`Handle::export`]. After any
+    /// other error, calling it again completes it.
     pub fn restore(
         &self,
         file: Vec<u8>,

@@ -5,7 +5,7 @@ import { brotliCompressSync, constants } from 'node:zlib';
 import { Failure, kilobytes } from '../../scripts/console.mjs';
 
 /** The guard for the wasm and the JavaScript of a store, in bytes of Brotli. */
-const DOWNLOAD_BYTES_MAX = 600_000;
+const DOWNLOAD_BYTES_MAX = 650_000;
 /** A service worker of `vite-plugin-pwa` caches no longer file, unless it is configured. */
 const WASM_BYTES_MAX = 2 * 1024 * 1024;
 

@@ -1,7 +1,7 @@
 /**
  * The public API against plain objects: random calls by two tabs and three members in Chromium,
- * with schemas, undo, limited views, files, expiry, restore and failover. `model/` runs in the page. A seed repeats the
- * calls, but not their timing.
+ * with schemas, undo, limited views, files, expiry, restore and failover. `model/` runs in the
+ * page. A seed repeats the calls, but not their timing.
  */
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';

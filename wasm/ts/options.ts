@@ -66,8 +66,9 @@ export interface OpenOptions extends EngineOptions {
    */
   cache?: CacheOptions | undefined;
   /**
-   * Which files this device keeps. By default, those that were used last, up to `maxBytes`: 256 MiB. A
-   * file that no mailbox has is never evicted. `'all'`: it fetches every file, and evicts none.
+   * Which files this device keeps. By default, those that were used last, up to `maxBytes`: 256
+   * MiB. A file that no mailbox has is never evicted. `'all'`: it fetches every file, and evicts
+   * none.
    */
   files?: { maxBytes: number } | 'all' | undefined;
   /**

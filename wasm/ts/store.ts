@@ -404,8 +404,8 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   }
 
   /**
-   * Returns when the value of a key expires, in milliseconds since 1970. `undefined` if it does not, or
-   * if there is none.
+   * Returns when the value of a key expires, in milliseconds since 1970. `undefined` if it does
+   * not, or if there is none.
    */
   async expiresAt(key: string): Promise<number | undefined> {
     return this.#queue.call({ call: 'expiry', key: checkKey(key, this.#limits) });
@@ -595,12 +595,12 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   }
 
   /**
-   * Makes the store read like a backup, for all members, by writing the difference. Concurrent writes
-   * stay, and values that have expired since are left out. Later calls wait for it.
+   * Makes the store read like a backup, for all members, by writing the difference. Concurrent
+   * writes stay, and values that have expired since are left out. Later calls wait for it.
    *
-   * A damaged backup changes nothing. The writes may be several transactions, which never split a row;
-   * after a failure, calling it again completes it. It cannot be undone, so export first. Progress
-   * counts the bytes of files, and `signal` ends it only until they are added.
+   * A damaged backup changes nothing. The writes may be several transactions, which never split a
+   * row; after a failure, calling it again completes it. It cannot be undone, so export first.
+   * Progress counts the bytes of files, and `signal` ends it only until they are added.
    */
   async restore(backup: Blob | ArrayBuffer | Uint8Array, options?: RestoreOptions): Promise<Restored> {
     const blob = checkFile('restore', backup);

@@ -21,6 +21,8 @@ export async function open(port, options) {
 
 export const synced = () => store.synced();
 
+export const uploaded = () => until(({ mailboxes }) => mailboxes.every(({ state }) => state === 'saved'));
+
 /** Waits until a key has a value. */
 export function see(key, value) {
   return new Promise((resolve) => store.view(key).subscribe((shown) => shown === value && resolve()));
@@ -54,7 +56,9 @@ export async function readPhotos() {
 
 export const size = () => store.size;
 
-/** Writes a small key. Returns the milliseconds until the mailbox has it, and the files still to go. */
+/**
+ * Writes a small key. Returns the milliseconds until the mailbox has it, and the files still to go.
+ */
 export async function setTitle(title) {
   const start = performance.now();
   await store.set('title', title);

@@ -59,7 +59,8 @@ impl StoredValue {
     }
 
     /// Whether the value may be evicted or deferred: it is longer than its [`ContentId`] (36
-    /// bytes), and no reference to a file. Others always stay in memory and are never sent as hashes.
+    /// bytes), and no reference to a file. Others always stay in memory and are never sent as
+    /// hashes.
     pub fn is_evictable(&self) -> bool {
         self.len() > size_of::<ContentId>() && self.file().is_none()
     }

@@ -39,8 +39,8 @@ impl FileRecords {
         self.updates.is_empty()
     }
 
-    /// Returns the transaction, without a guard, and the updates to apply to the catalog when it has
-    /// succeeded.
+    /// Returns the transaction, without a guard, and the updates to apply to the catalog when it
+    /// has succeeded.
     pub fn plan(self, catalog: &mut Catalog, now: Timestamp) -> (Transaction, Vec<Update>) {
         let mut transaction = Transaction::default();
         for (update, bytes) in self.updates.iter().zip(self.parts) {

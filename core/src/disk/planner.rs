@@ -205,8 +205,8 @@ impl StoragePlanner {
         self.pages.supply(values);
     }
 
-    /// Returns the guard of the next transaction. A process that takes the disk over uses this number
-    /// up, by a commit or by a fence.
+    /// Returns the guard of the next transaction. A process that takes the disk over uses this
+    /// number up, by a commit or by a fence.
     pub fn guard(&self) -> Vec<u8> {
         RecordKey::Commit(self.journal.next()).bytes()
     }

@@ -222,8 +222,9 @@ impl Catalog {
             .fold(self.dirty, |dirty, id| dirty | 1 << bucket_of(id));
     }
 
-    /// Returns the files that have to leave the disk: garbage, and the least recently used ones above
-    /// `bytes_max`. Also returns those that stay only because no mailbox has just confirmed them.
+    /// Returns the files that have to leave the disk: garbage, and the least recently used ones
+    /// above `bytes_max`. Also returns those that stay only because no mailbox has just confirmed
+    /// them.
     ///
     /// `is_referenced` is `None` while references may be among values that have yet to arrive.
     pub fn tidy(

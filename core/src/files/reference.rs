@@ -102,7 +102,8 @@ impl Reference {
         })
     }
 
-    /// Returns the value for a file with these properties. `modified` is in milliseconds since 1970.
+    /// Returns the value for a file with these properties. `modified` is in milliseconds since
+    /// 1970.
     pub fn encode(&self, name: &str, media_type: &str, modified: u64) -> Vec<u8> {
         let mut value = [PREFIX, &self.key.0, &self.hash.0, &self.size.to_le_bytes()].concat();
         for text in [name, media_type] {

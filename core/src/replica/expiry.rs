@@ -1,4 +1,5 @@
-//! Expiry: hides entries by this device's time, and deletes them by an event (PROTOCOL.md, "Expiry").
+//! Expiry: hides entries by this device's time, and deletes them by an event (PROTOCOL.md,
+//! "Expiry").
 //!
 //! Two clocks take part, the own one and that of a relay. Writing and hiding use the later of them,
 //! and deleting the earlier. So one wrong clock can delay a deletion, but never hasten it.
@@ -15,8 +16,8 @@ use crate::{
     time::Timestamp,
 };
 
-/// The wait before expired entries are deleted. A random delay of up to the same length is added, so
-/// that mostly one replica writes the event. It also covers the error of a relay's time.
+/// The wait before expired entries are deleted. A random delay of up to the same length is added,
+/// so that mostly one replica writes the event. It also covers the error of a relay's time.
 const DELETE_DELAY: Duration = Duration::from_secs(5);
 
 /// The shortest time between two deletions. Each is an event, and an upload.

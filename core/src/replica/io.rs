@@ -266,7 +266,8 @@ pub enum Input {
         /// report for it are ignored.
         former: Option<PresenceHost>,
     },
-    /// Only hides entries that have [expired](super::Replica::has_expired), as every input does first.
+    /// Only hides entries that have [expired](super::Replica::has_expired), as every input does
+    /// first.
     Expire,
     /// The time that [`super::Replica::poll_timeout`] returned has come.
     Tick,

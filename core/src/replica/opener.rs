@@ -95,7 +95,8 @@ impl Opener {
         Some((self.reader.point_reader(), totals))
     }
 
-    /// Takes the catalog of files, once [`Self::is_past_commits`] is `true` or all records are read.
+    /// Takes the catalog of files, once [`Self::is_past_commits`] is `true` or all records are
+    /// read.
     pub fn take_catalog(&mut self) -> Catalog {
         self.reader.take_catalog()
     }

@@ -54,8 +54,8 @@ impl Restore {
         self.restored
     }
 
-    /// Compares the next keys. Returns the batch that makes them equal, which may be empty, or `None`
-    /// after the last key. A batch never splits a row.
+    /// Compares the next keys. Returns the batch that makes them equal, which may be empty, or
+    /// `None` after the last key. A batch never splits a row.
     pub fn next_batch(&mut self, replica: &Replica) -> Option<WriteBatch> {
         let (store, mut operations) = (replica.store(), Vec::new());
         let (mut count, mut bytes) = (0, 0);

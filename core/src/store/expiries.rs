@@ -1,7 +1,8 @@
 //! Entries that expire (PROTOCOL.md, "Expiry").
 //!
-//! An expired entry is *hidden*: it stays live for sessions, the disk and the digests until an event
-//! removes it, and is absent for readers. So replicas with different clocks hold the same entries.
+//! An expired entry is *hidden*: it stays live for sessions, the disk and the digests until an
+//! event removes it, and is absent for readers. So replicas with different clocks hold the same
+//! entries.
 
 use alloc::vec::Vec;
 use core::ops::Bound::{Excluded, Included, Unbounded};

@@ -144,8 +144,8 @@ impl Store {
         Some(removed.map(|dot| self.authors.dot(dot)).collect())
     }
 
-    /// Iterates over the live entries of a range of keys in key order, by rank within each key. That
-    /// includes hidden ones.
+    /// Iterates over the live entries of a range of keys in key order, by rank within each key.
+    /// That includes hidden ones.
     pub fn entries<'a>(&'a self, scan: &Scan<'_>) -> impl Iterator<Item = EntryRef<'a>> + use<'a> {
         let slots = self.keys.scan(scan).flat_map(|key| self.chain(key));
         slots.filter(|slot| self.is_visible(*slot)).map(|slot| self.entry(slot))

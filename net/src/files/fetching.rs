@@ -12,8 +12,8 @@ use gossipstore_core::{
 use super::Files;
 use crate::{error::StoreError, options::FileLimit, replica::files::Source};
 
-/// The pauses between the rounds in which all sources are asked: 30 seconds together. The writer may
-/// still be uploading, or a member may be about to connect.
+/// The pauses between the rounds in which all sources are asked: 30 seconds together. The writer
+/// may still be uploading, or a member may be about to connect.
 const PAUSES_MS: &[u64] = &[
     250, 250, 500, 1_000, 2_000, 2_000, 4_000, 4_000, 4_000, 4_000, 4_000, 4_000,
 ];
@@ -22,12 +22,12 @@ const PAUSES_MS: &[u64] = &[
 const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Files {
-    /// Returns a chunk of a file. It is verified, wherever it comes from. Unless `waits`, each source
-    /// is asked only once.
+    /// Returns a chunk of a file. It is verified, wherever it comes from. Unless `waits`, each
+    /// source is asked only once.
     ///
     /// # Errors
-    /// Fails with [`StoreError::FileUnavailable`] if nobody has sent it for 30 seconds, or at once if
-    /// the store has no relay and no linked member.
+    /// Fails with [`StoreError::FileUnavailable`] if nobody has sent it for 30 seconds, or at once
+    /// if the store has no relay and no linked member.
     pub async fn read(&self, file: Reference, chunk: u32, waits: bool) -> Result<Vec<u8>, StoreError> {
         let (file, pauses_ms) = (&file, if waits { PAUSES_MS } else { &[] });
         if chunk >= file.chunks() {

@@ -1,4 +1,5 @@
-//! The tasks that run beside a node: they serve parts, evict files, and fetch all of them if asked to.
+//! The tasks that run beside a node: they serve parts, evict files, and fetch all of them if asked
+//! to.
 
 use std::time::Duration;
 

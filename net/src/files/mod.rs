@@ -21,8 +21,8 @@ const INDEXES_MAX: usize = 8;
 
 /// The files of a store. Cheap to clone.
 ///
-/// To store a file, add its bytes, and then write [`Reference::encode`] as a value. A file without a
-/// reference is deleted after a day, or after ten minutes if space is needed.
+/// To store a file, add its bytes, and then write [`Reference::encode`] as a value. A file without
+/// a reference is deleted after a day, or after ten minutes if space is needed.
 #[derive(Clone, Debug)]
 pub struct Files {
     store: Arc<SharedReplica>,
@@ -33,8 +33,8 @@ impl Files {
         Self { store }
     }
 
-    /// Stores a chunk of a file, and returns its hash. The hash of `file` is not used. Repeating the
-    /// call is harmless. After all chunks, call [`Self::finish`].
+    /// Stores a chunk of a file, and returns its hash. The hash of `file` is not used. Repeating
+    /// the call is harmless. After all chunks, call [`Self::finish`].
     ///
     /// # Errors
     /// Fails if the bytes have the wrong length, or if the storage refuses them.
@@ -51,8 +51,8 @@ impl Files {
     /// durable.
     ///
     /// # Errors
-    /// Fails if a chunk is missing, if the storage refuses the index, or if `file` has a hash and that is
-    /// another one.
+    /// Fails if a chunk is missing, if the storage refuses the index, or if `file` has a hash and
+    /// that is another one.
     pub async fn finish(&self, given: Reference, hashes: Vec<u8>) -> Result<Reference, StoreError> {
         let hash = match given.index() {
             None => ContentHash(hashes[..].try_into().map_err(|_| StoreError::FileDamaged)?),
@@ -126,7 +126,8 @@ impl Files {
         let update = Update::Add(file, part);
         match self.store.update_files(vec![(update.clone(), bytes.clone())]).await {
             Err(StoreError::Command(CommandError::StorageFails(failure))) => {
-                // A lost connection to the storage is restored by a read, and a full one needs room.
+                // A lost connection to the storage is restored by a read, and a full one needs
+                // room.
                 self.store.load_part(file.id(), part).await?;
                 if failure.is_full {
                     self.tidy(Some(0)).await?;

@@ -8,7 +8,8 @@ use gossipstore_core::{
 use super::Files;
 use crate::{error::StoreError, runtime::random::random_bytes};
 
-/// A file that is being added. It is deleted when this is dropped, unless [`Self::keep`] was called.
+/// A file that is being added. It is deleted when this is dropped, unless [`Self::keep`] was
+/// called.
 #[derive(Debug)]
 pub struct FileWriter {
     files: Files,

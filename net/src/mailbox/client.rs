@@ -111,7 +111,8 @@ impl Client {
     }
 
     /// Sends bytes in as many requests as the line needs. `action` makes one from its offset in the
-    /// bytes, its share of them, and whether it is the last. `tail` more bytes go with the last one.
+    /// bytes, its share of them, and whether it is the last. `tail` more bytes go with the last
+    /// one.
     pub(super) async fn send<'a>(
         &self,
         bytes: &'a [u8],

@@ -21,8 +21,8 @@ use super::{
 };
 use crate::{files::FileWriter, replica::SharedReplica, runtime::yield_now::YieldNow};
 
-/// How many bytes of values may wait for the disk before more are read, and how often that is checked
-/// before reading goes on anyway.
+/// How many bytes of values may wait for the disk before more are read, and how often that is
+/// checked before reading goes on anyway.
 const UNSAVED_BYTES_MAX: u64 = 8 * 1024 * 1024;
 const DISK_POLLS_MAX: usize = 1_000;
 

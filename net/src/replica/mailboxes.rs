@@ -29,7 +29,8 @@ impl SharedReplica {
         }
     }
 
-    /// Notes that a mailbox is being read, or not any more. Readers wait for the values that it has.
+    /// Notes that a mailbox is being read, or not any more. Readers wait for the values that it
+    /// has.
     pub(crate) fn set_reading_mailbox(&self, is_reading: bool) {
         let mut state = self.lock();
         state.mailbox_reads = state

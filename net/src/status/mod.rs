@@ -43,9 +43,9 @@ pub struct Status {
     pub mailboxes: Vec<MailboxStatus>,
     /// The files on this device.
     pub files: FilesStatus,
-    /// The number of this device's writes and files that are not durable yet, or that no mailbox holds.
-    /// Without a mailbox that has been read, the confirmation of another member counts as well. At
-    /// 0, the loss of this device loses none of its writes.
+    /// The number of this device's writes and files that are not durable yet, or that no mailbox
+    /// holds. Without a mailbox that has been read, the confirmation of another member counts as
+    /// well. At 0, the loss of this device loses none of its writes.
     pub pending: usize,
     /// How often each protective limit was reached since the leading tab opened the store.
     pub refused: Refusals,
@@ -313,9 +313,8 @@ pub enum RelayState {
 }
 
 impl Status {
-    /// Returns the status with the [`Self::sync`] that follows from its other fields, and with the files
-    /// added to [`Self::pending`].
-    /// `is_storage_failing`: whether the disk refuses writes.
+    /// Returns the status with the [`Self::sync`] that follows from its other fields, and with the
+    /// files added to [`Self::pending`]. `is_storage_failing`: whether the disk refuses writes.
     pub(crate) fn with_sync(self, is_storage_failing: bool) -> Self {
         let has_mailbox = |state| self.mailboxes.iter().any(|mailbox| mailbox.state == state);
         let is_connected = |address: &String| {

@@ -46,8 +46,8 @@ pub trait Storage: fmt::Debug + MaybeSend + 'static {
     fn kind(&self) -> StorageKind;
 
     /// Returns about [`READ_BYTES`] of records in the order of their keys, starting after the given
-    /// key or with the first. Returns none when there are no more. The parts of files may be left out:
-    /// the records from [`FIRST_PART_KEY`](gossipstore_core::disk::FIRST_PART_KEY) on.
+    /// key or with the first. Returns none when there are no more. The parts of files may be left
+    /// out: the records from [`FIRST_PART_KEY`](gossipstore_core::disk::FIRST_PART_KEY) on.
     fn read(&mut self, after: Option<&[u8]>) -> Pending<Result<Vec<Record>, StorageError>>;
 
     /// Applies a transaction atomically. If a record already exists under its guard key, nothing is

@@ -237,8 +237,8 @@ pub(crate) struct Arguments {
     )]
     pub(crate) max_mailbox_mib: u32,
 
-    /// Maximum size of the files of one mailbox, in MiB. Further files are refused, and other writes
-    /// go on.
+    /// Maximum size of the files of one mailbox, in MiB. Further files are refused, and other
+    /// writes go on.
     #[arg(
         long,
         value_name = "MIB",

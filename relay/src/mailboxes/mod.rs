@@ -272,8 +272,8 @@ impl Shared {
         }
     }
 
-    /// Stores the first bytes of the rest of a file. If there is no room for that rest, garbage goes
-    /// before its time.
+    /// Stores the first bytes of the rest of a file. If there is no room for that rest, garbage
+    /// goes before its time.
     fn write_file(
         &self,
         name: Name,

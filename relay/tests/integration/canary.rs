@@ -1,9 +1,9 @@
 //! Shows that neither a relay nor an observer of the network learns anything about a store except
 //! sizes and times.
 //!
-//! Method: two members exchange 1,000 entries and a file that contain a random text, through a relay with full
-//! logging. The test then searches for this text, the store's name and its secret in the log, in
-//! the recorded traffic, in the relay's memory and in its mailbox files.
+//! Method: two members exchange 1,000 entries and a file that contain a random text, through a
+//! relay with full logging. The test then searches for this text, the store's name and its secret
+//! in the log, in the recorded traffic, in the relay's memory and in its mailbox files.
 //!
 //! A second test proves that this search works: two peers exchange unencrypted data through the
 //! same relay, and the search finds it.
@@ -237,7 +237,8 @@ async fn a_relay_and_the_network_learn_nothing_about_a_store() {
     tokio::time::timeout(TIMEOUT, known)
         .await
         .expect("the presence did not arrive");
-    // A file has the text as its name, its type and its contents. It passes the circuit and the mailbox.
+    // A file has the text as its name, its type and its contents. It passes the circuit and the
+    // mailbox.
     let mut writer = FileWriter::new(ann.files()).unwrap();
     writer.write(text.repeat(20_000).as_bytes()).await.unwrap();
     let file = writer.finish().await.unwrap();

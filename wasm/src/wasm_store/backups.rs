@@ -54,7 +54,8 @@ impl WasmStore {
         }))
     }
 
-    /// Makes the store read like a snapshot, by writing the difference. Resolves when that is durable.
+    /// Makes the store read like a snapshot, by writing the difference. Resolves when that is
+    /// durable.
     #[wasm_bindgen(unchecked_return_type = "Promise<Restored>")]
     pub fn restore(&self, snapshot: Vec<u8>, keeps_new: bool) -> Result<Promise, Failure> {
         let restored = self.handle()?.restore(snapshot, keeps_new);

@@ -1,5 +1,5 @@
-//! Methods that add and read the bytes of files. Each takes the 72 bytes of a reference: key, hash and
-//! size.
+//! Methods that add and read the bytes of files. Each takes the 72 bytes of a reference: key, hash
+//! and size.
 
 use gossipstore_core::files::Reference;
 use js_sys::{Promise, Uint8Array};
@@ -19,8 +19,8 @@ impl WasmStore {
         }))
     }
 
-    /// Completes a file, given the hashes of its chunks. Resolves with its hash. Fails if the reference
-    /// has another one, unless that is all zeros.
+    /// Completes a file, given the hashes of its chunks. Resolves with its hash. Fails if the
+    /// reference has another one, unless that is all zeros.
     #[wasm_bindgen(js_name = finishFile, unchecked_return_type = "Promise<Bytes>")]
     pub fn finish_file(&self, file: &[u8], hashes: Vec<u8>) -> Result<Promise, Failure> {
         let (files, file) = (self.handle()?.files(), reference(file)?);
@@ -35,7 +35,8 @@ impl WasmStore {
         Ok(self.handle()?.files().has_all(&reference(file)?))
     }
 
-    /// Reads a chunk, from another device if need be. Unless `waits`, it asks each source only once.
+    /// Reads a chunk, from another device if need be. Unless `waits`, it asks each source only
+    /// once.
     #[wasm_bindgen(js_name = readChunk, unchecked_return_type = "Promise<Bytes>")]
     pub fn read_chunk(&self, file: &[u8], chunk: u32, waits: bool) -> Result<Promise, Failure> {
         let (files, file) = (self.handle()?.files(), reference(file)?);

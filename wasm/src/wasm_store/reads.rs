@@ -144,7 +144,8 @@ impl WasmStore {
         }))
     }
 
-    /// Returns when the value of a key expires, in milliseconds since 1970. For a row, pass its head.
+    /// Returns when the value of a key expires, in milliseconds since 1970. For a row, pass its
+    /// head.
     pub fn expiry(&self, key: &str) -> Result<Option<f64>, Failure> {
         self.read(|replica| Some(replica.store().siblings(key).next()?.expires?.0 as f64))
     }

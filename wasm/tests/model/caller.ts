@@ -72,8 +72,8 @@ export class Caller {
   }
 
   /**
-   * `insert` has no promise. A query waits for its files, and a later write resolves when the views show
-   * its real result.
+   * `insert` has no promise. A query waits for its files, and a later write resolves when the views
+   * show its real result.
    */
   async #finish(): Promise<void> {
     const { store, rows } = this.#client;

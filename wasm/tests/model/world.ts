@@ -19,7 +19,10 @@ const OPTIONS = { secret: new Uint8Array(32).fill(7), relays: [] };
 /** The clock of all tabs. It moves only by `skipTime`, so that undo steps are known. */
 let now = Date.now();
 
-/** The engines' clocks also run by themselves. This is longer than any run, so a skip moves them, too. */
+/**
+ * The engines' clocks also run by themselves. This is longer than any run, so a skip moves them,
+ * too.
+ */
 export const LONG_SKIP_MS = 600_000;
 
 export async function skipTime(ms = 1_000): Promise<void> {

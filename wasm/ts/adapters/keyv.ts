@@ -13,8 +13,8 @@ interface KeyvEntry {
 
 /**
  * The storage of one Keyv. Its entries lie under `keyv/NAMESPACE/`, with the values that Keyv
- * serialises, and expire in the store by their `ttl`. It has no `has`, so that Keyv reads the value and
- * checks its expiry, too.
+ * serialises, and expire in the store by their `ttl`. It has no `has`, so that Keyv reads the value
+ * and checks its expiry, too.
  */
 export class KeyvGossip {
   /** Keyv expects this property. */

@@ -101,8 +101,8 @@ const FILE_RETRY_DELAY_MS = 2_000;
  * Fetches a file, and renders an object URL of it: `<img src={useFileUrl(card.photo).url} />`. The
  * fetch is cancelled and the URL revoked when the file changes or the component is unmounted.
  *
- * The file's type is the writer's choice. Show the URL in `img`, `video` or `audio`, or as a link with
- * `download`: a page that is opened from it runs with the rights of your own.
+ * The file's type is the writer's choice. Show the URL in `img`, `video` or `audio`, or as a link
+ * with `download`: a page that is opened from it runs with the rights of your own.
  */
 export function useFileUrl(file: StoredFile | null | undefined): FileUrl {
   const [state, setState] = useState({ ...NO_URL, id: '' });

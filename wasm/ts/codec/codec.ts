@@ -22,8 +22,8 @@
  *   bytes).
  * * `Map`: tag 259 and a map in insertion order, which is part of the value.
  * * `Set`: tag 258 and an array in insertion order.
- * * `Blob`, `File`, `StoredFile`: a reference, tag 27 and `["File", bytes, name, type, lastModified]`
- *   (`core/src/files/reference.rs`).
+ * * `Blob`, `File`, `StoredFile`: a reference, tag 27 and
+ * `["File", bytes, name, type, lastModified]`   (`core/src/files/reference.rs`).
  *
  * As with `structuredClone`, an object's content is its own enumerable string keys. Getters are
  * called, and symbols are left out. An object without a prototype is returned with one, and a

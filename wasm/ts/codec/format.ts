@@ -18,12 +18,14 @@ export const BIGINT_BYTES_MAX = 128 * 1024;
 /** The highest size of a file (`FILE_BYTES_MAX` in core). */
 export const FILE_BYTES_MAX = 8 * 1024 ** 3;
 
-/** The most characters of a file's name and of its type. A reference then stays below core's 2 KiB. */
+/**
+ * The most characters of a file's name and of its type. A reference then stays below core's 2 KiB.
+ */
 export const FILE_TEXT_LENGTH_MAX = 300;
 
 /**
- * Inside how many containers a file may lie. The engine finds a file only as the value of an entry, so
- * this is the depth at which it will cut the encoding into entries.
+ * Inside how many containers a file may lie. The engine finds a file only as the value of an entry,
+ * so this is the depth at which it will cut the encoding into entries.
  */
 export const NO_FILES = -1;
 export const FILES_ANYWHERE = Number.POSITIVE_INFINITY;

@@ -177,7 +177,10 @@ export class Collection<T extends object = Record<string, unknown>> {
     return this.#reads.get(this.#writes.checkId('get', id)) as Promise<Row<T> | undefined>;
   }
 
-  /** Returns when a row expires, in milliseconds since 1970. `undefined` if it does not, or is missing. */
+  /**
+   * Returns when a row expires, in milliseconds since 1970. `undefined` if it does not, or is
+   * missing.
+   */
   async expiresAt(id: string): Promise<number | undefined> {
     return this.#store.queue.call({ call: 'expiry', key: `\0${this.name}\0${this.#writes.checkId('expiresAt', id)}` });
   }

@@ -1,6 +1,6 @@
 /**
- * The files that encoded values refer to. An encoding has only references, so the files travel beside it
- * until it is written.
+ * The files that encoded values refer to. An encoding has only references, so the files travel
+ * beside it until it is written.
  */
 import { classOf } from '../built-in.js';
 import { GossipStoreError } from '../errors.js';

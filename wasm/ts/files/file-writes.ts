@@ -1,6 +1,6 @@
 /**
- * Holds a write back until the bytes of its files are durable. Later calls pass it, unless they concern
- * the same key or row.
+ * Holds a write back until the bytes of its files are durable. Later calls pass it, unless they
+ * concern the same key or row.
  */
 import { CALL_KINDS, type HostEvent, type Reply, type Request, type StoreHost } from '../engine/host.js';
 import { targetOf } from '../engine/operation.js';
@@ -10,8 +10,8 @@ import type { Files } from './files.js';
 import type { StoredFile } from './stored-file.js';
 
 /**
- * The data that a call concerns, as prefixes. Two calls conflict if a prefix of one begins with a prefix
- * of the other.
+ * The data that a call concerns, as prefixes. Two calls conflict if a prefix of one begins with a
+ * prefix of the other.
  */
 type Scope = readonly string[];
 

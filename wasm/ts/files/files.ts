@@ -4,7 +4,9 @@ import type { Simulation, StoreHost } from '../engine/host.js';
 import { GossipStoreError } from '../errors.js';
 import { CHUNK_BYTES, type FileContent, KEY_BYTES, type StoredFile, unlessAborted } from './stored-file.js';
 
-/** How many chunks are on their way to the disk at once. Files take turns, so a short one is quick. */
+/**
+ * How many chunks are on their way to the disk at once. Files take turns, so a short one is quick.
+ */
 const CHUNKS_IN_FLIGHT_MAX = 4;
 
 const HASH_BYTES = 32;

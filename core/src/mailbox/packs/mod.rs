@@ -158,8 +158,8 @@ impl Packs {
         self.ids().chain(others.copied()).collect()
     }
 
-    /// Returns all files that the mailbox has to keep, if the store can tell: if it holds exactly the
-    /// events of the mailbox, with their values.
+    /// Returns all files that the mailbox has to keep, if the store can tell: if it holds exactly
+    /// the events of the mailbox, with their values.
     pub fn all_files(&self, store: &Store) -> Option<Vec<FileId>> {
         let is_level = *store.vector() == self.vector || store.mutated().is(Mutation::GarbageNamedWhileBehind);
         let is_known =

@@ -7,15 +7,16 @@ use alloc::{sync::Arc, vec::Vec};
 use super::{Health, Pack, PackId, Packs, Upload};
 use crate::{causality::VersionVector, ordered::OrderedSet, store::Store};
 
-/// The most bytes of the newest packs that the pack of new events repeats and replaces. That saves a
-/// request for each few writes.
+/// The most bytes of the newest packs that the pack of new events repeats and replaces. That saves
+/// a request for each few writes.
 const REPEATED_BYTES_MAX: u64 = 2 * 1024;
 
 /// A pack is merged with all newer ones when these are this many times as long (tiered compaction,
 /// as in log-structured merge trees). So each event is uploaded once for each power of four.
 const TIER_FACTOR: u64 = 3;
 
-/// A pack of this length is merged only to drop dead entries. One request more costs a reader nothing.
+/// A pack of this length is merged only to drop dead entries. One request more costs a reader
+/// nothing.
 const FINAL_BYTES: u64 = 8 * 1024 * 1024;
 
 /// Above this number, the packs beyond half of it are merged whatever their lengths.
@@ -97,8 +98,8 @@ impl Packs {
         total_length(&self.packs)
     }
 
-    /// Returns a pack that makes many bytes of others needless, once the few events since are added.
-    /// A merged pack is such, if new packs were built on the old ones during its upload.
+    /// Returns a pack that makes many bytes of others needless, once the few events since are
+    /// added. A merged pack is such, if new packs were built on the old ones during its upload.
     fn superseding(&self, store: &Store) -> Option<&Pack> {
         let neighbours = self.packs.iter().zip(self.packs.iter().skip(1)).rev();
         let mut branches = neighbours.filter_map(|(before, pack)| (pack.parent != Some(before.id)).then_some(pack));

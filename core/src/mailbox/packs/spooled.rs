@@ -69,8 +69,8 @@ impl Spooled {
 }
 
 impl Packs {
-    /// Returns the upload of a spooled pack, and its vector. `None` if the mailbox has no use for it
-    /// any more.
+    /// Returns the upload of a spooled pack, and its vector. `None` if the mailbox has no use for
+    /// it any more.
     pub fn resume(&self, spooled: &Spooled) -> Option<(Upload, VersionVector)> {
         let parent = match spooled.parent {
             Some(parent) => Some(self.find(parent).filter(|parent| self.is_sound(parent))?),

@@ -65,8 +65,8 @@ pub enum Operation {
     /// Reverses earlier batches of this replica, given their undo records from the oldest to the
     /// latest. It removes no entry of another replica. Its own undo record is the redo.
     Undo(Vec<Value>),
-    /// Makes a put, an insert or an upsert whose value expires after a time. A row that exists keeps
-    /// its expiry.
+    /// Makes a put, an insert or an upsert whose value expires after a time. A row that exists
+    /// keeps its expiry.
     Expiring(Duration, Box<Operation>),
     /// Makes a plain key, or the row with this head, read like these entries of a backup. Keys with
     /// entries that the vector does not cover stay as they are.

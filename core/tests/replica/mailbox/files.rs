@@ -1,6 +1,6 @@
-//! Schedules with files. Members add, replace and delete them, copy them from each other, and evict all
-//! that they may. A file that never lost its reference must stay whole somewhere, and at rest no other
-//! is left.
+//! Schedules with files. Members add, replace and delete them, copy them from each other, and evict
+//! all that they may. A file that never lost its reference must stay whole somewhere, and at rest
+//! no other is left.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -146,7 +146,8 @@ impl World {
             .retain(|id, _| !before.contains_key(id) || after.contains_key(id));
     }
 
-    /// Lets a member list the packs and perhaps read them, upload its own, and then look after the files.
+    /// Lets a member list the packs and perhaps read them, upload its own, and then look after the
+    /// files.
     fn visit(&mut self, at: usize, reads: bool) {
         let device = &mut self.devices[at];
         let member = &mut device.member;

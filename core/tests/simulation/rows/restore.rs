@@ -1,5 +1,5 @@
-//! Schedules with a restore. Afterwards all devices read like the backup, apart from a write that arrives
-//! meanwhile, and a second restore writes nothing.
+//! Schedules with a restore. Afterwards all devices read like the backup, apart from a write that
+//! arrives meanwhile, and a second restore writes nothing.
 
 use gossipstore_core::{
     id::Dot,

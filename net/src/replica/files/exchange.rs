@@ -85,7 +85,8 @@ impl Exchange {
         }
     }
 
-    /// Returns whether the part will be sent. `None` if the member asks without reading the answers.
+    /// Returns whether the part will be sent. `None` if the member asks without reading the
+    /// answers.
     pub(super) fn on_fetch(&mut self, peer: Peer, id: FileId, part: u32, has_part: bool) -> Option<bool> {
         let member = self.0.entry(peer).or_default();
         member.unanswered += 1;

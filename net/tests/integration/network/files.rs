@@ -244,7 +244,8 @@ async fn no_read_returns_the_wrong_bytes_of_a_member_or_a_relay() {
     author.until_nothing_is_pending().await;
     author.kill().await;
 
-    // A member knows the key, so it can store other bytes under the same id, and seal them properly.
+    // A member knows the key, so it can store other bytes under the same id, and seal them
+    // properly.
     let liar = Member::open("mailbox", &[]);
     for chunk in 0..file.chunks() {
         let wrong = vec![0; file.part_len(chunk).unwrap()];
