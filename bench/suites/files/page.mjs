@@ -14,6 +14,11 @@ const RANDOM_BYTES_MAX = 65_536;
 const input = document.body.appendChild(Object.assign(document.createElement('input'), { type: 'file' }));
 let store;
 
+// Playwright copies each request body that is no `Blob` out of the browser, at 13 MB/s.
+const { fetch } = globalThis;
+globalThis.fetch = (url, init) =>
+  fetch(url, init?.body instanceof Uint8Array ? { ...init, body: new Blob([init.body]) } : init);
+
 export async function open(port, options) {
   const secret = new Uint8Array(32).fill(1);
   store = await GossipStore.open('bench', { secret, relays: [`ws://127.0.0.1:${port}`], ...options });
