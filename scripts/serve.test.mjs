@@ -26,7 +26,7 @@ for (const [path, type, caching] of [
     const { headers } = await fetch(site.origin + path);
     assert.match(headers.get('content-type'), type);
     assert.match(headers.get('cache-control'), caching);
-    assert.equal(headers.get('content-security-policy'), "frame-ancestors 'none'");
+    assert.equal(headers.get('content-security-policy'), "frame-ancestors 'self'");
   });
 }
 

@@ -142,6 +142,7 @@ impl Damage<'_> {
             hlc: Hlc(self.tape.number()),
             removes: self.dots(),
             kind: [Kind::Value, Kind::Counter][self.tape.below(2)],
+            expires: None,
             deferred: false,
         }
     }

@@ -80,6 +80,7 @@ fn forge(driver: &mut Driver, row: &RowKey, tape: &mut Tape<'_>) {
         key: key.into(),
         value: tape.bytes().into(),
         kind: Kind::Value,
+        expires: None,
     };
     let (writer, removes) = (tape.byte(), Dots::default());
     let author = AuthorId([writer % 4; 16]);
