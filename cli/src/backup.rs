@@ -49,7 +49,8 @@ impl Backup {
         for _ in 0..count {
             let mut value = vec![0; u16::from_le_bytes(read_array(&mut source).map_err(|_| damaged())?).into()];
             source.read_exact(&mut value).map_err(|_| damaged())?;
-            let file = Reference::parse(&value).ok_or_else(damaged)?;
+            let is_intact = read_array(&mut source).ok() == Some(checksum_of(&value));
+            let file = Reference::parse(&value).filter(|_| is_intact).ok_or_else(damaged)?;
             files.push((file, name_of(&value), source.stream_position()?));
             source.seek_relative(file.size as i64)?;
         }
@@ -115,9 +116,16 @@ pub(crate) async fn export(store: &Handle, path: &Path, has_files: bool, skips_m
     for (value, file) in included {
         output.write(&(value.len() as u16).to_le_bytes())?;
         output.write(value)?;
+        output.write(&checksum_of(value))?;
         files::copy_out(store, file, &mut output).await?;
     }
     output.finish()
+}
+
+/// Returns the FNV-1a hash of a reference. Nothing else would show that its key is damaged.
+fn checksum_of(reference: &[u8]) -> [u8; 4] {
+    let step = |hash: u32, byte: &u8| (hash ^ u32::from(*byte)).wrapping_mul(0x100_0193);
+    reference.iter().fold(0x811c_9dc5, step).to_le_bytes()
 }
 
 fn name_of(reference: &[u8]) -> String {

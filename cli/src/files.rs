@@ -53,7 +53,7 @@ pub(crate) async fn execute(command: FilesCommand, member: &Member) -> Result<Ex
                     context: None,
                 }),
             };
-            member.write(expiry.apply_to(operation)).await?;
+            member.write_file(expiry.apply_to(operation)).await?;
         }
         FilesCommand::Get { place, path } => {
             member.sync().await?;

@@ -10,7 +10,7 @@ use std::{
 use futures::StreamExt as _;
 use gossipstore_core::replica::{Operation, WriteBatch};
 use gossipstore_net::{
-    FileLimit, FilesStatus, Handle, Invitation, MailboxState, OpenError, Options, Status,
+    FileLimit, FilesStatus, Handle, Invitation, MailboxState, OpenError, Options, Status, StorageKind,
     mailbox::{Mailboxes, NativeHttpClient, Referrals},
     storage::RedbStorage,
 };
@@ -101,6 +101,24 @@ impl Member {
         self.sync_after_write().await
     }
 
+    /// Like [`Self::write`], for a reference to a new file. If its only bytes would end with this
+    /// process, the write is undone.
+    pub(crate) async fn write_file(&self, operation: Operation) -> Result<()> {
+        let batch = WriteBatch {
+            is_undoable: true,
+            ..WriteBatch::atomic([operation])
+        };
+        let record = self.store.write(batch).await?.undo_record;
+        match (self.sync_after_write().await, record) {
+            (Err(error), Some(record)) if self.store.status().storage.kind == StorageKind::Memory => {
+                let problem = error.to_string();
+                self.write(Operation::Undo(vec![record])).await?;
+                Err(format!("the former value stays; {problem}").into())
+            }
+            (synced, _) => synced,
+        }
+    }
+
     /// Waits until others have all writes and files. The timeout begins anew with each file.
     pub(crate) async fn sync_after_write(&self) -> Result<()> {
         let unsent = |error| format!("the write may not have reached others; {error}");
@@ -108,8 +126,11 @@ impl Member {
         while let (Some(timeout), files @ FilesStatus { pending: 1.., .. }) = (self.timeout, self.store.status().files)
         {
             // Uploads get a second for each 100 KB, and have timeouts of their own.
-            let timeout = timeout + Duration::from_secs(files.problem.map_or(files.pending_bytes / 100_000, |_| 0));
-            let has_changed = |status: &Status| status.files.pending < files.pending;
+            let has_problem = files.problem.is_some();
+            let timeout = timeout + Duration::from_secs(if has_problem { 0 } else { files.pending_bytes / 100_000 });
+            let has_changed = |status: &Status| {
+                status.files.pending < files.pending || status.files.problem.is_some() && !has_problem
+            };
             if tokio::time::timeout(timeout, self.wait_until(has_changed))
                 .await
                 .is_err()

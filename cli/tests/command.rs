@@ -21,7 +21,10 @@ impl Shell {
     async fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let options = Options {
-            mailboxes: Some(MailboxOptions::new(folder.path().join("relay"))),
+            mailboxes: Some(MailboxOptions {
+                files_bytes: 4_000_000,
+                ..MailboxOptions::new(folder.path().join("relay"))
+            }),
             ..Options::new("127.0.0.1:0".parse().unwrap(), Identity::fresh())
         };
         let relay = Relay::start(options).await.unwrap();
@@ -55,6 +58,20 @@ impl Shell {
         assert_eq!(output.status.code(), Some(code), "{line}: {text}");
         text.trim_end().into()
     }
+}
+
+#[tokio::test]
+async fn a_file_that_the_mailbox_refuses_leaves_the_former_value() {
+    let shell = Shell::new().await;
+    std::fs::write(shell.folder.path().join("large"), vec![1; 5_000_000]).unwrap();
+    shell.run("set doc 1", 0).await;
+    assert!(
+        shell
+            .run("files put doc large --timeout 3", 2)
+            .await
+            .contains("the former value stays")
+    );
+    assert_eq!(shell.run("get doc", 0).await, "1");
 }
 
 #[tokio::test]

@@ -243,7 +243,7 @@ impl Handle {
                 }
                 value
             });
-            let mut files: Vec<_> = replica.store().files().collect();
+            let mut files: Vec<_> = replica.store().files().filter(|entry| !entry.is_expired).collect();
             files.dedup_by_key(|entry| entry.id);
             let files = files.iter().map(|entry| Value::clone(entry.value)).collect();
             lost.map_or(Ok((snapshot, files)), |key| Err(StoreError::ValueLost { key }))

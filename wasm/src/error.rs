@@ -9,7 +9,11 @@ use gossipstore_core::{
     membership::InvitationError,
     replica::{CommandError, StorageFailure},
 };
-use gossipstore_net::{ImportError, OpenError, StoreError, mailbox::HttpError, storage::StorageError};
+use gossipstore_net::{
+    ImportError, OpenError, StoreError,
+    mailbox::{EraseError, HttpError},
+    storage::StorageError,
+};
 use serde::Serialize;
 use tsify::Tsify;
 use wasm_bindgen::JsValue;
@@ -83,6 +87,20 @@ impl From<HttpError> for Failure {
         Self {
             code: "MailboxUnreachable",
             message: format!("a mailbox cannot be reached: {error}"),
+        }
+    }
+}
+
+impl From<EraseError> for Failure {
+    fn from(error: EraseError) -> Self {
+        match error {
+            EraseError::Unreachable(error) => error.into(),
+            EraseError::FilesMissing { files } => Self {
+                code: "FileUnavailable",
+                message: format!(
+                    "the mailbox may have the only copies of {files} files, so nothing was erased; open the store with `files: 'all'` and wait for `synced()`, or pass `discard: true`"
+                ),
+            },
         }
     }
 }

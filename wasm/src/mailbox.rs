@@ -53,11 +53,11 @@ impl WasmStore {
 
     /// Deletes the copies at the relays, and uploads no new ones.
     #[wasm_bindgen(js_name = eraseMailboxes)]
-    pub fn erase_mailboxes(&self) -> Promise {
+    pub fn erase_mailboxes(&self, discards_files: bool) -> Promise {
         let mailboxes = self.mailboxes.get().cloned();
         promise(async move {
             let unused = || HttpError::no_response("the store was opened without relays, or with `mailbox: false`");
-            mailboxes.ok_or_else(unused)?.erase().await?;
+            mailboxes.ok_or_else(unused)?.erase(discards_files).await?;
             Ok(JsValue::UNDEFINED)
         })
     }

@@ -95,12 +95,34 @@ describe('restore', () => {
     await store.set('mine', 1);
     const [long, short] = [bytes.indexOf(120, 300_000), bytes.length - 1];
     for (const at of [20, long, short]) await failure('InvalidFile', () => store.restore(bytes.with(at, 7)));
+    // The reference of the last file, with its key.
+    for (let at = bytes.length - 90; at < bytes.length; at += 1) {
+      await failure('InvalidFile', () => store.restore(bytes.with(at, (bytes[at] ?? 0) ^ 1)));
+    }
     await failure('InvalidFile', () => store.restore(bytes.subarray(0, -1)));
     expect(await collect(store.keys())).toEqual(['mine']);
     await store.restore(bytes);
     const files = await store.getMany<StoredFile>(['long', 'short']);
     expect(await Promise.all(files.map((file) => file?.text()))).toEqual(['x'.repeat(600_000), 'y']);
   });
+});
+
+it('restores each entry of a row with its own expiry', async () => {
+  const [ada, ben] = [await member(), await member()];
+  await ada.collection('rows').insert({ text: 'permanent' }, { id: 'a' });
+  await ben.collection('rows').insert({ text: 'x'.repeat(300) }, { id: 'a', ttl: 3_600_000 });
+  await meet(ada, ben);
+  const backup = await ada.export();
+  await ada.clear();
+  expect([await ada.restore(backup), await ada.restore(backup)].map(({ written }) => written)).toEqual([1, 0]);
+});
+
+it('leaves expired files out of an export', async () => {
+  const [ada, ben] = [await member(), await member()];
+  await ada.set('a', new Blob(['x'.repeat(10_000)]), { ttl: 500 });
+  await meet(ada, ben);
+  await expect.poll(() => ben.size, { timeout: 5_000 }).toBe(0);
+  expect(await ben.export()).toBeInstanceOf(Blob);
 });
 
 it('names the files that an export cannot get', async () => {

@@ -452,6 +452,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * Writes many entries, in as few transactions as gossip can carry. All keys and values are
    * checked first: if one cannot be stored, nothing is written. The batch as a whole is not atomic
    * (`transaction` is). Later calls wait for it, and views show one above 300 KB as it is stored.
+   * A `Blob` is read only in its turn, so one that cannot be read fails alone.
    */
   async setMany(
     entries: Iterable<readonly [key: string, value: Storable<V>]>,
@@ -708,9 +709,14 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     await this.#queue.call({ call: 'setDisconnected', disconnected: false });
   }
 
-  /** Deletes the encrypted copies at the relays. Members upload new ones at their next visit. */
-  async eraseMailbox(): Promise<void> {
-    await this.#queue.call({ call: 'eraseMailbox' });
+  /**
+   * Deletes the encrypted copies at the relays. Members upload new ones at their next visit. While
+   * this device lacks a file, it rejects with `FileUnavailable`, unless `discard` gives such files
+   * up.
+   */
+  async eraseMailbox(options?: { discard?: boolean | undefined }): Promise<void> {
+    const { discard } = checkOptions('eraseMailbox', options, ['discard']);
+    await this.#queue.call({ call: 'eraseMailbox', discard: checkFlag('eraseMailbox', 'discard', discard) });
   }
 
   /** Deletes the store from this device only; see `GossipStore.forget`. */

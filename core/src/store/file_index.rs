@@ -25,6 +25,8 @@ pub struct FileEntry<'a> {
     pub file: Reference,
     /// The event that wrote the entry.
     pub dot: Dot,
+    /// Whether the entry is hidden, and waits to be deleted.
+    pub is_expired: bool,
     /// The value of the entry.
     pub value: &'a Value,
 }
@@ -77,6 +79,7 @@ impl Store {
             id,
             file: entry.value.file()?,
             dot: self.authors.dot(entry.dot()),
+            is_expired: self.is_expired(self.expiries.get(slot)),
             value: entry.value.loaded()?,
         })
     }

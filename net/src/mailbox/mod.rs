@@ -28,7 +28,7 @@ use std::{
 };
 
 use futures::StreamExt as _;
-use gossipstore_core::{membership::Secret, replica::Input};
+use gossipstore_core::{membership::Secret, ordered::OrderedSet, replica::Input};
 
 use self::mailbox_sync::MailboxSync;
 #[cfg(not(target_arch = "wasm32"))]
@@ -47,6 +47,18 @@ use crate::{
 pub struct Mailboxes {
     store: Arc<SharedReplica>,
     sync: Arc<Mutex<MailboxSync>>,
+}
+
+/// Why the copies were not all deleted.
+#[derive(Clone, Debug)]
+pub enum EraseError {
+    /// A relay has not answered. The other copies are deleted.
+    Unreachable(HttpError),
+    /// The mailboxes may have the only copies of files. Nothing was deleted.
+    FilesMissing {
+        /// The number of files that this device lacks.
+        files: usize,
+    },
 }
 
 impl fmt::Debug for Mailboxes {
@@ -102,10 +114,20 @@ impl Mailboxes {
     /// upload theirs when they notice. [`Self::run`] must be running.
     ///
     /// # Errors
-    /// Fails if a relay cannot be reached. The other copies are deleted; call it again later.
-    pub async fn erase(&self) -> Result<(), HttpError> {
+    /// Fails if a relay cannot be reached. The other copies are deleted; call it again later. Unless
+    /// `discards_files`, it deletes nothing while this device lacks a file.
+    pub async fn erase(&self, discards_files: bool) -> Result<(), EraseError> {
         // An upload in progress would bring a copy back.
         self.flush().await;
+        let files = self.store.with_files(|files, store, _| {
+            let missing = store
+                .files()
+                .filter(|entry| !entry.is_expired && !files.catalog.has_all(&entry.file));
+            OrderedSet::from_iter(missing.map(|entry| entry.id)).len()
+        });
+        if files > 0 && !discards_files {
+            return Err(EraseError::FilesMissing { files });
+        }
         let clients = self.lock().stop();
         let mut outcome = Ok(());
         for client in clients {
@@ -117,7 +139,7 @@ impl Mailboxes {
         }
         // This fails only if the store is closed.
         let _ = self.store.try_feed(Input::MailboxErased);
-        outcome
+        outcome.map_err(EraseError::Unreachable)
     }
 
     fn lock(&self) -> MutexGuard<'_, MailboxSync> {

@@ -185,7 +185,7 @@ export interface Calls {
   /** Switches the network off or on again. */
   setDisconnected: { request: { disconnected: boolean }; reply: undefined };
   /** Deletes the copies at the relays. */
-  eraseMailbox: { request: object; reply: undefined };
+  eraseMailbox: { request: { discard: boolean }; reply: undefined };
   /** Exports the whole replica. */
   export: { request: object; reply: Exported };
   /** Merges a snapshot, as if a peer had sent it. The reply comes when that is durable. */

@@ -235,7 +235,7 @@ export class LocalHost implements StoreHost {
         for (const update of this.#links) update();
         return undefined;
       case 'eraseMailbox':
-        return store.eraseMailboxes();
+        return store.eraseMailboxes(request.discard);
       case 'close':
         return this.#close(store);
       default:

@@ -62,7 +62,7 @@ export async function writeBackup(exported: Exported, store: Files, options: Exp
     if (!(file instanceof StoredFile)) continue;
     try {
       const bytes = await file.blob({ signal, onProgress: (arrived) => onProgress?.(done + arrived, total) });
-      entries.push(new Blob([Uint8Array.of(value.length, value.length >> 8), value, bytes]));
+      entries.push(new Blob([Uint8Array.of(value.length, value.length >> 8), value, checksumOf(value), bytes]));
     } catch (error) {
       if ((error as GossipStoreError)?.code !== 'FileUnavailable') throw error;
       const remedy = 'try again when the device that added it is online, or pass `onMissingFile`';
@@ -99,7 +99,9 @@ export async function readBackup(backup: Blob): Promise<Backup> {
   const snapshot = await read(Number(numbers.getBigUint64(4, true)));
   const files: StoredFile[] = [];
   while (files.length < numbers.getUint32(0, true)) {
-    const file = fromBytes(await read(new DataView((await read(2)).buffer).getUint16(0, true)));
+    const value = await read(new DataView((await read(2)).buffer).getUint16(0, true));
+    if (String(await read(4)) !== String(checksumOf(value))) throw damaged();
+    const file = fromBytes(value);
     if (!(file instanceof StoredFile)) throw damaged();
     files.push(new StoredFile(file, contentOf(take(file.size)), file.reference));
   }
@@ -129,4 +131,10 @@ export async function applyBackup<T>(
   // While it had no reference, a file may have been deleted to make room.
   for (const file of files) await add(file);
   return result;
+}
+
+/** Returns the FNV-1a hash of a reference. Nothing else would show that its key is damaged. */
+function checksumOf(reference: Uint8Array): Uint8Array<ArrayBuffer> {
+  const hash = reference.reduce((hash, byte) => Math.imul(hash ^ byte, 0x1000193), 0x811c9dc5);
+  return Uint8Array.of(hash, hash >> 8, hash >> 16, hash >> 24);
 }

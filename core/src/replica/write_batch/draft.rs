@@ -96,6 +96,8 @@ pub(super) struct Draft {
     pub(super) entries: Vec<Entry>,
     /// The entries of the store that the operations have removed.
     pub(super) removed: Vec<Entry>,
+    /// Whether the entries are those of a backup, each with its own expiry.
+    pub(super) is_restored: bool,
     /// How many entries the operations have added.
     added: u64,
 }

@@ -154,7 +154,8 @@ impl<'a> Drafts<'a> {
     fn events(&self) -> Vec<PlannedEvent> {
         let (mut events, mut deleted) = (Vec::new(), Vec::new());
         for (unit, draft) in &self.drafts {
-            // A row expires as a whole, with the last of its heads.
+            // A row expires as a whole, with the last of its heads. An entry that is put back keeps its
+            // expiry.
             let heads = if is_reserved(unit) { draft.siblings(unit) } else { &[] };
             let of_row = heads
                 .iter()
@@ -181,7 +182,7 @@ impl<'a> Drafts<'a> {
                 }
                 events.push(PlannedEvent {
                     put: value.loaded().map(|value| Put {
-                        expires: of_row.filter(|_| key != unit).unwrap_or(*expires),
+                        expires: expires.or(of_row.flatten().filter(|_| key != unit && !draft.is_restored)),
                         ..Put::new(key.clone(), Value::clone(value), *kind)
                     }),
                     removes: removes.into_iter().collect(),

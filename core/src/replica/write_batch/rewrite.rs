@@ -46,6 +46,7 @@ pub(super) fn apply(
             rewrite_key(key, present, wanted, writer, &mut changes)?;
         }
     }
+    draft.is_restored = true;
     draft.apply(changes);
     Ok(())
 }

@@ -14,7 +14,8 @@ use gossipstore_core::{
     replica::Write,
 };
 use gossipstore_net::{
-    FileLimit, FileWriter, MailboxState, Options, Secret, StoreError, SyncState, mailbox::Referrals,
+    FileLimit, FileWriter, MailboxState, Options, Secret, StoreError, SyncState,
+    mailbox::{EraseError, Referrals},
 };
 
 use super::{
@@ -271,4 +272,23 @@ async fn no_read_returns_the_wrong_bytes_of_a_member_or_a_relay() {
             "chunk {chunk}"
         );
     }
+}
+
+#[tokio::test]
+async fn a_mailbox_is_not_erased_while_it_may_have_the_only_copy_of_a_file() {
+    let relay = start().await;
+    let writer = Member::open("mailbox", &[&relay]);
+    let mailboxes = spawn_sync(&writer);
+    let file = writer.add_file("photo", b"bytes").await;
+    until_saved(&writer).await;
+    mailboxes.flush().await;
+    writer.close().await;
+    let other = Member::open("mailbox", &[&relay]);
+    let mailboxes = spawn_sync(&other);
+    assert!(matches!(
+        mailboxes.erase(false).await,
+        Err(EraseError::FilesMissing { files: 1 })
+    ));
+    assert_eq!(other.read_file(file).await.unwrap(), b"bytes");
+    mailboxes.erase(false).await.unwrap();
 }

@@ -203,7 +203,7 @@ async fn an_erased_copy_is_gone() {
     let member = Member::open("mailbox", &[&relay]);
     let mailboxes = spawn_sync(&member);
     member.put("key", "value").await;
-    mailboxes.erase().await.unwrap();
+    mailboxes.erase(false).await.unwrap();
     member.put("later", "value").await;
     assert!(mailboxes.last_requests().is_empty() && member.handle.status().mailboxes.is_empty());
     member.close().await;
