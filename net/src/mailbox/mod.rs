@@ -114,8 +114,8 @@ impl Mailboxes {
     /// upload theirs when they notice. [`Self::run`] must be running.
     ///
     /// # Errors
-    /// Fails if a relay cannot be reached. The other copies are deleted; call it again later. Unless
-    /// `discards_files`, it deletes nothing while this device lacks a file.
+    /// Fails if a relay cannot be reached. The other copies are deleted; call it again later.
+    /// Unless `discards_files`, it deletes nothing while this device lacks a file.
     pub async fn erase(&self, discards_files: bool) -> Result<(), EraseError> {
         // An upload in progress would bring a copy back.
         self.flush().await;

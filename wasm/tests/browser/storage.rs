@@ -13,6 +13,10 @@ use wasm_bindgen_futures::JsFuture;
 use wasm_bindgen_test::*;
 use web_sys::AbortController;
 
+/// Keys before those of the parts of files, which a read leaves out.
+const GUARD: &[u8] = b"\0";
+const KEY: &[u8] = b"\0key";
+
 async fn open(store: &str) -> IndexedDb {
     IndexedDb::open(store).await.expect("the database opens")
 }
@@ -64,31 +68,28 @@ async fn fulfils_the_contract_when_the_browser_closes_the_connection() {
 #[wasm_bindgen_test]
 async fn detects_that_a_database_was_deleted_and_created_again() {
     let mut store = open("recreated").await;
-    store.write(single_put(b"key", b"record")).await.expect("it is written");
+    store.write(single_put(KEY, b"record")).await.expect("it is written");
     let recreated = join(IndexedDb::delete("recreated"), open("recreated"));
     let (deleted, mut reopened) = recreated.await;
     deleted.expect("it is deleted");
     assert_eq!(reopened.read(None).await, Ok(Vec::new()));
     reopened
-        .write(single_put(b"key", b"another"))
+        .write(single_put(KEY, b"another"))
         .await
         .expect("it is written");
     assert!(matches!(store.read(None).await, Err(StorageError::Gone { .. })));
     assert!(matches!(
-        store.write(single_put(b"key", b"again")).await,
+        store.write(single_put(KEY, b"again")).await,
         Err(StorageError::Gone { .. })
     ));
-    assert_eq!(
-        reopened.read(None).await,
-        Ok(vec![(b"key".to_vec(), b"another".to_vec())])
-    );
+    assert_eq!(reopened.read(None).await, Ok(vec![(KEY.to_vec(), b"another".to_vec())]));
 }
 
 #[wasm_bindgen_test]
 async fn separates_the_data_of_different_stores() {
     let (mut one_store, mut other) = (open("one").await, open("other").await);
     one_store
-        .write(single_put(b"key", b"record"))
+        .write(single_put(KEY, b"record"))
         .await
         .expect("it is written");
     assert_eq!(other.read(None).await, Ok(Vec::new()));
@@ -98,12 +99,12 @@ async fn separates_the_data_of_different_stores() {
 #[wasm_bindgen_test]
 async fn reports_a_deleted_database_and_does_not_create_it_again() {
     let mut store = open("wiped").await;
-    store.write(single_put(b"key", b"record")).await.expect("it is written");
+    store.write(single_put(KEY, b"record")).await.expect("it is written");
     IndexedDb::delete("wiped")
         .await
         .expect("deleting does not wait for the open connection");
     assert!(matches!(store.read(None).await, Err(StorageError::Gone { .. })));
-    let written = store.write(single_put(b"key", b"again")).await;
+    let written = store.write(single_put(KEY, b"again")).await;
     assert!(matches!(written, Err(StorageError::Gone { .. })), "{written:?}");
     let mut reopened = open("wiped").await;
     assert_eq!(reopened.read(None).await, Ok(Vec::new()));
@@ -113,8 +114,12 @@ async fn reports_a_deleted_database_and_does_not_create_it_again() {
 async fn only_one_of_two_writes_with_the_same_guard_succeeds() {
     let (mut first, mut second) = (open("guarded").await, open("guarded").await);
     let guarded = |by: &[u8]| {
-        let changes = [(b"1".to_vec(), Some(by.to_vec())), (by.to_vec(), Some(Vec::new()))].into();
-        let guard = Some(b"1".to_vec());
+        let changes = [
+            (GUARD.to_vec(), Some(by.to_vec())),
+            ([KEY, by].concat(), Some(Vec::new())),
+        ]
+        .into();
+        let guard = Some(GUARD.to_vec());
         Arc::new(Transaction { changes, guard })
     };
     let (left, right) = join(first.write(guarded(b"first")), second.write(guarded(b"second"))).await;
@@ -122,7 +127,10 @@ async fn only_one_of_two_writes_with_the_same_guard_succeeds() {
     let records = second.read(None).await.expect("it is read");
     assert_eq!(
         records,
-        [(b"1".to_vec(), b"first".to_vec()), (b"first".to_vec(), Vec::new())]
+        [
+            (GUARD.to_vec(), b"first".to_vec()),
+            ([KEY, b"first"].concat(), Vec::new())
+        ]
     );
 }
 
@@ -132,9 +140,9 @@ async fn a_cancelled_long_transaction_writes_nothing() {
     let long = (0..8_u8).map(|n| (vec![n], Some(vec![n; 1_000_000])));
     let changes = long.collect();
     drop(store.write(Arc::new(Transaction { changes, guard: None })));
-    store.write(single_put(b"key", b"record")).await.expect("it is written");
+    store.write(single_put(KEY, b"record")).await.expect("it is written");
     let records = store.read(None).await.expect("it is read");
-    assert_eq!(records, [(b"key".to_vec(), b"record".to_vec())]);
+    assert_eq!(records, [(KEY.to_vec(), b"record".to_vec())]);
 }
 
 /// Keeps the database of a store busy until the returned function is called. The returned promise

@@ -154,8 +154,8 @@ impl<'a> Drafts<'a> {
     fn events(&self) -> Vec<PlannedEvent> {
         let (mut events, mut deleted) = (Vec::new(), Vec::new());
         for (unit, draft) in &self.drafts {
-            // A row expires as a whole, with the last of its heads. An entry that is put back keeps its
-            // expiry.
+            // A row expires as a whole, with the last of its heads. An entry that is put back keeps
+            // its expiry.
             let heads = if is_reserved(unit) { draft.siblings(unit) } else { &[] };
             let of_row = heads
                 .iter()
