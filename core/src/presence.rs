@@ -96,6 +96,8 @@ pub struct Presences {
     renews_at: Timestamp,
     /// Counts the changes that callers can see.
     version: u64,
+    /// The version at the last [`Self::take_changed`].
+    reported_version: u64,
     rejected: u64,
 }
 
@@ -110,6 +112,7 @@ impl Presences {
             throttled_until: Timestamp::default(),
             renews_at: Timestamp::default(),
             version: 0,
+            reported_version: 0,
             rejected: 0,
         }
     }
@@ -122,6 +125,11 @@ impl Presences {
     /// Counts the changes that callers can see.
     pub fn version(&self) -> u64 {
         self.version
+    }
+
+    /// Returns whether callers can see a change since the last call.
+    pub fn take_changed(&mut self) -> bool {
+        core::mem::replace(&mut self.reported_version, self.version) != self.version
     }
 
     /// Counts the presences that were rejected because [`PRESENCES_MAX`] were known.

@@ -1,4 +1,5 @@
-//! Rate limit for the new authors that peers bring.
+//! Decides whether the events of others may enter the store. Gossip, sessions, mailboxes and
+//! imports all pass [`Replica::admit`].
 //!
 //! Every version vector names each author for ever, so useless authors cost all members memory and
 //! time. A session or a transaction can name any number of them for 18 bytes each. Therefore one
@@ -11,8 +12,15 @@
 
 use core::time::Duration;
 
-use super::Replica;
-use crate::{id::Peer, mutation::Mutation, ordered::OrderedMap, sync::SessionError, time::Timestamp};
+use super::{Replica, recent_hashes::RecentHashes};
+use crate::{
+    causality::{Frontier, Txn, VersionVector},
+    id::Peer,
+    mutation::Mutation,
+    ordered::OrderedMap,
+    sync::{Delta, SessionError},
+    time::Timestamp,
+};
 
 /// One peer may use one in this many of the free author slots per [`PERIOD`].
 const QUOTA_DIVISOR: usize = 10;
@@ -31,6 +39,8 @@ const RESERVE_DIVISOR: usize = 100;
 #[derive(Debug, Default)]
 pub(super) struct Admission {
     quotas: OrderedMap<Option<Peer>, Quota>,
+    /// The hashes of the latest transactions, to detect equivocation.
+    pub(super) recent_hashes: RecentHashes,
 }
 
 #[derive(Debug)]
@@ -59,13 +69,77 @@ impl Quota {
     }
 }
 
+/// Events that are about to be applied.
+#[derive(Clone, Copy)]
+pub(super) enum Arrival<'a> {
+    /// A transaction whose dependencies are visible.
+    Gossip(&'a Txn),
+    /// All that a session with a member, a pack or a file has brought.
+    Session(Peer, &'a Delta),
+}
+
 impl Replica {
-    /// Charges `new` authors to the rate limit of a peer. `None` stands for gossip.
+    /// Checks events against all bounds.
     ///
     /// # Errors
-    /// [`SessionError::TooManyAuthors`] if that exceeds the limit. The caller must then apply
-    /// nothing of the session or transaction.
-    pub(super) fn admit_authors(&mut self, peer: Option<Peer>, new: usize, now: Timestamp) -> Result<(), SessionError> {
+    /// The first bound that they exceed. The caller must then apply none of them.
+    pub(super) fn admit(&mut self, arrival: Arrival<'_>, now: Timestamp) -> Result<(), SessionError> {
+        match arrival {
+            Arrival::Gossip(txn) => self.admit_txn(txn, now),
+            Arrival::Session(peer, delta) => {
+                let ours = self.store.vector();
+                let new = delta
+                    .vector
+                    .beyond(ours)
+                    .filter(|(author, _)| ours.get(author) == 0)
+                    .count();
+                self.admit_frontier(delta)?;
+                self.admit_authors(Some(peer), new, now)
+            }
+        }
+    }
+
+    fn admit_txn(&mut self, txn: &Txn, now: Timestamp) -> Result<(), SessionError> {
+        let is_new = self.store.vector().get(&txn.author) == 0;
+        self.admit_authors(None, usize::from(is_new), now)?;
+        let frontier = self.store.frontier();
+        if frontier.tips().len() >= self.config.tips_max && !frontier.is_continued_by(txn) {
+            // The frontier is full. A join event will shorten it soon, and then a session brings
+            // the transaction.
+            return Err(SessionError::TooManyTips);
+        }
+        // An author can only supersede events that it has applied. These are dependencies of the
+        // transaction, and so they are visible here. An honest replica never makes a transaction
+        // that violates this. Applying one would give different results on different replicas.
+        let removed = txn.events.iter().flat_map(|event| &event.removes);
+        if let Some(dot) = removed.into_iter().find(|dot| !self.store.vector().covers(dot))
+            && !self.config.mutated.is(Mutation::VectorOverGaps)
+        {
+            return Err(SessionError::UnexpectedEvent(*dot));
+        }
+        Ok(())
+    }
+
+    /// Checks that the merged frontier stays within [`Config::tips_max`](super::Config::tips_max).
+    fn admit_frontier(&self, delta: &Delta) -> Result<(), SessionError> {
+        let (vector, own, max) = (self.store.vector(), self.store.frontier(), self.config.tips_max);
+        if own.tips().len() + delta.frontier.tips().len() <= max || self.config.mutated.is(Mutation::TipsUnlimited) {
+            return Ok(());
+        }
+        let joined = |mut frontier: Frontier, theirs: &VersionVector| {
+            frontier.merge(vector, &delta.frontier, theirs);
+            frontier.tips().len()
+        };
+        // A frontier that exceeds the maximum already may stay as long as it is, until it is
+        // joined.
+        if joined(own.clone(), &delta.vector) > max.max(own.tips().len()) {
+            return Err(SessionError::TooManyTips);
+        }
+        Ok(())
+    }
+
+    /// Charges `new` authors to the rate limit of a peer. `None` stands for gossip.
+    fn admit_authors(&mut self, peer: Option<Peer>, new: usize, now: Timestamp) -> Result<(), SessionError> {
         if new == 0 || self.config.mutated.is(Mutation::AuthorsUnlimited) {
             return Ok(());
         }

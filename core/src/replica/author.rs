@@ -12,9 +12,10 @@ impl Replica {
     /// from it. This saves author ids, which stay in every version vector for ever, when a store
     /// moves between processes by agreement.
     pub fn resume_after(&mut self, last: Dot) -> bool {
-        let can_resume = self.author.is_none() && last.n > 0 && self.store.vector().get(&last.author) == last.n;
+        let can_resume =
+            self.commands.author.is_none() && last.n > 0 && self.store.vector().get(&last.author) == last.n;
         if can_resume {
-            self.author = Some(last.author);
+            self.commands.author = Some(last.author);
         }
         can_resume
     }
@@ -22,14 +23,14 @@ impl Replica {
     /// Continues under this author id although that violates the protocol: a deliberate bug.
     #[cfg(feature = "mutations")]
     pub fn resume_author(&mut self, author: Option<crate::id::AuthorId>) {
-        self.author = author;
+        self.commands.author = author;
     }
 
     /// Notes that an event exists. If it has this replica's author id but is unknown here, another
     /// replica writes under the same id, so this one switches to a new id.
     pub(super) fn check_author_collision(&mut self, dot: &Dot) {
-        if self.author == Some(dot.author) && !self.store.vector().covers(dot) {
-            self.author = None;
+        if self.commands.author == Some(dot.author) && !self.store.vector().covers(dot) {
+            self.commands.author = None;
         }
     }
 
@@ -37,10 +38,11 @@ impl Replica {
     /// browser profile was copied or a machine image was restored.
     pub(super) fn check_vector_collision(&mut self, vector: &VersionVector) {
         if self
+            .commands
             .author
             .is_some_and(|author| vector.get(&author) > self.store.vector().get(&author))
         {
-            self.author = None;
+            self.commands.author = None;
         }
     }
 }

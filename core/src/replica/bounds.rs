@@ -24,7 +24,7 @@ impl Replica {
                 receiving.map(|incoming| incoming.staged_bytes()).max().unwrap_or(0),
                 STAGE_BYTES_MAX,
             ),
-            ("bytes of inputs", self.input_bytes, INPUT_BYTES_MAX + FRAME_BYTES_MAX),
+            ("bytes of inputs", self.inbox.bytes(), INPUT_BYTES_MAX + FRAME_BYTES_MAX),
             ("presences", self.presences.len(), PRESENCES_MAX),
             ("authors", self.store.vector().len(), self.config.authors_max),
             (

@@ -1,29 +1,48 @@
 //! Validates commands, then executes or queues them.
 
-use alloc::vec::Vec;
+use alloc::{collections::VecDeque, vec::Vec};
 
 use super::{
     BatchId, COMMAND_MERGE_BUDGET, Command, CommandError, CommandId, Expected, Output, Replica, RequestId, Write,
     causal_view::CausalView,
     pending_command::{CommandKind, PendingCommand},
+    write_job::WriteJob,
 };
 use crate::{
     budget::Budget,
-    causality::{Key, is_reserved},
+    causality::{Key, TxnHasher, is_reserved},
+    id::AuthorId,
     limits::{KEY_BYTES_MAX, TXN_EVENTS_MAX, VALUE_BYTES_MAX},
     ordered::{self, OrderedMap},
     time::Timestamp,
+    wire::TxnWriter,
 };
 
 /// The most writes of a command that is executed before the call returns. They take about a
 /// millisecond. A longer command is executed in slices.
 const IMMEDIATE_WRITES_MAX: usize = 1_000;
 
+/// The commands that are not executed yet, and the author that writes their events.
+#[derive(Debug, Default)]
+pub(super) struct Commands {
+    /// The author id of this opening, drawn at its first write.
+    pub(super) author: Option<AuthorId>,
+    /// Commands that wait for the merge or for the command in progress.
+    pub(super) queue: VecDeque<PendingCommand>,
+    /// The command that is executed in slices. There is never a merge at the same time, because
+    /// inputs wait for commands.
+    pub(super) job: Option<WriteJob>,
+    /// Encodes the gossip message of the transaction in progress.
+    pub(super) txn_writer: TxnWriter,
+    /// Computes the hash of the transaction in progress.
+    pub(super) txn_hasher: TxnHasher,
+}
+
 impl Replica {
     /// Executes a command, or queues it behind the merge in progress. Callers expect to read their
     /// own writes after the call, so a merge that is almost done is completed first.
     pub(super) fn on_command(&mut self, id: CommandId, request: Option<RequestId>, command: Command, now: Timestamp) {
-        let is_first = self.write_job.is_none() && self.pending_commands.is_empty();
+        let is_first = self.commands.job.is_none() && self.commands.queue.is_empty();
         if is_first {
             self.renew_author_if_offline();
         }
@@ -38,7 +57,7 @@ impl Replica {
         if is_first && self.advance_merge(&mut merge_budget, now) {
             self.execute(pending, &mut self.turn_budget(), now);
         } else {
-            self.pending_commands.push_back(pending);
+            self.commands.queue.push_back(pending);
         }
     }
 
@@ -50,7 +69,7 @@ impl Replica {
     ) -> Result<PendingCommand, CommandError> {
         // While storage fails, only comparisons are accepted; if it is full, also commands that
         // only delete.
-        if let Some(failure) = &self.storage_failure
+        if let Some(failure) = self.durability.failure()
             && !(failure.is_full && command.only_deletes())
             && !command.only_compares()
         {
@@ -78,7 +97,10 @@ impl Replica {
         let view = CausalView {
             vector: is_merging.then(|| self.snapshot()),
             winners: keys.map(|key| (key.clone(), self.store.winning_dots(key))).collect(),
-            own_events: self.author.map_or(0, |author| self.store.vector().get(&author)),
+            own_events: self
+                .commands
+                .author
+                .map_or(0, |author| self.store.vector().get(&author)),
         };
         let id = Some(id);
         Ok(PendingCommand {
@@ -92,7 +114,7 @@ impl Replica {
 
     /// Queues an event that the replica writes on its own.
     pub(super) fn queue_own_command(&mut self, kind: CommandKind) {
-        self.pending_commands.push_back(PendingCommand {
+        self.commands.queue.push_back(PendingCommand {
             request: None,
             id: None,
             expected: Vec::new(),
@@ -100,14 +122,17 @@ impl Replica {
             view: CausalView {
                 vector: None,
                 winners: OrderedMap::new(),
-                own_events: self.author.map_or(0, |author| self.store.vector().get(&author)),
+                own_events: self
+                    .commands
+                    .author
+                    .map_or(0, |author| self.store.vector().get(&author)),
             },
         });
     }
 
     /// Executes the oldest queued command. Returns whether there was one.
     pub(super) fn execute_next(&mut self, budget: &mut Budget, now: Timestamp) -> bool {
-        let Some(pending) = self.pending_commands.pop_front() else {
+        let Some(pending) = self.commands.queue.pop_front() else {
             return false;
         };
         self.execute(pending, budget, now);
@@ -162,21 +187,7 @@ impl Replica {
 
     /// Answers an executed command, once `last`, its last batch, is durable.
     pub(super) fn reply_when_durable(&mut self, id: Option<CommandId>, last: Option<BatchId>) {
-        let Some(id) = id else { return };
-        // A command without an effect relies on the visible state: a key that it did not have to
-        // delete must not come back after a crash.
-        let last = last.or(self.last_change.filter(|_| self.storage_failure.is_none()));
-        let result = match (last, &self.storage_failure) {
-            // Storage may finish before the cleanup after a long transaction does.
-            (Some(batch), _) if Some(batch) <= self.durable => Ok(()),
-            (Some(_), Some(failure)) => Err(CommandError::NotDurable(failure.clone())),
-            (Some(batch), None) => {
-                self.pending_replies.push_back((batch, id));
-                return;
-            }
-            (None, _) => Ok(()),
-        };
-        self.outputs.push_back(Output::Reply { id, result });
+        self.outputs.extend(id.and_then(|id| self.durability.reply(id, last)));
     }
 }
 

@@ -67,14 +67,14 @@ impl Replica {
             let jitter_max = MERGE_DELAY.as_millis() as u64;
             let at = now + MERGE_DELAY + Duration::from_millis(self.random.below(jitter_max));
             let excess = self.distinct_values(&key).saturating_sub(self.values_max(&key));
-            self.crowded.insert(key, excess, at);
+            self.upkeep.crowded.insert(key, excess, at);
         }
     }
 
     /// Writes merge events for the keys that are due and still have too many siblings.
     pub(super) fn merge_crowded(&mut self, now: Timestamp) {
         for _ in 0..KEYS_PER_TURN {
-            let Some((key, excess)) = self.crowded.pop_due(now) else {
+            let Some((key, excess)) = self.upkeep.crowded.pop_due(now) else {
                 return;
             };
             let (surplus, mut values) = self.surplus(&key);

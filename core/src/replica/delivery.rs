@@ -21,12 +21,12 @@ impl Replica {
     /// no command waits, because those refer to the events of the present author.
     pub(super) fn renew_author_if_offline(&mut self) {
         let is_sent = |author| self.store.own_authors().get(&author).is_some_and(|own| own.is_sent);
-        if self.author.is_some_and(is_sent)
-            && !self.has_mailbox
+        if self.commands.author.is_some_and(is_sent)
+            && !self.inbox.has_mailbox
             && !self.has_members()
             && !self.config.mutated.is(Mutation::AuthorKeptOffline)
         {
-            self.author = None;
+            self.commands.author = None;
         }
     }
 
@@ -71,7 +71,11 @@ impl Replica {
 
     /// Records that all own events are stored elsewhere, if a member is in sync.
     pub(super) fn confirm_by_members(&mut self) {
-        let mut members = self.connected.iter().filter(|(_, kind)| **kind == PeerKind::Member);
+        let mut members = self
+            .inbox
+            .connected()
+            .iter()
+            .filter(|(_, kind)| **kind == PeerKind::Member);
         if self.unconfirmed() > 0 && members.any(|(peer, _)| self.in_sync(*peer) == Some(true)) {
             self.mark_confirmed(&self.snapshot());
         }
@@ -84,7 +88,7 @@ impl Replica {
     }
 
     fn has_members(&self) -> bool {
-        self.connected.values().any(|kind| *kind == PeerKind::Member)
+        self.inbox.connected().values().any(|kind| *kind == PeerKind::Member)
     }
 
     /// Applies a change to the delivery of each own author.

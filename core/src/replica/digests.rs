@@ -1,16 +1,36 @@
 //! Hashes and copies of the visible state. They are cached until it changes.
 
 use alloc::sync::Arc;
+use core::cell::OnceCell;
 
 use super::{Replica, VersionVector};
 use crate::id::Digest;
 
+#[derive(Debug, Default)]
+pub(super) struct Digests {
+    vector: OnceCell<Digest>,
+    contents: OnceCell<u64>,
+    snapshot: OnceCell<Arc<VersionVector>>,
+}
+
+impl Digests {
+    /// Drops the content digest, which is not valid during the cleanup after a step.
+    pub(super) fn invalidate_contents(&mut self) {
+        self.contents.take();
+    }
+}
+
 impl Replica {
+    /// The digest of the version vector. Honest replicas with equal digests hold the same entries.
+    pub fn digest(&self) -> Digest {
+        *self.digests.vector.get_or_init(|| self.store.vector().digest())
+    }
+
     /// The content digest: a hash of everything visible. It is sent along with the digest of the
     /// version vector. If the vectors are equal and the content digests differ, an audit compares
     /// the entries.
     pub(super) fn content_digest(&self) -> u64 {
-        *self.content_digest.get_or_init(|| self.store.content_digest())
+        *self.digests.contents.get_or_init(|| self.store.content_digest())
     }
 
     /// The digest of any version vector. It is cached for the replica's own, which is the usual
@@ -26,12 +46,10 @@ impl Replica {
     /// A shared copy of the current version vector.
     pub(super) fn snapshot(&self) -> Arc<VersionVector> {
         let snapshot = || Arc::new(self.store.vector().clone());
-        Arc::clone(self.snapshot.get_or_init(snapshot))
+        Arc::clone(self.digests.snapshot.get_or_init(snapshot))
     }
 
     pub(super) fn invalidate_digests(&mut self) {
-        self.digest.take();
-        self.content_digest.take();
-        self.snapshot.take();
+        self.digests = Digests::default();
     }
 }

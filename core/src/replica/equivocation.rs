@@ -7,12 +7,7 @@
 //! the result is the maximum of *unknown* < *live* < *removed*, where two different live entries
 //! have only *removed* above them. The order in which replicas meet does not change the result.
 
-use core::time::Duration;
-
-use super::{
-    Event, Origin, Output, Replica,
-    link::{AuditState, Link},
-};
+use super::{Event, Origin, Output, Replica, audit::AuditState, link::Link};
 use crate::{
     causality::{Equivocation, Tip, Txn, TxnHasher},
     id::{Dot, TxnHash},
@@ -26,14 +21,11 @@ use crate::{
 const AUDIT_ENTRIES_MAX: usize = 8 * 1024;
 const AUDIT_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
-/// The shortest time between two audits that compare fingerprints with one peer.
-pub(super) const FINGERPRINT_INTERVAL: Duration = Duration::from_secs(1);
-
 impl Replica {
     /// Returns the hash of an applied transaction, if it is still known.
     fn hash_of(&self, dot: &Dot) -> Option<TxnHash> {
         let frontier = self.store.frontier();
-        frontier.hash_of(dot).or_else(|| self.recent_hashes.get(dot))
+        frontier.hash_of(dot).or_else(|| self.admission.recent_hashes.get(dot))
     }
 
     /// Returns the evidence if another transaction is known under the dot of this tip.
@@ -68,8 +60,8 @@ impl Replica {
     /// another replica writes under the same id, so this one switches to a new id.
     pub(super) fn notify_forks(&mut self, forks: &[Equivocation]) {
         for fork in forks {
-            if self.author == Some(fork.dot.author) {
-                self.author = None;
+            if self.commands.author == Some(fork.dot.author) {
+                self.commands.author = None;
             }
             self.outputs.push_back(Output::Emit(Event::Forked(*fork)));
         }
@@ -84,26 +76,14 @@ impl Replica {
         SampleRate(1 + entries.max(bytes).next_power_of_two().trailing_zeros() as u8)
     }
 
-    /// Returns the state of both sides that an audit would compare now, or `None` if the peer's is
-    /// unknown.
+    /// Returns the state of both sides that an audit would compare now. `None` unless both have
+    /// applied the same events.
     pub(super) fn audit_state(&self, link: &Link) -> Option<AuditState> {
-        Some((
-            self.content_digest(),
-            link.content_digest?,
-            self.store.equivocations_count(),
-        ))
-    }
-
-    /// Whether the live entries may differ from a peer's although both have applied the same
-    /// events.
-    pub(super) fn needs_audit(&self, link: &Link) -> bool {
-        let Some(state) = self.audit_state(link).filter(|_| link.same_vector == Some(true)) else {
-            return false;
-        };
-        // An audit is due after a new equivocation, and when the contents differ in a state that
-        // was not compared yet.
-        let (ours, theirs, forks) = state;
-        let is_new = link.last_audit.is_none_or(|(_, _, known)| known < forks);
-        forks > 0 && is_new || ours != theirs && link.last_audit != Some(state)
+        let (_, theirs) = link.agreement.digests().filter(|_| link.agreement.has_same_vector())?;
+        Some(AuditState {
+            ours: self.content_digest(),
+            theirs,
+            forks: self.store.equivocations_count(),
+        })
     }
 }

@@ -72,26 +72,28 @@ impl Expiry {
 impl Replica {
     /// Returns whether an entry has expired that readers still see. The next input hides it.
     pub fn has_expired(&self, now: Timestamp) -> bool {
-        self.store.next_expiry().is_some_and(|at| at <= self.expiry.later(now))
+        self.store
+            .next_expiry()
+            .is_some_and(|at| at <= self.upkeep.expiry.later(now))
     }
 
     /// Hides some entries that have expired, or shows them again if the time has gone back.
     pub(super) fn hide_expired(&mut self, now: Timestamp) {
-        if self.store.is_idle() && self.merge.is_none() && self.write_job.is_none() {
-            let changes = self.store.hide_until(self.expiry.later(now), HIDDEN_PER_STEP);
+        if self.store.is_idle() && self.merge.is_none() && self.commands.job.is_none() {
+            let changes = self.store.hide_until(self.upkeep.expiry.later(now), HIDDEN_PER_STEP);
             self.report_changes(changes);
         }
     }
 
     /// Handles [`super::Input::RelayClock`].
     pub(super) fn on_relay_clock(&mut self, ahead_ms: i64, now: Timestamp) {
-        self.expiry.deletion.get_or_insert(Deletion {
+        self.upkeep.expiry.deletion.get_or_insert(Deletion {
             at: None,
             not_before: now,
             search_at: now + DELETE_INTERVAL,
             searched: None,
         });
-        if core::mem::replace(&mut self.expiry.relay_ahead_ms, ahead_ms) != ahead_ms {
+        if core::mem::replace(&mut self.upkeep.expiry.relay_ahead_ms, ahead_ms) != ahead_ms {
             let mut edit = self.store.edit();
             edit.set_relay_ahead(ahead_ms);
             let (batch, _) = edit.finish(Origin::Local);
@@ -102,10 +104,10 @@ impl Replica {
 
     /// Returns when an entry has to be hidden or deleted next, by the own clock.
     pub(super) fn expiry_timeout(&self) -> Option<Timestamp> {
-        let ahead = self.expiry.relay_ahead_ms;
+        let ahead = self.upkeep.expiry.relay_ahead_ms;
         let own = |time: Timestamp, ahead: i64| Timestamp(time.0.saturating_add_signed(ahead.saturating_neg()));
         let hide_at = self.store.next_expiry().map(|at| own(at, ahead.max(0)));
-        let Some(deletion) = &self.expiry.deletion else {
+        let Some(deletion) = &self.upkeep.expiry.deletion else {
             return hide_at;
         };
         let expired_at = self
@@ -122,8 +124,12 @@ impl Replica {
     /// Deletes expired entries and stale updates, if that is due.
     pub(super) fn delete_expired(&mut self, now: Timestamp) {
         let is_trusting = self.config.mutated.is(Mutation::OneClockDeletes);
-        let time = if is_trusting { now } else { self.expiry.earlier(now) };
-        let Some(deletion) = &mut self.expiry.deletion else {
+        let time = if is_trusting {
+            now
+        } else {
+            self.upkeep.expiry.earlier(now)
+        };
+        let Some(deletion) = &mut self.upkeep.expiry.deletion else {
             return;
         };
         let mut dots = Vec::new();

@@ -4,7 +4,9 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::{Event, Origin, Output, PENDING_TXNS_PER_UNIT, Replica, merge::Merge, pending_txns::is_ready};
+use super::{
+    Event, Origin, Output, PENDING_TXNS_PER_UNIT, Replica, admission::Arrival, merge::Merge, pending_txns::is_ready,
+};
 use crate::{
     budget::Budget,
     causality::{Equivocation, Op, Tip, Txn, TxnHasher},
@@ -84,30 +86,14 @@ impl Replica {
     }
 
     fn apply(&mut self, txn: Txn, now: Timestamp) -> Result<(), SessionError> {
-        let is_new = self.store.vector().get(&txn.author) == 0;
-        self.admit_authors(None, usize::from(is_new), now)?;
-        let frontier = self.store.frontier();
-        if frontier.tips().len() >= self.config.tips_max && !frontier.is_continued_by(&txn) {
-            // The frontier is full. A join event will shorten it soon, and then a session brings
-            // the transaction.
-            return Err(SessionError::TooManyTips);
-        }
-        // An author can only supersede events that it has applied. These are dependencies of the
-        // transaction, and so they are visible here. An honest replica never makes a transaction
-        // that violates this. Applying one would give different results on different replicas.
-        let removed = txn.events.iter().flat_map(|event| &event.removes);
-        if let Some(dot) = removed.into_iter().find(|dot| !self.store.vector().covers(dot))
-            && !self.config.mutated.is(Mutation::VectorOverGaps)
-        {
-            return Err(SessionError::UnexpectedEvent(*dot));
-        }
+        self.admit(Arrival::Gossip(&txn), now)?;
         if txn.events.iter().any(|event| matches!(event.op, Op::Put { .. })) {
             self.clock.observe(txn.hlc, now);
         }
         let forks: Vec<Equivocation> = txn.deps.iter().filter_map(|dep| self.fork_of(dep)).collect();
         self.record_forks(&forks, now);
         let (dot, hash) = (txn.last(), TxnHasher::of(&txn));
-        self.recent_hashes.insert(Tip { dot, hash });
+        self.admission.recent_hashes.insert(Tip { dot, hash });
         if txn.events.len() > IMMEDIATE_EVENTS_MAX.min(self.config.slice_events) {
             self.merge = Some(Merge::of_txn(txn, hash, &self.store, now));
             return Ok(());
@@ -125,7 +111,7 @@ impl Replica {
             .pending_txns
             .oldest()
             .map(|(since, _)| since + self.config.gap_timeout);
-        self.gap_at = oldest.map(|at| self.gap_at.unwrap_or(at).max(now));
+        self.pending_txns.gap_at = oldest.map(|at| self.pending_txns.gap_at.unwrap_or(at).max(now));
     }
 
     /// Opens a session for the missing dependencies of pending transactions, and doubles the pause
@@ -133,14 +119,14 @@ impl Replica {
     pub(super) fn fill_gap(&mut self, now: Timestamp) {
         self.pending_txns.prune(now);
         let Some((since, from)) = self.pending_txns.oldest() else {
-            self.gap_at = None;
+            self.pending_txns.gap_at = None;
             return;
         };
         // If one session did not bring the dependencies, another one right after it will not
         // either. Later sessions ask other peers, because the peer that forwarded the transaction
         // may lack them too.
         let waited = Duration::from_millis(now.0.saturating_sub(since.0));
-        self.gap_at = Some(now + waited.clamp(self.config.gap_timeout, GAP_BACKOFF_MAX));
+        self.pending_txns.gap_at = Some(now + waited.clamp(self.config.gap_timeout, GAP_BACKOFF_MAX));
         let from = from.filter(|_| waited < self.config.gap_timeout * 3);
         self.request_session(from, now);
     }

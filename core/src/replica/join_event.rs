@@ -13,12 +13,7 @@ use super::{
     causal_view::CausalView,
     pending_command::{CommandKind, PendingCommand},
 };
-use crate::{
-    causality::{Frontier, VersionVector},
-    mutation::Mutation,
-    sync::{Delta, SessionError},
-    time::Timestamp,
-};
+use crate::time::Timestamp;
 
 /// Up to this many tips are left for the next ordinary write to join. So many tips mean that as
 /// many devices have written while they were offline.
@@ -35,7 +30,7 @@ impl Replica {
     /// Schedules a join event if the frontier has too many tips, and cancels it otherwise.
     pub(super) fn schedule_join(&mut self, now: Timestamp) {
         let tips = self.store.frontier().tips().len();
-        self.join_at = match self.join_at {
+        self.upkeep.join_at = match self.upkeep.join_at {
             _ if tips <= TIPS_MAX => None,
             _ if tips > TIPS_URGENT => Some(now),
             None => {
@@ -48,8 +43,8 @@ impl Replica {
 
     /// Queues the join event, if it is due.
     pub(super) fn join_frontier(&mut self, now: Timestamp) {
-        if self.join_at.take_if(|at| *at <= now).is_some() {
-            self.pending_commands.push_back(PendingCommand {
+        if self.upkeep.join_at.take_if(|at| *at <= now).is_some() {
+            self.commands.queue.push_back(PendingCommand {
                 expected: Vec::new(),
                 id: None,
                 request: None,
@@ -57,23 +52,5 @@ impl Replica {
                 view: CausalView::default(),
             });
         }
-    }
-
-    /// Checks that the merged frontier stays within [`Config::tips_max`](super::Config::tips_max).
-    pub(super) fn admit_frontier(&self, delta: &Delta) -> Result<(), SessionError> {
-        let (vector, own, max) = (self.store.vector(), self.store.frontier(), self.config.tips_max);
-        if own.tips().len() + delta.frontier.tips().len() <= max || self.config.mutated.is(Mutation::TipsUnlimited) {
-            return Ok(());
-        }
-        let joined = |mut frontier: Frontier, theirs: &VersionVector| {
-            frontier.merge(vector, &delta.frontier, theirs);
-            frontier.tips().len()
-        };
-        // A frontier that exceeds the maximum already may stay as long as it is, until it is
-        // joined.
-        if joined(own.clone(), &delta.vector) > max.max(own.tips().len()) {
-            return Err(SessionError::TooManyTips);
-        }
-        Ok(())
     }
 }

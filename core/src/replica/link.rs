@@ -2,6 +2,7 @@
 
 use alloc::sync::Arc;
 
+use super::{agreement::Agreement, audit::Audit};
 use crate::{
     causality::VersionVector,
     id::{Digest, PresenceHost},
@@ -10,10 +11,6 @@ use crate::{
     time::Timestamp,
     wire::{AuthorTable, Base, Hello, HelloFlags, INCOMPLETE, LiveDots, Tag, WireError, read_leaves},
 };
-
-/// The state that an audit compared: the content digests of this replica and the peer, and the
-/// number of equivocations known here.
-pub(super) type AuditState = (u64, u64, usize);
 
 /// How many blocks of events a peer may name as staged or lost. A stage of ten million consecutive
 /// events has fewer.
@@ -70,35 +67,15 @@ pub(super) struct Link {
     /// Whether the next session requests full keys, and whether the current one does.
     pub(super) wants_full_keys: bool,
     pub(super) has_full_keys: bool,
-    /// Whether the next session is an audit in any case, and whether the current one is.
-    pub(super) wants_audit: bool,
-    pub(super) is_auditing: bool,
+    pub(super) audit: Audit,
     /// The number of sessions that have failed in a row.
     pub(super) failures: u32,
     /// Whether the peer knows our presence host, and the peer's own host.
     pub(super) knows_our_host: bool,
     pub(super) host: Option<PresenceHost>,
-    /// The digest of the peer's version vector, and when it was received.
-    pub(super) digest: Option<(Digest, Timestamp)>,
-    pub(super) content_digest: Option<u64>,
-    /// The state that the last audit compared, and the one that the current audit compares.
-    pub(super) last_audit: Option<AuditState>,
-    pub(super) current_audit: Option<AuditState>,
-    /// The number of audits in a row that did not make the content digests equal.
-    pub(super) inconclusive_audits: u32,
-    /// When we last sent the peer fingerprints for an audit.
-    pub(super) fingerprinted_at: Option<Timestamp>,
-    /// The digests of both vectors when the last session ended. Until one of them changes, another
-    /// session would bring nothing.
-    pub(super) last_session: Option<(Digest, Digest)>,
-    /// Since when the peer's vector digest differs from ours.
-    pub(super) differs_since: Option<Timestamp>,
+    pub(super) agreement: Agreement,
     /// The vector digest and content digest that we sent last.
     pub(super) last_digest_sent: Option<(Digest, u64)>,
-    /// Whether the peer has applied the same events. `None` if unknown.
-    pub(super) same_vector: Option<bool>,
-    /// Whether the peer also holds the same entries, as last reported to callers.
-    pub(super) in_sync: Option<bool>,
 }
 
 /// A session in which this replica has received all events of a peer.
@@ -154,22 +131,12 @@ impl Link {
             wants_session: true,
             wants_full_keys: false,
             has_full_keys: false,
-            wants_audit: false,
-            is_auditing: false,
+            audit: Audit::default(),
             failures: 0,
             knows_our_host: false,
             host: None,
-            digest: None,
-            content_digest: None,
-            last_audit: None,
-            current_audit: None,
-            inconclusive_audits: 0,
-            fingerprinted_at: None,
-            last_session: None,
-            differs_since: None,
+            agreement: Agreement::default(),
             last_digest_sent: None,
-            same_vector: None,
-            in_sync: None,
         }
     }
 

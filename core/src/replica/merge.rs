@@ -176,11 +176,11 @@ impl Replica {
                         self.merge = None;
                         // The content digest may have been computed during the cleanup, when it is
                         // not yet valid.
-                        self.content_digest.take();
+                        self.digests.invalidate_contents();
                         match session {
                             Some((peer, tag)) => {
                                 if let Some(link) = self.links.get_mut(&peer).filter(|_| is_audited) {
-                                    link.last_audit = link.current_audit.or(link.last_audit);
+                                    link.audit.on_compared();
                                 }
                                 self.finish_session(peer, Some(tag), started_at, now);
                             }
@@ -199,17 +199,11 @@ impl Replica {
         self.pending_txns.schedule_recheck(None);
         self.apply_pending_txns(&mut self.turn_budget(), now);
         let (digest, content_digest) = (self.digest(), self.content_digest());
-        if self
-            .staged
-            .as_ref()
-            .is_some_and(|(staged, _)| staged.is_covered_by(self.store.vector()))
-        {
-            self.discard_stage();
-        }
+        self.sessions.stages.discard_covered(self.store.vector());
         for (other, link) in &mut self.links {
             if *other == peer {
-                link.last_session = link.digest.map(|(theirs, _)| (digest, theirs));
-                link.current_audit = None;
+                link.agreement.on_session_ended(digest);
+                link.audit.on_session_ended();
             }
             // No frames were processed during the merge, so extend the timeouts by its duration. Do
             // not restart them: otherwise a silent peer would never time out while other peers
@@ -221,7 +215,7 @@ impl Replica {
         self.outputs.push_back(Output::Emit(Event::Received { peer }));
         if let Some(link) = self.links.get_mut(&peer) {
             link.ended_session = Some(EndedSession {
-                tag: tag.filter(|_| link.in_sync == Some(true)),
+                tag: tag.filter(|_| link.agreement.is_equal()),
                 digests: (digest, content_digest),
             });
         }

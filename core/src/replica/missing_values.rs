@@ -34,8 +34,8 @@ pub(super) struct MissingValues {
 impl Replica {
     /// Requests lost values from all peers. `except` is a peer that needs no session.
     pub(super) fn on_values_lost(&mut self, except: Option<Peer>, now: Timestamp) {
-        if self.missing_values.retry_at.is_some() {
-            self.missing_values.has_new_losses = true;
+        if self.fetcher.lost.retry_at.is_some() {
+            self.fetcher.lost.has_new_losses = true;
             return;
         }
         self.request_lost(except, now);
@@ -43,28 +43,28 @@ impl Replica {
 
     /// Requests lost values again: from all peers if more were lost, else from a random one.
     pub(super) fn retry_lost(&mut self, now: Timestamp) {
-        self.missing_values.retry_at = None;
+        self.fetcher.lost.retry_at = None;
         if self.lost_values().is_empty() {
             return;
         }
-        if mem::take(&mut self.missing_values.has_new_losses) {
+        if mem::take(&mut self.fetcher.lost.has_new_losses) {
             self.request_lost(None, now);
             return;
         }
-        self.missing_values.attempts += 1;
-        self.missing_values.retry_at = Some(now + backoff(RETRY_DELAY, self.missing_values.attempts));
+        self.fetcher.lost.attempts += 1;
+        self.fetcher.lost.retry_at = Some(now + backoff(RETRY_DELAY, self.fetcher.lost.attempts));
         self.request_session(None, now);
     }
 
     /// Returns the lost values that one session requests, up to [`REQUESTED_VALUES_MAX`].
     pub(super) fn lost_values(&mut self) -> OrderedSet<Dot> {
-        let (store, dots) = (&self.store, &mut self.missing_values.dots);
+        let (store, dots) = (&self.store, &mut self.fetcher.lost.dots);
         dots.retain(|dot| store.is_evicted(dot));
         dots.iter().take(REQUESTED_VALUES_MAX).copied().collect()
     }
 
     fn request_lost(&mut self, except: Option<Peer>, now: Timestamp) {
-        (self.missing_values.retry_at, self.missing_values.attempts) = (Some(now + RETRY_DELAY), 0);
+        (self.fetcher.lost.retry_at, self.fetcher.lost.attempts) = (Some(now + RETRY_DELAY), 0);
         for (peer, link) in &mut self.links {
             link.wants_session |= Some(*peer) != except;
         }

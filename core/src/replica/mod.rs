@@ -16,6 +16,8 @@
 //! event for callers and one digest for the peers.
 
 mod admission;
+mod agreement;
+mod audit;
 mod author;
 #[cfg(feature = "sim")]
 mod bounds;
@@ -25,12 +27,12 @@ mod config;
 mod crowded_keys;
 mod delivery;
 mod digests;
-mod discarded;
-mod durability_gate;
+mod durability;
 mod equivocation;
 mod error;
 mod expiry;
 mod gossip;
+mod inbox;
 mod io;
 mod join_event;
 mod known_vectors;
@@ -54,25 +56,23 @@ mod value_fetcher;
 mod write_batch;
 mod write_job;
 
-use alloc::{collections::VecDeque, sync::Arc, vec::Vec};
-use core::cell::{OnceCell, RefCell};
+use alloc::collections::VecDeque;
+use core::cell::RefCell;
 
 use self::{
     admission::Admission,
+    commands::Commands,
     crowded_keys::CrowdedKeys,
-    durability_gate::DurabilityGate,
+    digests::Digests,
+    durability::Durability,
     expiry::Expiry,
-    known_vectors::KnownVectors,
-    link::{Link, PeerKind},
+    inbox::{INPUT_BYTES_MAX, Inbox},
+    link::Link,
     merge::Merge,
-    missing_values::MissingValues,
-    pending_command::PendingCommand,
     pending_txns::PendingTxns,
     random::Random,
-    recent_hashes::RecentHashes,
-    sessions::next_anti_entropy,
+    sessions::{Sessions, next_anti_entropy},
     value_fetcher::ValueFetcher,
-    write_job::WriteJob,
 };
 pub use self::{
     config::Config,
@@ -86,15 +86,13 @@ pub use self::{
 };
 use crate::{
     budget::Budget,
-    causality::TxnHasher,
-    id::{AuthorId, Digest, Peer, PresenceHost},
+    id::{Peer, PresenceHost},
     ordered::OrderedMap,
     presence::Presences,
     rows::Indexes,
     store::Store,
-    sync::Staged,
     time::{Clock, Timestamp},
-    wire::{Tag, TxnWriter},
+    wire::Tag,
 };
 pub use crate::{
     causality::{
@@ -115,10 +113,6 @@ const AUTHORS_PER_UNIT: usize = 64;
 /// Describing this many events to a peer takes as long as merging one event.
 const ENCODED_PER_UNIT: usize = 8;
 
-/// The most bytes of frames and gossip messages that may queue behind a merge. Above this limit the
-/// merge is completed in one turn: one long turn is better than unbounded memory.
-const INPUT_BYTES_MAX: usize = 32 * 1024 * 1024;
-
 /// A command first advances the merge in progress by up to this many events. If that completes the
 /// merge, the command is executed before the call returns, else it is queued. Merging so many
 /// events takes about as long as a command may take.
@@ -133,76 +127,30 @@ pub struct Replica {
     indexes: RefCell<Indexes>,
     clock: Clock,
     random: Random,
-    /// Live entries whose values the disk has lost. They are fetched from peers.
-    missing_values: MissingValues,
-    /// The deferred values: their sessions left them out, and they are fetched afterwards.
-    fetcher: ValueFetcher,
-    /// The author id of this opening, drawn at its first write.
-    author: Option<AuthorId>,
+    digests: Digests,
+    inbox: Inbox,
+    outputs: VecDeque<Output>,
+    durability: Durability,
+    commands: Commands,
+    admission: Admission,
     pending_txns: PendingTxns,
-    /// The hashes of the latest transactions, to detect equivocation.
-    recent_hashes: RecentHashes,
     links: OrderedMap<Peer, Link>,
-    known_vectors: KnownVectors,
+    sessions: Sessions,
+    /// The merge in progress: events of a session or of a long transaction. Other inputs wait for
+    /// its end.
+    merge: Option<Merge>,
+    fetcher: ValueFetcher,
+    upkeep: Upkeep,
+    presences: Presences,
+}
+
+/// The schedules of the events that a replica writes on its own.
+#[derive(Debug, Default)]
+struct Upkeep {
     crowded: CrowdedKeys,
     expiry: Expiry,
     /// When to write a join event, if the frontier has too many tips.
     join_at: Option<Timestamp>,
-    admission: Admission,
-    /// The tag of the next HELLO. Tags are counted, so that one is reused only after 65,536
-    /// sessions.
-    next_tag: Tag,
-    /// The stage of an interrupted session, and when it was interrupted. The next session resumes
-    /// from it.
-    staged: Option<(Staged, Timestamp)>,
-    /// Stages that are no longer needed. They are freed in slices.
-    discarded: Vec<Staged>,
-    outputs: VecDeque<Output>,
-    durability_gate: DurabilityGate,
-    /// The merge in progress: events of a session or of a long transaction. Other inputs wait for
-    /// its end.
-    merge: Option<Merge>,
-    inputs: VecDeque<Input>,
-    /// The connected peers, updated when an input arrives and not when it is processed.
-    connected: OrderedMap<Peer, PeerKind>,
-    /// See [`Input::Mailbox`].
-    has_mailbox: bool,
-    /// The total size of the frames and gossip messages in `inputs`, in bytes.
-    input_bytes: usize,
-    /// Peers whose answer can continue in the next free turn.
-    ready_to_send: VecDeque<Peer>,
-    presences: Presences,
-    /// The value of [`Presences::version`] when callers were last notified.
-    notified_presence: u64,
-    /// Commands that wait for the merge or for the command in progress.
-    pending_commands: VecDeque<PendingCommand>,
-    /// The command that is executed in slices. There is never a merge at the same time, because
-    /// inputs wait for commands.
-    write_job: Option<WriteJob>,
-    /// Encodes the gossip message of the transaction in progress.
-    txn_writer: TxnWriter,
-    /// Computes the hash of the transaction in progress.
-    txn_hasher: TxnHasher,
-    /// Why storage fails at present. `None` while it works.
-    storage_failure: Option<StorageFailure>,
-    next_batch: u64,
-    /// The last durable batch.
-    durable: Option<BatchId>,
-    /// The last batch that has changed the store. Other batches only record deliveries.
-    last_change: Option<BatchId>,
-    /// Commands whose replies wait until their batch is durable.
-    pending_replies: VecDeque<(BatchId, CommandId)>,
-    /// When the store last changed.
-    changed_at: Timestamp,
-    /// When to send the digest to all peers.
-    digest_due_at: Option<Timestamp>,
-    /// When to open a session for the missing dependencies of pending transactions.
-    gap_at: Option<Timestamp>,
-    anti_entropy_at: Timestamp,
-    digest: OnceCell<Digest>,
-    /// The content digest, cached until the store changes.
-    content_digest: OnceCell<u64>,
-    snapshot: OnceCell<Arc<VersionVector>>,
 }
 
 impl Replica {
@@ -221,46 +169,19 @@ impl Replica {
             ),
             indexes: RefCell::default(),
             clock: Clock::default(),
-            missing_values: MissingValues::default(),
-            fetcher: ValueFetcher::default(),
-            author: None,
-            pending_txns: PendingTxns::new(config.buffered_transactions_max),
-            recent_hashes: RecentHashes::default(),
-            links: OrderedMap::new(),
-            known_vectors: KnownVectors::default(),
-            crowded: CrowdedKeys::default(),
-            expiry: Expiry::default(),
-            join_at: None,
-            admission: Admission::default(),
-            next_tag: Tag(random.next_u64() as u16),
-            staged: None,
-            discarded: Vec::new(),
+            digests: Digests::default(),
+            inbox: Inbox::default(),
             outputs: VecDeque::new(),
-            durability_gate: DurabilityGate::default(),
+            durability: Durability::default(),
+            commands: Commands::default(),
+            admission: Admission::default(),
+            pending_txns: PendingTxns::new(config.buffered_transactions_max),
+            links: OrderedMap::new(),
+            sessions: Sessions::new(Tag(random.next_u64() as u16), anti_entropy_at, now),
             merge: None,
-            inputs: VecDeque::new(),
-            connected: OrderedMap::new(),
-            has_mailbox: false,
-            input_bytes: 0,
-            ready_to_send: VecDeque::new(),
+            fetcher: ValueFetcher::default(),
+            upkeep: Upkeep::default(),
             presences: Presences::new(PresenceHost::of(&config.seed)),
-            notified_presence: 0,
-            pending_commands: VecDeque::new(),
-            write_job: None,
-            txn_writer: TxnWriter::default(),
-            txn_hasher: TxnHasher::default(),
-            storage_failure: None,
-            next_batch: 0,
-            durable: None,
-            last_change: None,
-            pending_replies: VecDeque::new(),
-            changed_at: now,
-            digest_due_at: None,
-            gap_at: None,
-            anti_entropy_at,
-            digest: OnceCell::new(),
-            content_digest: OnceCell::new(),
-            snapshot: OnceCell::new(),
             random,
             config,
         }
@@ -283,10 +204,10 @@ impl Replica {
         self.hide_expired(now);
         match input {
             Input::Persisted { id } => self.on_persisted(id, now),
-            Input::PersistFailed { failure } => self.on_persist_failed(failure),
+            Input::PersistFailed { failure } => self.durability.on_failed(failure, &mut self.outputs),
             Input::Expire => {}
-            Input::StorageRecovered => self.storage_failure = None,
-            Input::Mailbox { is_reachable } => self.has_mailbox = is_reachable,
+            Input::StorageRecovered => self.durability.on_recovered(),
+            Input::Mailbox { is_reachable } => self.inbox.has_mailbox = is_reachable,
             Input::ValuesPersisted { dots } => self.on_values_persisted(&dots, now),
             Input::AwaitValues { dots } => self.await_values(&dots, now),
             Input::Loaded { peer, values } => self.on_loaded(peer, values, now),
@@ -298,18 +219,9 @@ impl Replica {
             // tick at once.
             Input::Tick if self.has_work() => self.run_turn(now),
             input => {
-                self.input_bytes += bytes_of(&input);
-                match &input {
-                    // Commands overtake queued inputs, and must know at once which peers their
-                    // gossip reaches.
-                    Input::PeerUp { peer } => drop(self.connected.insert(*peer, PeerKind::Member)),
-                    Input::GuestUp { peer } => drop(self.connected.insert(*peer, PeerKind::Guest)),
-                    Input::PeerDown { peer } | Input::PeerLeft { peer } => drop(self.connected.remove(peer)),
-                    _ => {}
-                }
-                self.inputs.push_back(input);
+                self.inbox.push(input);
                 // Too much input is queued: complete the merge and the command in progress now.
-                if self.input_bytes > INPUT_BYTES_MAX {
+                if self.inbox.bytes() > INPUT_BYTES_MAX {
                     self.advance_merge(&mut Budget::unlimited(), now);
                     self.advance_write(&mut Budget::unlimited(), now);
                 }
@@ -323,7 +235,7 @@ impl Replica {
     fn run_turn(&mut self, now: Timestamp) {
         let mut budget = self.turn_budget();
         while !budget.is_spent() {
-            if !self.free_discarded(&mut budget) {
+            if !self.sessions.stages.free(&mut budget) {
                 continue;
             }
             if !self.advance_merge(&mut budget, now)
@@ -335,14 +247,12 @@ impl Replica {
             if budget.is_spent() || self.execute_next(&mut budget, now) {
                 continue;
             }
-            if let Some(peer) = self.ready_to_send.pop_front() {
+            if let Some(peer) = self.sessions.pop_ready() {
                 // Encoding an answer uses up the rest of the turn.
                 self.send_answer(peer);
                 return;
             }
-            let Some(input) = self.inputs.pop_front() else { return };
-            let bytes = bytes_of(&input);
-            self.input_bytes -= bytes;
+            let Some((input, bytes)) = self.inbox.pop() else { return };
             budget.spend(UNITS_PER_INPUT + bytes / BYTES_PER_UNIT + self.vector_cost());
             match input {
                 Input::PeerUp { peer } => self.on_peer_up(peer, self.config.value_bytes_max, now),
@@ -388,15 +298,7 @@ impl Replica {
 
     /// Returns the next output for the driver, or `None` when all are drained.
     pub fn poll_output(&mut self) -> Option<Output> {
-        loop {
-            if let Some(output) = self.durability_gate.pop_released() {
-                return Some(output);
-            }
-            let output = self.outputs.pop_front()?;
-            if let Some(output) = self.durability_gate.filter(output) {
-                return Some(output);
-            }
-        }
+        self.durability.poll_output(&mut self.outputs)
     }
 
     /// Returns whether [`Input::Tick`] is needed at once, because work is left: a merge or a
@@ -404,12 +306,11 @@ impl Replica {
     /// between.
     pub fn has_work(&self) -> bool {
         self.merge.is_some()
-            || self.write_job.is_some()
+            || self.commands.job.is_some()
             || self.pending_txns.has_work()
-            || !self.ready_to_send.is_empty()
-            || !self.inputs.is_empty()
-            || !self.pending_commands.is_empty()
-            || !self.discarded.is_empty()
+            || !self.inbox.is_empty()
+            || !self.commands.queue.is_empty()
+            || self.sessions.has_work()
     }
 
     /// Returns when the replica needs [`Input::Tick`], if no other input comes before. The time is
@@ -421,9 +322,9 @@ impl Replica {
         if self.links.is_empty() {
             // Without peers there are no sessions and digests to schedule.
             return [
-                self.stage_expires_at(),
-                self.crowded.next_due(),
-                self.join_at,
+                self.sessions.stages.expires_at(),
+                self.upkeep.crowded.next_due(),
+                self.upkeep.join_at,
                 self.expiry_timeout(),
                 self.presences.poll_timeout(false),
             ]
@@ -437,27 +338,17 @@ impl Replica {
             .flat_map(|link| [self.session_deadline(link), self.repair_at(link)]);
         links
             .chain([
-                self.digest_due_at,
-                self.gap_at,
-                self.stage_expires_at(),
-                self.crowded.next_due(),
-                self.join_at,
+                self.pending_txns.gap_at,
+                self.sessions.stages.expires_at(),
+                self.upkeep.crowded.next_due(),
+                self.upkeep.join_at,
                 self.expiry_timeout(),
-                self.missing_values.retry_at,
+                self.fetcher.lost.retry_at,
                 self.fetcher.retry_at,
                 self.presences.poll_timeout(true),
-                Some(self.anti_entropy_at),
+                Some(self.sessions.poll_timeout()),
             ])
             .flatten()
             .min()
-    }
-}
-
-/// The size of a frame or gossip message in memory, in bytes.
-fn bytes_of(input: &Input) -> usize {
-    match input {
-        Input::Received { frame, .. } => frame.len(),
-        Input::Gossiped { message, .. } => message.memory_bytes(),
-        _ => 0,
     }
 }

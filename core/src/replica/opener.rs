@@ -158,10 +158,12 @@ impl Opener {
             replica.store.idempotency_log = idempotency_log;
         }
         if !replica.config.mutated.is(Mutation::ClockDifferenceForgotten) {
-            replica.expiry.relay_ahead_ms = relay_ahead_ms;
+            replica.upkeep.expiry.relay_ahead_ms = relay_ahead_ms;
         }
         // No reader has seen the expired entries, so there are no changes to report.
-        replica.store.hide_until(replica.expiry.later(self.now), usize::MAX);
+        replica
+            .store
+            .hide_until(replica.upkeep.expiry.later(self.now), usize::MAX);
         Ok(Some(Opened { replica, planner }))
     }
 

@@ -44,6 +44,8 @@ pub(super) struct PendingTxns {
     recheck: Recheck,
     /// The number of transactions that were dropped because the buffer was full.
     dropped: u64,
+    /// When to open a session for the missing dependencies.
+    pub(super) gap_at: Option<Timestamp>,
 }
 
 #[derive(Clone, Debug)]
@@ -80,6 +82,7 @@ impl PendingTxns {
             senders_by_count: OrderedSet::new(),
             recheck: Recheck::None,
             dropped: 0,
+            gap_at: None,
         }
     }
 

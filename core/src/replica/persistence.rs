@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{BatchId, Change, CommandError, Event, Output, Replica, StorageFailure, Value};
+use super::{BatchId, Change, Event, Output, Replica, Value};
 use crate::{
     budget::Budget,
     id::{Dot, Peer},
@@ -16,13 +16,13 @@ impl Replica {
     pub(super) fn commit(&mut self, batch: Batch, changes: Vec<Change>, now: Timestamp) -> BatchId {
         self.report_changes(changes);
         let id = self.persist(batch);
-        self.last_change = Some(id);
+        self.durability.mark_changed();
         self.schedule_crowded(now);
         self.schedule_join(now);
         self.invalidate_digests();
-        self.changed_at = now;
-        if !self.links.is_empty() && self.digest_due_at.is_none() {
-            self.digest_due_at = Some(now + self.config.digest_delay);
+        self.sessions.changed_at = now;
+        if !self.links.is_empty() && self.sessions.digest_due_at.is_none() {
+            self.sessions.digest_due_at = Some(now + self.config.digest_delay);
         }
         self.mark_peers_stale();
         id
@@ -38,29 +38,21 @@ impl Replica {
 
     /// Hands a batch to storage.
     pub(super) fn persist(&mut self, batch: Batch) -> BatchId {
-        let id = BatchId(self.next_batch);
-        self.next_batch += 1;
+        let id = self.durability.next_batch();
         self.outputs.push_back(Output::Persist { id, batch });
         id
     }
 
     pub(super) fn on_persisted(&mut self, id: BatchId, now: Timestamp) {
-        self.durable = self.durable.max(Some(id));
-        self.storage_failure = None;
-        self.durability_gate.release(id);
-        // Storage works in order, so the commands that wait for these batches are mostly at the
-        // front.
-        while let Some(at) = self.pending_replies.iter().position(|(batch, _)| *batch <= id) {
-            if let Some((_, id)) = self.pending_replies.remove(at) {
-                self.outputs.push_back(Output::Reply { id, result: Ok(()) });
-            }
-        }
+        self.durability.on_persisted(id, &mut self.outputs);
         if self.links.is_empty() || !self.is_stored() {
             return;
         }
-        if self.merge.is_some() || self.write_job.is_some() {
+        if self.merge.is_some() || self.commands.job.is_some() {
             // The digests are not valid before the end of this work.
-            self.digest_due_at.get_or_insert(now + self.config.digest_delay);
+            self.sessions
+                .digest_due_at
+                .get_or_insert(now + self.config.digest_delay);
             return;
         }
         for peer in self.links.keys().copied().collect::<Vec<_>>() {
@@ -83,12 +75,12 @@ impl Replica {
             match value {
                 Some(value) => {
                     self.store.supply(dot, Value::clone(value));
-                    self.missing_values.dots.remove(dot);
+                    self.fetcher.lost.dots.remove(dot);
                 }
                 // If the entry is not evicted, it was removed in the meantime or never existed.
                 None => {
                     let is_lost = self.store.is_evicted(dot) && !self.store.is_deferred(dot);
-                    has_new_losses |= is_lost && self.missing_values.dots.insert(*dot);
+                    has_new_losses |= is_lost && self.fetcher.lost.dots.insert(*dot);
                 }
             }
         }
@@ -101,43 +93,29 @@ impl Replica {
         }
     }
 
-    /// Fails all commands that wait for storage, and refuses new ones until storage works again.
-    pub(super) fn on_persist_failed(&mut self, failure: StorageFailure) {
-        for (_, id) in self.pending_replies.drain(..) {
-            let result = Err(CommandError::NotDurable(failure.clone()));
-            self.outputs.push_back(Output::Reply { id, result });
-        }
-        self.storage_failure = Some(failure);
-        // The callers of held requests have just received an error and do not retry. Their frames
-        // may leave.
-        if let Some(last) = self.last_batch() {
-            self.durability_gate.release(last);
-        }
-    }
-
     /// Returns whether the present state must not leave this device yet: it contains a request that
     /// is not durable, and would be executed again after a crash.
     pub fn is_output_gated(&self) -> bool {
-        self.durability_gate.blocking_batch().is_some()
+        self.durability.is_gated()
     }
 
     /// Returns whether a batch is durable.
     pub fn has_persisted(&self, batch: BatchId) -> bool {
-        Some(batch) <= self.durable
+        self.durability.is_durable(Some(batch))
     }
 
     /// Returns the last batch that has changed the store. Everything visible is durable with it.
     pub fn last_change(&self) -> Option<BatchId> {
-        self.last_change
+        self.durability.last_change()
     }
 
     /// Whether all changes of the store are durable.
     pub(super) fn is_stored(&self) -> bool {
-        self.last_change <= self.durable
+        self.durability.is_durable(self.last_change())
     }
 
     /// Returns the last batch that was handed to storage.
     pub fn last_batch(&self) -> Option<BatchId> {
-        self.next_batch.checked_sub(1).map(BatchId)
+        self.durability.last_batch()
     }
 }

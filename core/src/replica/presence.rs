@@ -108,8 +108,7 @@ impl Replica {
                 self.outputs.extend(messages);
             }
         }
-        if self.notified_presence != self.presences.version() {
-            self.notified_presence = self.presences.version();
+        if self.presences.take_changed() {
             self.outputs.push_back(Output::Emit(Event::PresenceChanged));
         }
     }

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use super::{Config, Key, Kind, Moment, Replica, Scan, Sibling, Siblings, StoredValue, Tip, VersionVector};
 use crate::{
     causality::{FIRST_PLAIN_KEY, distinct},
-    id::{AuthorId, Digest, Dot, Peer, ReplicaId, StoreId},
+    id::{AuthorId, Dot, Peer, ReplicaId, StoreId},
     presence::Presences,
     rows::{Page, Query, ValueSource},
     store::Store,
@@ -126,9 +126,9 @@ impl Replica {
     /// misses values. `None` until the peer has sent its first digest.
     pub fn in_sync(&self, peer: Peer) -> Option<bool> {
         let link = self.links.get(&peer)?;
-        let (digest, _) = link.digest?;
+        let theirs = link.agreement.digests()?;
         let has_all_values = !link.is_incomplete && self.store.deferred_count() == 0;
-        Some(has_all_values && digest == self.digest() && link.content_digest == Some(self.content_digest()))
+        Some(has_all_values && theirs == (self.digest(), self.content_digest()))
     }
 
     /// The version vector that a peer announced when it last asked for events.
@@ -156,28 +156,28 @@ impl Replica {
 
     /// The number of commands that wait to be executed or to become durable.
     pub fn pending(&self) -> usize {
-        self.pending_commands.len() + usize::from(self.write_job.is_some()) + self.pending_replies.len()
+        self.commands.queue.len() + usize::from(self.commands.job.is_some()) + self.durability.waiting_replies()
     }
 
     /// Whether a command is not executed yet, so that a read would overtake it.
     pub fn is_executing(&self) -> bool {
-        !self.pending_commands.is_empty() || self.write_job.is_some()
+        !self.commands.queue.is_empty() || self.commands.job.is_some()
     }
 
     /// Whether everything visible is durable.
     pub fn is_durable(&self) -> bool {
-        self.last_batch() <= self.durable
+        self.durability.is_durable(self.last_batch())
     }
 
     /// The author id of this opening. `None` until its first write.
     pub fn author(&self) -> Option<AuthorId> {
-        self.author
+        self.commands.author
     }
 
     /// The last event of this opening. The next opening may continue from it with
     /// [`Self::resume_after`].
     pub fn last_event(&self) -> Option<Dot> {
-        let author = self.author?;
+        let author = self.commands.author?;
         Some(Dot::new(author, self.store.vector().get(&author)))
     }
 
@@ -204,11 +204,6 @@ impl Replica {
             .iter()
             .flat_map(|(author, n)| self.store.live(author, 0, n))
             .map(|entry| entry.dot)
-    }
-
-    /// The digest of the version vector. Honest replicas with equal digests hold the same entries.
-    pub fn digest(&self) -> Digest {
-        *self.digest.get_or_init(|| self.store.vector().digest())
     }
 
     /// Iterates over the connected peers.

@@ -83,25 +83,29 @@ impl Replica {
             return None;
         }
         // Both have applied the same events. Only an audit can find a difference in the entries.
-        if link.same_vector == Some(true) {
-            let failures = link.failures.max(link.inconclusive_audits);
+        if let Some(state) = self.audit_state(link) {
+            let failures = link.failures.max(link.audit.inconclusive());
             let delay = backoff(self.config.repair_delay, failures).max(self.config.repair_delay);
-            return self
-                .needs_audit(link)
-                .then_some(link.active_at.max(self.changed_at) + delay);
+            return link
+                .audit
+                .is_needed(state)
+                .then_some(link.active_at.max(self.sessions.changed_at) + delay);
         }
-        let received_at = match link.digest {
+        let received_at = match link.agreement.received_at() {
             // A session between exactly these two states has ended. Another one would bring
             // nothing.
-            Some((theirs, _)) if link.last_session == Some((self.digest(), theirs)) => return None,
-            Some((_, received_at)) => received_at,
+            Some(_) if link.agreement.is_settled(self.digest()) => return None,
+            Some(received_at) => received_at,
             // The digest is unknown, but a session failed, so the peer may differ.
             None if link.failures > 0 => link.active_at,
             None => return None,
         };
         let delay = backoff(self.config.repair_delay, link.failures).max(self.config.repair_delay);
-        let quiet = received_at.max(self.changed_at) + delay;
-        let deadline = link.differs_since.map_or(quiet, |since| since + REPAIR_DELAY_MAX);
+        let quiet = received_at.max(self.sessions.changed_at) + delay;
+        let deadline = link
+            .agreement
+            .differs_since()
+            .map_or(quiet, |since| since + REPAIR_DELAY_MAX);
         Some(quiet.min(deadline).max(link.active_at + delay))
     }
 
@@ -109,9 +113,7 @@ impl Replica {
     /// they are sent, and not at each change.
     pub(super) fn mark_peers_stale(&mut self) {
         for (peer, link) in &mut self.links {
-            link.same_vector = link.same_vector.map(|_| false);
-            if link.in_sync == Some(true) {
-                link.in_sync = Some(false);
+            if link.agreement.mark_stale() {
                 self.outputs.push_back(Output::Emit(Event::SyncChanged { peer: *peer }));
             }
         }
@@ -127,25 +129,21 @@ impl Replica {
         let agreed: Vec<Peer> = self
             .links
             .iter()
-            .filter(|(_, link)| link.digest.is_some_and(|(theirs, _)| theirs == digest))
+            .filter(|(_, link)| link.agreement.digests().is_some_and(|(theirs, _)| theirs == digest))
             .map(|(peer, _)| *peer)
             .collect();
         for peer in agreed {
-            self.known_vectors.insert(peer, digest, &self.snapshot());
+            self.sessions.known_vectors.insert(peer, digest, &self.snapshot());
         }
         for (peer, link) in &mut self.links {
-            link.same_vector = link.digest.map(|(theirs, _)| theirs == digest);
-            let is_same = link.content_digest == Some(content_digest);
-            let in_sync = link.same_vector.map(|same| same && is_same);
-            if is_same {
-                link.inconclusive_audits = 0;
+            if link
+                .agreement
+                .digests()
+                .is_some_and(|(_, theirs)| theirs == content_digest)
+            {
+                link.audit.on_equal_contents();
             }
-            link.differs_since = match link.same_vector {
-                Some(false) => link.differs_since.or(Some(now)),
-                _ => None,
-            };
-            if in_sync != link.in_sync {
-                link.in_sync = in_sync;
+            if link.agreement.compare(digest, content_digest, now) {
                 self.outputs.push_back(Output::Emit(Event::SyncChanged { peer: *peer }));
             }
         }

@@ -12,7 +12,11 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::{Event, Output, Replica, missing_values::REQUESTED_VALUES_MAX, sync_state::backoff};
+use super::{
+    Event, Output, Replica,
+    missing_values::{MissingValues, REQUESTED_VALUES_MAX},
+    sync_state::backoff,
+};
 use crate::{
     causality::{Key, Value},
     id::{Dot, Peer},
@@ -42,6 +46,8 @@ const DISK_TIMEOUT: Duration = Duration::from_secs(5);
 /// The values that are being fetched, and the peers to fetch them from.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ValueFetcher {
+    /// Live entries whose values the disk has lost.
+    pub(super) lost: MissingValues,
     /// Values that readers wait for.
     urgent: OrderedSet<Dot>,
     /// The window that is being fetched, and the key after which to search for the next window. The
@@ -77,7 +83,7 @@ impl Replica {
     /// Whether an entry is live, but its value is neither in memory nor on the disk, as far as is
     /// known.
     pub fn lacks_value(&self, dot: &Dot) -> bool {
-        self.store.is_deferred(dot) || self.missing_values.dots.contains(dot) && self.store.is_evicted(dot)
+        self.store.is_deferred(dot) || self.fetcher.lost.dots.contains(dot) && self.store.is_evicted(dot)
     }
 
     /// Requests the values that a reader waits for, before all others.
@@ -158,9 +164,9 @@ impl Replica {
             self.fetcher.urgent.clear();
         }
         if self.links.is_empty() || self.store.deferred_count() == 0 && !is_urgent {
-            let persisted_at = self.fetcher.persisted_at;
             self.fetcher = ValueFetcher {
-                persisted_at,
+                lost: core::mem::take(&mut self.fetcher.lost),
+                persisted_at: self.fetcher.persisted_at,
                 ..ValueFetcher::default()
             };
             return;
@@ -184,8 +190,10 @@ impl Replica {
             // Interrupt a session that only fetches values. Those it has brought are stored
             // already.
             let interrupted = link.incoming.take_if(|incoming| incoming.fetches_only());
-            link.wants_audit |= interrupted.is_some() && link.is_auditing;
-            self.keep_stage(interrupted, now);
+            if interrupted.is_some() {
+                link.audit.on_interrupted();
+            }
+            self.sessions.stages.keep(interrupted, now);
         }
         self.request_session(Some(peer), now);
     }
@@ -285,7 +293,8 @@ impl Replica {
         }
         self.on_values_restored(&batch, now);
         self.report_changes(changes);
-        self.last_change = Some(self.persist(batch));
+        self.persist(batch);
+        self.durability.mark_changed();
         let remaining = self.store.deferred_count() as u64;
         // A reopened replica has not counted the events. Use the number of keys.
         let expected = match self.fetcher.total_events {
@@ -306,7 +315,7 @@ impl Replica {
     /// Updates the sets of missing values after some have arrived.
     pub(super) fn on_values_restored(&mut self, batch: &Batch, now: Timestamp) {
         for entry in &batch.restored {
-            self.missing_values.dots.remove(&entry.dot);
+            self.fetcher.lost.dots.remove(&entry.dot);
             self.fetcher.urgent.remove(&entry.dot);
         }
         if !batch.restored.is_empty() && self.store.deferred_count() == 0 {
@@ -333,12 +342,14 @@ impl Replica {
     /// in sync.
     fn on_values_complete(&mut self, now: Timestamp) {
         for (peer, link) in &self.links {
-            if link.in_sync == Some(true) {
+            if link.agreement.is_equal() {
                 self.outputs.push_back(Output::Emit(Event::SyncChanged { peer: *peer }));
             }
         }
         if !self.links.is_empty() {
-            self.digest_due_at.get_or_insert(now + self.config.digest_delay);
+            self.sessions
+                .digest_due_at
+                .get_or_insert(now + self.config.digest_delay);
         }
     }
 }

@@ -98,7 +98,7 @@ impl Replica {
             hlc: None,
             outcome: None,
         };
-        let mut author = self.author;
+        let mut author = self.commands.author;
         let writes = match command.kind {
             CommandKind::Transact(writes) => job.list(writes),
             CommandKind::Write(batch) => {
@@ -109,7 +109,7 @@ impl Replica {
                     visible: job.view.vector.as_deref(),
                     expires: None,
                 };
-                let plan = Drafts::plan(&batch, writer, &|ttl| self.expiry.after(now, ttl))?;
+                let plan = Drafts::plan(&batch, writer, &|ttl| self.upkeep.expiry.after(now, ttl))?;
                 job.follow(plan, || self.clock.stamp(batch.time.unwrap_or(now)))
             }
             CommandKind::Clear => {
@@ -126,11 +126,11 @@ impl Replica {
             }
             CommandKind::Join => 1,
         };
-        if self.author.is_none() && writes > 0 {
+        if self.commands.author.is_none() && writes > 0 {
             if self.is_out_of_authors() {
                 return Err(CommandError::TooManyAuthors);
             }
-            self.author = author;
+            self.commands.author = author;
         }
         Ok((job, writes))
     }
@@ -138,7 +138,7 @@ impl Replica {
     /// Continues the command in progress, up to about `budget` writes. Returns whether there is no
     /// command left.
     pub(super) fn advance_write(&mut self, budget: &mut Budget, now: Timestamp) -> bool {
-        let job = self.write_job.take();
+        let job = self.commands.job.take();
         job.is_none_or(|job| self.write(job, budget, now))
     }
 
@@ -148,7 +148,7 @@ impl Replica {
             match &mut job.phase {
                 Phase::Deduplicate(..) | Phase::Validate(_) => {
                     let prepared = match job.phase {
-                        Phase::Validate(_) => job.validate(&self.store, self.author, budget),
+                        Phase::Validate(_) => job.validate(&self.store, self.commands.author, budget),
                         _ => job.deduplicate(&self.store, budget),
                     };
                     if let Err(error) = prepared {
@@ -186,7 +186,7 @@ impl Replica {
                 }
                 &mut Phase::Clean { is_last } => {
                     if self.store.edit().clean(budget) {
-                        self.content_digest.take();
+                        self.digests.invalidate_contents();
                         if is_last {
                             self.finish_job(job);
                             return true;
@@ -196,7 +196,7 @@ impl Replica {
                 }
             }
         }
-        self.write_job = Some(job);
+        self.commands.job = Some(job);
         false
     }
 
@@ -225,8 +225,8 @@ impl Replica {
             let (dot, hlc) = self.next_event(job, now);
             let mut edit = self.store.edit();
             let entry = edit.write(dot, hlc, put, |sibling| removes.contains(&sibling.dot()));
-            self.txn_writer.put(entry);
-            self.txn_hasher.put(entry);
+            self.commands.txn_writer.put(entry);
+            self.commands.txn_hasher.put(entry);
         }
         None
     }
@@ -244,13 +244,13 @@ impl Replica {
             match writes.pop() {
                 Some(Write::Put { key, value, context }) => {
                     let (dot, hlc) = self.next_event(job, now);
-                    let mut supersedes = job.view.superseded_by_put(&key, context.as_ref(), self.author);
+                    let mut supersedes = job.view.superseded_by_put(&key, context.as_ref(), self.commands.author);
                     let is_blind = context.is_none() && self.config.mutated.is(Mutation::HiddenSuperseded);
                     let supersedes = |sibling: &Candidate<'_>| supersedes(sibling) || is_blind;
                     let mut edit = self.store.edit();
                     let entry = edit.write(dot, hlc, Put::new(key, value, Kind::Value), supersedes);
-                    self.txn_writer.put(entry);
-                    self.txn_hasher.put(entry);
+                    self.commands.txn_writer.put(entry);
+                    self.commands.txn_hasher.put(entry);
                 }
                 Some(Write::Add { key, amount }) => self.add(job, key, amount, now),
                 Some(Write::Delete { key, context }) => self.delete(job, &key, context.as_ref(), now),
@@ -291,7 +291,7 @@ impl Replica {
     }
 
     fn delete(&mut self, job: &mut WriteJob, key: &str, context: Option<&Context>, now: Timestamp) {
-        let supersedes = job.view.superseded_by_delete(context, self.author);
+        let supersedes = job.view.superseded_by_delete(context, self.commands.author);
         let removes = self.store.edit().supersede(key, supersedes);
         if !removes.is_empty() {
             self.delete_dots(job, removes, now);
@@ -301,8 +301,8 @@ impl Replica {
     /// Creates a delete event.
     fn delete_dots(&mut self, job: &mut WriteJob, removes: Dots, now: Timestamp) {
         let (dot, _) = self.next_event(job, now);
-        self.txn_writer.delete(&removes);
-        self.txn_hasher.delete(&removes);
+        self.commands.txn_writer.delete(&removes);
+        self.commands.txn_hasher.delete(&removes);
         self.store.edit().record(dot, removes);
     }
 
@@ -310,28 +310,30 @@ impl Replica {
     /// authors continue to count from them, so they would be counted twice (PROTOCOL.md, section 1,
     /// on counters).
     fn add(&mut self, job: &mut WriteJob, key: Key, amount: i64, now: Timestamp) {
-        let (own, subtotal) = own_subtotal(&self.store, self.author, &key);
+        let (own, subtotal) = own_subtotal(&self.store, self.commands.author, &key);
         let value = counter::encode(subtotal.saturating_add(amount));
         let (dot, hlc) = self.next_event(job, now);
         let mut edit = self.store.edit();
         let entry = edit.write(dot, hlc, Put::new(key, value, Kind::Counter), |candidate| {
             own.contains(&candidate.dot())
         });
-        self.txn_writer.put(entry);
-        self.txn_hasher.put(entry);
+        self.commands.txn_writer.put(entry);
+        self.commands.txn_hasher.put(entry);
     }
 
     /// Returns the dot and the timestamp of the next event. The first call starts the transaction.
     fn next_event(&mut self, job: &mut WriteJob, now: Timestamp) -> (Dot, Hlc) {
         let txn = job.txn.get_or_insert_with(|| {
             let replica = self.config.replica;
-            let author = *self.author.get_or_insert_with(|| self.random.author(replica));
+            let author = *self.commands.author.get_or_insert_with(|| self.random.author(replica));
             let first = self.store.vector().get(&author) + 1;
             let hlc = job.hlc.unwrap_or_else(|| self.clock.stamp(now));
             let next = Dot::new(author, first);
             let deps = self.store.frontier().tips();
-            self.txn_writer.begin(next, hlc, deps, self.config.gossip_bytes_max);
-            self.txn_hasher.begin(next, hlc, deps);
+            self.commands
+                .txn_writer
+                .begin(next, hlc, deps, self.config.gossip_bytes_max);
+            self.commands.txn_hasher.begin(next, hlc, deps);
             OpenTxn { hlc, first, next }
         });
         let dot = txn.next;
@@ -342,7 +344,7 @@ impl Replica {
     /// Records a request whose last transaction is empty. A retry comes after later requests, and
     /// could have an effect then: a delete that found no key would remove the put that followed it.
     fn log_request_without_effect(&mut self, job: &mut WriteJob) {
-        let Some(request) = job.request.filter(|_| self.storage_failure.is_none()) else {
+        let Some(request) = job.request.filter(|_| self.durability.failure().is_none()) else {
             return;
         };
         self.store.idempotency_log.insert(request);
@@ -354,8 +356,11 @@ impl Replica {
     /// Makes the transaction visible, and gossips it.
     fn publish(&mut self, job: &mut WriteJob, is_last: bool, now: Timestamp) {
         let Some(txn) = job.txn.take() else { return };
-        let (dot, hash) = (Dot::new(txn.next.author, txn.next.n - 1), self.txn_hasher.finish());
-        self.recent_hashes.insert(Tip { dot, hash });
+        let (dot, hash) = (
+            Dot::new(txn.next.author, txn.next.n - 1),
+            self.commands.txn_hasher.finish(),
+        );
+        self.admission.recent_hashes.insert(Tip { dot, hash });
         let delivery = self.delivery_after(dot.author, txn.first);
         let mut edit = self.store.edit();
         edit.finish_local_txn(Tip { dot, hash });
@@ -371,13 +376,13 @@ impl Replica {
         job.batch = Some(id);
         // A request may be retried at another process if this one dies, so nothing may leave before
         // it is durable.
-        let is_gated = job.request.is_some() && self.storage_failure.is_none();
+        let is_gated = job.request.is_some() && self.durability.failure().is_none();
         if is_gated && !self.config.mutated.is(Mutation::GossipBeforeDurable) {
-            self.durability_gate.hold_until(id);
+            self.durability.hold_until(id);
         }
         // The gossip of a plain command need not wait until the write is durable. After a crash the
         // replica has a new author id, so no dot is used twice, and a peer can return the write.
-        let message = self.txn_writer.finish();
+        let message = self.commands.txn_writer.finish();
         self.outputs.push_back(Output::Broadcast { message });
     }
 }

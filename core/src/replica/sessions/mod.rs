@@ -3,22 +3,18 @@
 
 mod receiver;
 mod sender;
+mod stages;
 
-use alloc::vec::Vec;
-use core::time::Duration;
+use alloc::{collections::VecDeque, vec::Vec};
 
-use super::{
-    Config, Event, Output, Replica,
-    link::{HAVE_BLOCKS_MAX, Link},
-    missing_values::REQUESTED_VALUES_MAX,
-    random::Random,
-};
+use self::stages::Stages;
+use super::{Config, Event, Output, Replica, known_vectors::KnownVectors, link::Link, random::Random};
 use crate::{
     id::Peer,
     ordered,
-    sync::{Incoming, SessionError, Staged},
+    sync::SessionError,
     time::Timestamp,
-    wire::{Frame, INCOMPLETE},
+    wire::{Frame, INCOMPLETE, Tag},
 };
 
 /// How many sessions receive at the same time. More would bring the same events several times. With
@@ -29,9 +25,51 @@ pub(super) const SESSIONS_MAX: usize = 2;
 /// ends sessions without reading them could fill the memory.
 const QUEUED_HELLOS_MAX: u32 = 8;
 
-/// How long the stage of an interrupted session is kept. A laptop that was closed for a moment can
-/// resume from it. Keeping it longer would only take memory.
-const STAGE_TIME_TO_LIVE: Duration = Duration::from_secs(600);
+/// The state that the sessions with all peers share.
+#[derive(Debug)]
+pub(super) struct Sessions {
+    /// The tag of the next HELLO. Tags are counted, so that one is reused only after 65,536
+    /// sessions.
+    next_tag: Tag,
+    anti_entropy_at: Timestamp,
+    /// Peers whose answer can continue in the next free turn.
+    ready_to_send: VecDeque<Peer>,
+    pub(super) stages: Stages,
+    pub(super) known_vectors: KnownVectors,
+    /// When the store last changed.
+    pub(super) changed_at: Timestamp,
+    /// When to send the digest to all peers.
+    pub(super) digest_due_at: Option<Timestamp>,
+}
+
+impl Sessions {
+    pub(super) fn new(next_tag: Tag, anti_entropy_at: Timestamp, now: Timestamp) -> Self {
+        Self {
+            next_tag,
+            anti_entropy_at,
+            ready_to_send: VecDeque::new(),
+            stages: Stages::default(),
+            known_vectors: KnownVectors::default(),
+            changed_at: now,
+            digest_due_at: None,
+        }
+    }
+
+    pub(super) fn has_work(&self) -> bool {
+        !self.ready_to_send.is_empty() || self.stages.has_work()
+    }
+
+    /// Returns the next peer whose answer can continue.
+    pub(super) fn pop_ready(&mut self) -> Option<Peer> {
+        self.ready_to_send.pop_front()
+    }
+
+    /// Returns the next deadline that applies while there are peers.
+    pub(super) fn poll_timeout(&self) -> Timestamp {
+        self.digest_due_at
+            .map_or(self.anti_entropy_at, |at| at.min(self.anti_entropy_at))
+    }
+}
 
 impl Replica {
     pub(super) fn on_peer_up(&mut self, peer: Peer, value_bytes_max: usize, now: Timestamp) {
@@ -45,34 +83,10 @@ impl Replica {
     pub(super) fn on_peer_down(&mut self, peer: Peer, has_left: bool, now: Timestamp) {
         if let Some(link) = self.links.remove(&peer) {
             self.on_host_lost(link.host, has_left, now);
-            self.keep_stage(link.incoming, now);
+            self.sessions.stages.keep(link.incoming, now);
             self.fetch(now);
             self.open_sessions(now);
         }
-    }
-
-    /// Keeps the stage of an interrupted session, so that later sessions resume from it.
-    pub(super) fn keep_stage(&mut self, interrupted: Option<Incoming>, now: Timestamp) {
-        // The next HELLO has to name all staged blocks, and peers refuse more than
-        // `HAVE_BLOCKS_MAX`. With a larger stage, no session could succeed.
-        let fits_hello = |kept: &Staged| kept.blocks() + 2 * REQUESTED_VALUES_MAX <= HAVE_BLOCKS_MAX;
-        let Some(kept) = interrupted.map(Incoming::into_staged) else {
-            return;
-        };
-        // A session resumes from the kept stage and adds to it. If two sessions did so, keep the
-        // larger stage.
-        let is_smaller = |(staged, _): &(Staged, Timestamp)| staged.bytes() <= kept.bytes();
-        if !kept.is_empty() && fits_hello(&kept) && self.staged.as_ref().is_none_or(is_smaller) {
-            self.discard_stage();
-            self.staged = Some((kept, now));
-        } else {
-            self.discarded.push(kept);
-        }
-    }
-
-    /// Returns when the kept stage is discarded.
-    pub(super) fn stage_expires_at(&self) -> Option<Timestamp> {
-        self.staged.as_ref().map(|(_, kept_at)| *kept_at + STAGE_TIME_TO_LIVE)
     }
 
     /// Requests a session with this peer if it is connected, else with a random one.
@@ -128,8 +142,7 @@ impl Replica {
                 Err(error) => Err(error),
             },
             Ok(Frame::Digest(digest, content_digest)) => {
-                link.digest = Some((digest, now));
-                link.content_digest = Some(content_digest & !INCOMPLETE);
+                link.agreement.set(digest, content_digest & !INCOMPLETE, now);
                 self.set_incomplete(peer, content_digest & INCOMPLETE != 0, now);
                 self.update_sync_state(now);
                 Ok(())
@@ -137,8 +150,7 @@ impl Replica {
             Ok(Frame::Ack(tag)) => {
                 // The peer now holds the state that our END described.
                 if let Some((_, digest, content_digest)) = link.last_end.filter(|(ended, ..)| *ended == tag) {
-                    link.digest = Some((digest, now));
-                    link.content_digest = Some(content_digest);
+                    link.agreement.set(digest, content_digest, now);
                     self.set_incomplete(peer, false, now);
                     self.update_sync_state(now);
                 }
@@ -196,11 +208,11 @@ impl Replica {
             link.active_at = now;
         }
         if is_timeout {
-            self.keep_stage(interrupted, now);
+            self.sessions.stages.keep(interrupted, now);
         } else {
-            self.discard_session(interrupted);
+            self.sessions.stages.discard(interrupted);
             // The error may come from the stage that the session resumed from.
-            self.discard_stage();
+            self.sessions.stages.discard_kept();
         }
         self.outputs
             .push_back(Output::Emit(Event::SessionFailed { peer, error }));
@@ -235,34 +247,34 @@ impl Replica {
         for peer in differing {
             self.request_session(Some(peer), now);
         }
-        if due(self.stage_expires_at()) {
-            self.discard_stage();
+        if due(self.sessions.stages.expires_at()) {
+            self.sessions.stages.discard_kept();
         }
         self.merge_crowded(now);
         self.delete_expired(now);
         self.join_frontier(now);
-        if due(self.gap_at) {
+        if due(self.pending_txns.gap_at) {
             self.fill_gap(now);
         }
-        if due(self.digest_due_at) {
-            self.digest_due_at = None;
+        if due(self.sessions.digest_due_at) {
+            self.sessions.digest_due_at = None;
             self.update_sync_state(now);
             for peer in self.links.keys().copied().collect::<Vec<_>>() {
                 self.send_digest(peer);
             }
         }
-        if due(self.missing_values.retry_at) {
+        if due(self.fetcher.lost.retry_at) {
             self.retry_lost(now);
         }
         if due(self.fetcher.retry_at) {
             self.fetch(now);
         }
         self.flush_presences(now);
-        if self.anti_entropy_at <= now {
-            self.anti_entropy_at = next_anti_entropy(&self.config, &mut self.random, now);
+        if self.sessions.anti_entropy_at <= now {
+            self.sessions.anti_entropy_at = next_anti_entropy(&self.config, &mut self.random, now);
             if let Some(peer) = self.random_peer() {
                 if let Some(link) = self.links.get_mut(&peer) {
-                    link.wants_audit = true;
+                    link.audit.request();
                 }
                 self.request_session(Some(peer), now);
             }

@@ -3,7 +3,7 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    super::{Event, Output, Replica, merge::Merge},
+    super::{Event, Output, Replica, admission::Arrival, merge::Merge},
     send_outputs,
 };
 use crate::{
@@ -33,21 +33,14 @@ impl Replica {
         let content_digest = self.content_digest();
         let announced_digest = self.announced_content_digest() | if is_whole { 0 } else { INCOMPLETE };
         let sample_rate = self.sample_rate();
-        let audit = self
-            .links
-            .get(&peer)
-            .and_then(|link| Some((self.needs_audit(link), self.audit_state(link)?)));
+        let audit_state = self.links.get(&peer).and_then(|link| self.audit_state(link));
         let Some(link) = self.links.get_mut(&peer) else { return };
-        let tag = self.next_tag;
-        self.next_tag = Tag(tag.0.wrapping_add(1));
-        let staged = self
-            .staged
-            .as_ref()
-            .map(|(staged, _)| staged.clone())
-            .unwrap_or_default();
+        let tag = self.sessions.next_tag;
+        self.sessions.next_tag = Tag(tag.0.wrapping_add(1));
+        let staged = self.sessions.stages.resume();
         // Choose the base from which HELLO describes our vector: the peer's HELLO that this one
         // replies to, the last vector that both sides held, or the empty vector.
-        let (base, base_vector) = match (link.their_hello.take(), self.known_vectors.agreed(peer)) {
+        let (base, base_vector) = match (link.their_hello.take(), self.sessions.known_vectors.agreed(peer)) {
             (Some((tag, theirs)), _) => (Base::Hello(tag), theirs),
             (None, Some((agreed, theirs))) => (Base::Digest(agreed), Arc::clone(theirs)),
             (None, None) => (Base::Empty, Arc::default()),
@@ -70,12 +63,8 @@ impl Replica {
             full_keys: link.wants_full_keys,
             have: !staged.is_empty() || !missing.is_empty(),
             nothing: matches!(base, Base::Hello(_)) && is_whole && !needs_answer && base_vector.dominates(&vector),
-            audit: link.wants_audit || audit.is_some_and(|(is_needed, _)| is_needed),
+            audit: link.audit.on_session(audit_state),
         };
-        link.inconclusive_audits += u32::from(audit.is_some_and(|(is_needed, _)| is_needed));
-        // Entries are only compared if both vectors are equal.
-        let compares = flags.audit && link.same_vector == Some(true);
-        link.current_audit = audit.map(|(_, compared)| compared).filter(|_| compares);
         // A vector that is named by its digest only needs no counts.
         let named = (!Arc::ptr_eq(&vector, &base_vector)).then_some(&base_vector);
         let authors = named.map(|base| AuthorTable::new(base)).unwrap_or_default();
@@ -98,7 +87,7 @@ impl Replica {
         link.queued_hellos += 1;
         // The peer forgets its last END when it answers, so an ACK would come too late.
         link.ended_session = None;
-        link.is_auditing = core::mem::take(&mut link.wants_audit);
+
         link.has_full_keys = core::mem::take(&mut link.wants_full_keys);
         link.active_at = now;
         link.last_digest_sent = Some((digest, announced_digest));
@@ -149,8 +138,8 @@ impl Replica {
         if let Some(incoming) = link.incoming.take_if(|incoming| incoming.tag() == tag) {
             link.failures = 0;
             if equal {
-                link.digest = Some((incoming.announced().digest(), now));
-                link.content_digest = Some(incoming.content_digest());
+                link.agreement
+                    .set(incoming.announced().digest(), incoming.content_digest(), now);
             }
             self.finish_session(peer, None, now, now);
         }
@@ -204,7 +193,7 @@ impl Replica {
         }
         if link.replay == Some(Replay::Values) && matches!(frame, Frame::Leaves { .. } | Frame::End { .. }) {
             let ended = link.incoming.take();
-            self.discard_session(ended);
+            self.sessions.stages.discard(ended);
             return Ok(());
         }
         link.active_at = now;
@@ -223,14 +212,8 @@ impl Replica {
             link.incoming = None;
             let fetched = (link.values_requested, link.values_fetched);
             self.on_fetch_done(peer, fetched);
-            // Check the bounds before anything is merged: tips of the frontier, then the rate limit
-            // of new authors.
             self.add_expected_events(progress.expected);
-            let ours = self.store.vector();
-            let new = delta.vector.beyond(ours).filter(|(author, _)| ours.get(author) == 0);
-            let new = new.count();
-            self.admit_frontier(&delta)?;
-            self.admit_authors(Some(peer), new, now)?;
+            self.admit(Arrival::Session(peer, &delta), now)?;
             let digest = self.digest_of(&delta.vector);
             let tips = delta.frontier.tips().iter();
             let forks: Vec<_> = tips.filter_map(|tip| self.fork_of(tip)).collect();
@@ -238,15 +221,14 @@ impl Replica {
             let knows_forks = !delta.forks.is_empty() || self.store.equivocations_count() > 0;
             if let Some(link) = self.links.get_mut(&peer) {
                 link.failures = 0;
-                link.digest = Some((digest, now));
-                link.content_digest = Some(delta.content_digest & !INCOMPLETE);
+                link.agreement.set(digest, delta.content_digest & !INCOMPLETE, now);
             }
             self.check_vector_collision(&delta.vector);
             delta
                 .frontier
                 .tips()
                 .iter()
-                .for_each(|tip| self.recent_hashes.insert(*tip));
+                .for_each(|tip| self.admission.recent_hashes.insert(*tip));
             // A peer that has applied nothing new cannot have removed anything new, unless there is
             // an equivocation. Its deletions need no comparison then.
             if !knows_forks && self.store.vector().dominates(&delta.vector) {
@@ -277,7 +259,7 @@ impl Replica {
             link.wants_full_keys = true;
             link.wants_session = true;
         }
-        self.discard_session(aborted);
+        self.sessions.stages.discard(aborted);
         self.open_sessions(now);
     }
 }

@@ -5,7 +5,6 @@ use alloc::{sync::Arc, vec::Vec};
 use super::{
     super::{
         ENCODED_PER_UNIT, Origin, Output, Replica,
-        equivocation::FINGERPRINT_INTERVAL,
         link::{PeerKind, SessionRequest},
     },
     QUEUED_HELLOS_MAX, send_outputs,
@@ -38,7 +37,7 @@ impl Replica {
         let base = match hello.base {
             Base::Empty => Some(&empty),
             Base::Digest(digest) if digest == own_digest => Some(&own),
-            Base::Digest(digest) => self.known_vectors.get(&digest),
+            Base::Digest(digest) => self.sessions.known_vectors.get(&digest),
             Base::Hello(tag) => link
                 .our_hello
                 .as_ref()
@@ -63,7 +62,7 @@ impl Replica {
         mut request: SessionRequest,
         now: Timestamp,
     ) -> Result<(), SessionError> {
-        if self.connected.get(&peer) == Some(&PeerKind::Member) {
+        if self.inbox.connected().get(&peer) == Some(&PeerKind::Member) {
             self.mark_sent();
         }
         let ours = self.snapshot();
@@ -98,8 +97,7 @@ impl Replica {
         let Some(link) = self.links.get_mut(&peer) else {
             return Ok(());
         };
-        link.digest = Some((digest, now));
-        link.content_digest = Some(request.content_digest);
+        link.agreement.set(digest, request.content_digest, now);
         let replied = request.reply_to.filter(|_| request.flags.nothing);
         // A HELLO with the flag `nothing` ends our session: the peer has no events that we lack.
         let ended = link.incoming.take_if(|incoming| replied == Some(incoming.tag()));
@@ -115,10 +113,7 @@ impl Replica {
         // because both sides have to hash values for them. The vector of an incomplete peer may
         // leave out its unsent events, which explains the difference.
         let audit = request.flags.audit || !is_same && !request.is_incomplete;
-        let sends_fingerprints = audit && link.fingerprinted_at.is_none_or(|at| at + FINGERPRINT_INTERVAL <= now);
-        if sends_fingerprints {
-            link.fingerprinted_at = Some(now);
-        }
+        let sends_fingerprints = audit && link.audit.try_fingerprint(now);
         let options = AnswerOptions {
             full_keys: request.flags.full_keys,
             audit,
@@ -185,7 +180,7 @@ impl Replica {
     pub(in crate::replica) fn send_answer(&mut self, peer: Peer) {
         // The end of a link waits in the queue of inputs. Until then nothing may be sent on it: the
         // answer could name the new author of offline writes.
-        if !self.connected.contains_key(&peer) {
+        if !self.inbox.connected().contains_key(&peer) {
             return;
         }
         let Some(link) = self.links.get_mut(&peer) else { return };
@@ -230,8 +225,8 @@ impl Replica {
     }
 
     pub(super) fn schedule_answer(&mut self, peer: Peer) {
-        if !self.ready_to_send.contains(&peer) {
-            self.ready_to_send.push_back(peer);
+        if !self.sessions.ready_to_send.contains(&peer) {
+            self.sessions.ready_to_send.push_back(peer);
         }
     }
 }
