@@ -2,6 +2,7 @@
 //! on the replica.
 //!
 //! * [`mailbox`]: requests to mailboxes, and their responses.
+//! * [`members`]: the membership log, which says who may read and write.
 //! * [`relay_url`]: conversion between the URL of a relay and its multiaddress.
 //! * `rendezvous`: libp2p's rendezvous messages, with the feature of that name.
 //! * [`bytes`]: the primitive encodings, which the replica's formats use, too.
@@ -12,6 +13,7 @@ extern crate alloc;
 
 pub mod bytes;
 pub mod mailbox;
+pub mod members;
 pub mod relay_url;
 #[cfg(feature = "rendezvous")]
 pub mod rendezvous;

@@ -1,0 +1,341 @@
+//! The stored operations of a store, and the rules by which others are let in.
+
+use alloc::{sync::Arc, vec::Vec};
+use core::fmt;
+
+use super::{
+    Body, Credential, Identity, Invitation, LogBug, Member, Operation, OperationId, PackHash, Role,
+    bug::Bugs,
+    groups::Groups,
+    read_operations,
+    roles::{Roles, mark_listed},
+};
+use crate::bytes::DecodeError;
+
+/// The most bytes of a log. With the ids of its operations, it fits one request to a mailbox.
+pub const LOG_BYTES_MAX: usize = 1536 * 1024;
+
+/// Beyond this size, only the owner's operations are accepted. So the owner can always remove an
+/// admin who has filled the log.
+const OWNER_ONLY_BYTES: usize = 1024 * 1024;
+
+/// The most operations of a log: each has at least 100 bytes.
+pub const OPERATIONS_MAX: usize = LOG_BYTES_MAX / 100;
+
+/// The number of members at which invitations stop working.
+pub const MEMBERS_MAX: usize = 1_000;
+
+/// How often one merge lets in newcomers that earlier ones have invited. Each round evaluates the
+/// log. The next merge continues.
+const ROUNDS_MAX: usize = 16;
+
+/// Stands for a set of operations.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct LogDigest(pub [u8; 16]);
+
+/// The source of offered operations.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Sender {
+    /// A relay, or this device. Its joins were checked.
+    Trusted,
+    /// A peer that has proved to have this key. It is trusted if it turns out to be a writer.
+    Peer(Credential),
+    /// Anybody else.
+    Unknown,
+}
+
+/// Why offered operations were not merged. The log has not changed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum LogError {
+    /// An operation that would be stored has a wrong signature.
+    Signature,
+    /// The log would be too long.
+    Full,
+}
+
+/// Why an invitation lets nobody in.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Refusal {
+    /// Its time is over.
+    Expired,
+    /// As many have joined as it allows.
+    UsedUp,
+    /// An admin has ended it, or its admin was removed.
+    Revoked,
+    /// The store has [`MEMBERS_MAX`] members, or its log is full.
+    TooManyMembers,
+}
+
+/// A membership log. It holds only valid operations and those that they list, so only admins and
+/// open invitations can make it grow.
+#[derive(Clone, Debug)]
+pub struct Log {
+    owner: Identity,
+    /// In the order of their arrival. Each follows all that it lists.
+    pub(super) operations: Vec<Arc<Operation>>,
+    index: Groups,
+    pub(super) roles: Roles,
+    /// The digests without and with names.
+    digests: [LogDigest; 2],
+    pub(super) bugs: Bugs,
+}
+
+impl Log {
+    /// Returns the empty log of the store with this owner.
+    pub fn new(owner: Identity) -> Self {
+        Self::of(owner, Vec::new(), Bugs::default())
+    }
+
+    /// Returns an empty log with a deliberate bug.
+    #[cfg(feature = "mutations")]
+    pub fn with_bug(owner: Identity, bug: Option<LogBug>) -> Self {
+        Self::of(owner, Vec::new(), Bugs(bug))
+    }
+
+    /// Reads the result of [`Self::encode`] from the own disk. It verifies no signature.
+    ///
+    /// # Errors
+    /// If the bytes are malformed.
+    pub fn decode(owner: Identity, bytes: &[u8]) -> Result<Self, DecodeError> {
+        Ok(Self::of(owner, read_operations(bytes)?, Bugs::default()))
+    }
+
+    /// Encodes all operations, except those in `known`. They stay in their order.
+    pub fn encode(&self, known: &[OperationId], with_names: bool) -> Vec<u8> {
+        let mut is_known = alloc::vec![false; self.operations.len()];
+        known.iter().filter_map(|id| self.index.first(id)).for_each(|at| is_known[at] = true);
+        let mut bytes = Vec::new();
+        for (operation, is_known) in self.operations.iter().zip(is_known) {
+            if !is_known && (with_names || !operation.is_name()) {
+                bytes.extend_from_slice(operation.bytes());
+            }
+        }
+        bytes
+    }
+
+    /// Returns the identity of the owner, which is the id of the store.
+    pub fn owner(&self) -> Identity {
+        self.owner
+    }
+
+    /// Returns the stored operations, in the order of their arrival.
+    pub fn operations(&self) -> &[Arc<Operation>] {
+        &self.operations
+    }
+
+    /// Returns the ids of the stored operations.
+    pub fn ids(&self, with_names: bool) -> Vec<OperationId> {
+        let listed = self.operations.iter().filter(|operation| with_names || !operation.is_name());
+        listed.map(|operation| operation.id).collect()
+    }
+
+    /// Returns whether an operation is stored.
+    pub fn contains(&self, id: &OperationId) -> bool {
+        self.index.contains(id)
+    }
+
+    /// Returns the digest of the stored operations.
+    pub fn digest(&self, with_names: bool) -> LogDigest {
+        self.digests[usize::from(with_names)]
+    }
+
+    /// Returns the length of all operations, in bytes.
+    pub fn bytes(&self) -> usize {
+        self.operations.iter().map(|operation| operation.bytes().len()).sum()
+    }
+
+    /// Returns the members and the removed ones, in the order of their identities.
+    pub fn members(&self) -> &[Member] {
+        &self.roles.members
+    }
+
+    /// Returns a member, or a removed one.
+    pub fn member(&self, identity: &Identity) -> Option<&Member> {
+        self.roles.member(identity)
+    }
+
+    /// Returns the member whose identity begins with these bytes.
+    pub fn find_member(&self, prefix: &[u8]) -> Option<&Member> {
+        let members = self.members();
+        let first = members.get(members.partition_point(|member| member.identity.0[..] < *prefix));
+        first.filter(|member| member.identity.0.starts_with(prefix))
+    }
+
+    /// Returns the role of a member, or `None` if it is none.
+    pub fn role(&self, identity: &Identity) -> Option<Role> {
+        self.member(identity)?.role
+    }
+
+    /// Returns the role of a peer that has proved to have a key.
+    pub fn role_of(&self, credential: &Credential) -> Option<Role> {
+        role_in(&self.roles, credential)
+    }
+
+    /// Returns the valid invitations, also those that have ended.
+    pub fn invitations(&self) -> &[Invitation] {
+        &self.roles.invitations
+    }
+
+    /// Returns a valid invitation.
+    pub fn invitation(&self, id: &OperationId) -> Option<&Invitation> {
+        self.roles.invitation(id)
+    }
+
+    /// Returns why an invitation cannot be used at a time, in seconds since 1970.
+    pub fn refusal(&self, invitation: &Invitation, now: u64) -> Option<Refusal> {
+        // An admin also closes the invitations that have ended by themselves.
+        if invitation.is_used_up() {
+            Some(Refusal::UsedUp)
+        } else if invitation.terms.expires <= now {
+            Some(Refusal::Expired)
+        } else if invitation.is_closed {
+            Some(Refusal::Revoked)
+        } else if !invitation.terms.is_public() && (room(&self.roles, MEMBERS_MAX) == 0 || self.bytes() >= OWNER_ONLY_BYTES) {
+            Some(Refusal::TooManyMembers)
+        } else {
+            None
+        }
+    }
+
+    /// Returns whether a valid change of a present writer lists a pack.
+    pub fn vouches_for(&self, pack: &PackHash) -> bool {
+        let mut valid = self.valid().filter(|operation| operation.draft.packs.contains(pack));
+        let may_write = |member| self.role(member) >= Some(Role::Writer) || self.bugs.has(LogBug::AnybodyListsPacks);
+        !self.bugs.has(LogBug::PacksIgnored) && valid.any(|operation| may_write(&operation.draft.member))
+    }
+
+    /// Returns the log with the offered operations, or `None` if they change nothing. `now` is in
+    /// seconds since 1970.
+    ///
+    /// # Errors
+    /// If a signature is wrong, or the result is too long.
+    pub fn merge(&self, offered: &[Arc<Operation>], sender: Sender, now: u64) -> Result<Option<Self>, LogError> {
+        let (mut operations, mut index) = (self.operations.clone(), self.index.clone());
+        for operation in offered {
+            // An admin's operation is ignored until all that it lists is present. Names are never
+            // listed, because they are not shown to everybody.
+            let is_present = |id| index.first(id).is_some_and(|at| !operations[at].is_name());
+            let is_complete = operation.act().is_none() || operation.draft.seen.iter().all(is_present);
+            if !index.contains(&operation.id) && (is_complete || self.bugs.has(LogBug::SeenNotRequired)) {
+                index.add(operation.id, operations.len());
+                operations.push(Arc::clone(operation));
+            }
+        }
+        if operations.len() == self.operations.len() {
+            return Ok(None);
+        }
+        let mut merged = self.admit(&operations, &index, sender, now);
+        // A new device takes the log as it is.
+        if self.operations.len() > 1 && merged.bytes() > OWNER_ONLY_BYTES.max(self.bytes()) {
+            let is_allowed = |operation: &Arc<Operation>| self.contains(&operation.id) || operation.draft.member == self.owner && operation.act().is_some();
+            let mut marks: Vec<bool> = operations.iter().map(is_allowed).collect();
+            mark_listed(&operations, &index, &mut marks);
+            let operations = marked(&operations, &marks);
+            merged = self.admit(&operations, &index_of(&operations), sender, now);
+            if merged.digests == self.digests {
+                return Err(LogError::Full);
+            }
+        }
+        if merged.bytes() > LOG_BYTES_MAX {
+            return Err(LogError::Full);
+        }
+        // Only now, so that operations which nobody would store cost no verification.
+        let mut new = merged.operations.iter().filter(|operation| !self.contains(&operation.id));
+        if !self.bugs.has(LogBug::SignatureUnchecked) && !new.all(|operation| operation.verify(self.owner)) {
+            return Err(LogError::Signature);
+        }
+        Ok((merged.digests != self.digests).then_some(merged))
+    }
+
+    /// Iterates over the valid operations.
+    pub(super) fn valid(&self) -> impl Iterator<Item = &Arc<Operation>> + Clone {
+        let all = self.operations.iter().zip(&self.roles.is_valid);
+        all.filter_map(|(operation, is_valid)| is_valid.then_some(operation))
+    }
+
+    /// Lets in the new joins that are in order, and returns the log of all that is to be stored.
+    fn admit(&self, operations: &[Arc<Operation>], index: &Groups, sender: Sender, now: u64) -> Self {
+        let is_new_join = |operation: &Arc<Operation>| matches!(operation.draft.body, Body::Join(_)) && !self.contains(&operation.id);
+        let mut waiting: Vec<bool> = operations.iter().map(is_new_join).collect();
+        let evaluate = |waiting: &[bool]| Roles::new(self.owner, operations, index, waiting, self.bugs);
+        let mut roles = evaluate(&waiting);
+        for _ in 0..ROUNDS_MAX {
+            let is_trusted = match sender {
+                Sender::Peer(peer) => role_in(&roles, &peer) >= Some(Role::Writer),
+                sender => sender == Sender::Trusted,
+            } || self.bugs.has(LogBug::NewcomersUnchecked);
+            // Two relays may each have filled the last places.
+            let mut room = room(&roles, if is_trusted { 2 * MEMBERS_MAX } else { MEMBERS_MAX });
+            let (mut entered, before) = (Groups::default(), waiting.clone());
+            for (at, join) in operations.iter().enumerate().filter(|(at, _)| before[*at]) {
+                let Body::Join(id) = &join.draft.body else { continue };
+                let is_listed = roles.is_kept[at] || self.bugs.has(LogBug::JoinListsItself) && operations.iter().any(|other| other.has_seen(join));
+                let is_open = |invitation: &Invitation| {
+                    invitation.is_open(now) && invitation.joins.len() + entered.get(id).len() < invitation.terms.uses as usize
+                };
+                if is_listed || room > 0 && (is_trusted || roles.invitation(id).is_some_and(is_open)) {
+                    waiting[at] = false;
+                    room = room.saturating_sub(usize::from(!is_listed));
+                    entered.add(*id, at);
+                }
+            }
+            if waiting == before {
+                break;
+            }
+            roles = evaluate(&waiting);
+        }
+        Self::of(self.owner, marked(operations, &roles.is_kept), self.bugs)
+    }
+
+    fn of(owner: Identity, operations: Vec<Arc<Operation>>, bugs: Bugs) -> Self {
+        let index = index_of(&operations);
+        let digests = [false, true].map(|with_names| {
+            let mut hasher = blake3::Hasher::new_derive_key("gossipstore 1 log");
+            for (id, _) in index.iter().filter(|(_, at)| with_names || !operations[at[0]].is_name()) {
+                hasher.update(&id.0);
+            }
+            let hash = hasher.finalize();
+            LogDigest(core::array::from_fn(|at| hash.as_bytes()[at]))
+        });
+        Self {
+            owner,
+            roles: Roles::new(owner, &operations, &index, &[], bugs),
+            operations,
+            index,
+            digests,
+            bugs,
+        }
+    }
+}
+
+impl fmt::Display for LogError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Signature => "an operation of the membership log has a wrong signature",
+            Self::Full => "the membership log is full",
+        })
+    }
+}
+
+impl core::error::Error for LogError {}
+
+fn role_in(roles: &Roles, credential: &Credential) -> Option<Role> {
+    roles.member(&credential.identity).filter(|member| member.keys.signing == credential.key)?.role
+}
+
+/// Returns how many more may join.
+fn room(roles: &Roles, max: usize) -> usize {
+    let members = roles.members.iter().filter(|member| member.role.is_some()).count();
+    max.saturating_sub(members.max(roles.standing_joins))
+}
+
+fn index_of(operations: &[Arc<Operation>]) -> Groups {
+    let mut index = Groups::default();
+    operations.iter().enumerate().for_each(|(at, operation)| index.add(operation.id, at));
+    index
+}
+
+fn marked(operations: &[Arc<Operation>], marks: &[bool]) -> Vec<Arc<Operation>> {
+    let all = operations.iter().zip(marks);
+    all.filter(|(_, is_marked)| **is_marked).map(|(operation, _)| Arc::clone(operation)).collect()
+}
