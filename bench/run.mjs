@@ -24,6 +24,7 @@ const NAMES = [
   'durable',
   'files',
   'direct',
+  'members',
   'networks',
   'engine',
   'frames',

@@ -2,15 +2,18 @@
 import { randomBytes } from 'node:crypto';
 import { GossipStore } from '@gossipstore/core';
 
+/** The same secret and the same terms give the same invitation, also in the test page. */
+const EXPIRES = new Date('2100-01-01');
+
 /** A process can open only one store of a name at a time. */
 let previous = Promise.resolve();
 
-/** Returns a new store secret. */
+/** Returns the secret of a new owner. */
 export const newSecret = () => new Uint8Array(randomBytes(32));
 
 /**
  * Returns an invitation to the list of the test page. The store that makes it is closed before it
- * can join the others.
+ * can tell anybody. So it works only after a page has been opened with `asOwner`.
  * @param {Uint8Array} secret
  * @param {string[]} relays
  * @returns {Promise<string>}
@@ -18,8 +21,14 @@ export const newSecret = () => new Uint8Array(randomBytes(32));
 export function invitationToList(secret, relays) {
   const invitation = previous.then(async () => {
     const store = await GossipStore.open('shopping', { secret, relays, storage: 'memory', mailbox: false });
-    return store.invite({ withoutRelays: true }).finally(() => store.close());
+    return store.invite({ expires: EXPIRES, withoutRelays: true }).finally(() => store.close());
   });
   previous = Promise.allSettled([invitation]);
   return invitation;
 }
+
+/**
+ * Returns the end of an address with which the test page is the owner, and opens the invitation.
+ * @param {Uint8Array} secret
+ */
+export const asOwner = (secret) => `&owner=${secret.join('.')}&expires=${EXPIRES.getTime()}`;

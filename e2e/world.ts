@@ -10,7 +10,7 @@ import { relayBinary, TEST_PAGE_DIST } from '../scripts/paths.mjs';
 import { freePort, startRelay } from '../scripts/relay.mjs';
 import { serve } from '../scripts/serve.mjs';
 import { type BrowserName, launch, PERMISSIONS } from './browsers.ts';
-import { invitationToList, newSecret } from './invitation.mjs';
+import { asOwner, invitationToList, newSecret } from './invitation.mjs';
 import { Line } from './line.ts';
 import { status } from './store.ts';
 
@@ -246,6 +246,8 @@ export interface TestFixtures {
   join: (name: string, options?: JoinOptions) => Promise<Person>;
   /** Returns the fragment of an invitation to the test's list, with these relays. */
   invite: (...relays: string[]) => Promise<string>;
+  /** The secret of the list's owner, who is the first person to join. */
+  secret: Uint8Array;
   relay: Relay;
   /** One option of the relay. Tests of the paths between members pass `--no-mailboxes`. */
   relayOption: string | undefined;
@@ -303,12 +305,13 @@ export const test = base.extend<TestFixtures, Settings & WorkerFixtures>({
   },
 
   // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's needs from its pattern.
-  invite: async ({}, use) => {
-    const secret = newSecret();
+  secret: ({}, use) => use(newSecret()),
+
+  invite: async ({ secret }, use) => {
     await use(async (...relays) => `#join=${await invitationToList(secret, relays)}`);
   },
 
-  join: async ({ browsers, invite, launched, origin, relay }, use) => {
+  join: async ({ browsers, invite, launched, origin, relay, secret }, use) => {
     const people: Person[] = [];
     const contexts: BrowserContext[] = [];
     await use(async (name, { fragment, expectedErrors = [], initScript, setUp, browser } = {}) => {
@@ -322,7 +325,9 @@ export const test = base.extend<TestFixtures, Settings & WorkerFixtures>({
       person.expectedErrors.push(...expectedErrors);
       people.push(person);
       await setUp?.(person.page, origin);
-      await person.page.goto(`${origin}/${fragment ?? (await invite(relay.address(line.port)))}`);
+      const address = `${origin}/${fragment ?? (await invite(relay.address(line.port)))}`;
+      const isOwner = people.length === 1 && address.includes('#join=');
+      await person.page.goto(isOwner ? address + asOwner(secret) : address);
       await person.page.waitForFunction(() => window.gossipstore !== undefined);
       return person;
     });

@@ -54,8 +54,9 @@ export async function freePort() {
  * relay has the same address after a restart
  * @param {string[]} [options.options] further arguments for the command
  * @param {Record<string, string>} [options.env]
- * @returns {Promise<{ address: string, exited: Promise<number | null>, stop(): Promise<void>,
- * signal(name: NodeJS.Signals): void, log(): string }>} `log`: returns the end of its output
+ * @returns {Promise<{ address: string, pid: number, exited: Promise<number | null>, stop():
+ * Promise<void>, signal(name: NodeJS.Signals): void, log(): string }>} `log`: returns the end of
+ * its output
  */
 export function startRelay({ binary, host = '127.0.0.1', port, identity, options = [], env }) {
   const child = start(binary, ['--listen-ws', `${host}:${port}`, '--identity', identity, ...options], { env });
@@ -92,7 +93,7 @@ export function startRelay({ binary, host = '127.0.0.1', port, identity, options
       if (address === undefined) return;
       hasAddress = true;
       clearTimeout(timer);
-      resolve({ address, exited, stop, signal: (name) => child.kill(name), log: () => output });
+      resolve({ address, pid: child.pid, exited, stop, signal: (name) => child.kill(name), log: () => output });
     };
     child.stdout.setEncoding('utf8').on('data', onOutput);
     child.stderr.setEncoding('utf8').on('data', onOutput);

@@ -117,13 +117,13 @@ export class Harness {
     return relay.address;
   }
 
-  /** Starts a relay with mailboxes. Returns its port, and its data folder. */
+  /** Starts a relay with mailboxes. Returns its port, its data folder and its process id. */
   async startMailboxRelay() {
     const folder = mkdtempSync(join(this.folder, 'relay-'));
     const port = await freePort();
     const relay = await startRelay({ binary: this.relayBinary, port, identity: join(folder, 'relay.key') });
     this.defer(() => relay.stop());
-    return { port, folder };
+    return { port, folder, pid: relay.pid };
   }
 
   /** Returns a new context of the suite's browser, or of a new browser with a profile folder. */

@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, Parser, Subcommand, ValueEnum};
 use gossipstore_core::replica::Operation;
 
 /// A member of a GossipStore without a browser. Values are read and written as JSON.
@@ -15,7 +15,23 @@ pub(crate) struct Arguments {
     #[command(subcommand)]
     pub(crate) command: Command,
 
-    /// The invitation to the store, or a link that contains it. Prefer the variable: other users of
+    /// The key of a member, as join prints it. Prefer the variable: other users of this machine can
+    /// see flags.
+    #[arg(
+        long = "key",
+        id = "member_key",
+        value_name = "KEY",
+        global = true,
+        env = "GOSSIPSTORE_KEY",
+        hide_env_values = true
+    )]
+    pub(crate) key: Option<String>,
+
+    /// The name that this member takes, unless it has one.
+    #[arg(long, global = true)]
+    pub(crate) name: Option<String>,
+
+    /// A public link, or an invitation by which a --file joins. Prefer the variable: other users of
     /// this machine can see flags.
     #[arg(long, global = true, env = "GOSSIPSTORE_INVITATION", hide_env_values = true)]
     pub(crate) invitation: Option<String>,
@@ -55,6 +71,15 @@ pub(crate) struct Arguments {
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
+    /// Becomes a member, and prints a value for GOSSIPSTORE_KEY. Keep that secret.
+    Join {
+        /// The invitation or link. Prefer the variable GOSSIPSTORE_INVITATION: other users of this
+        /// machine can see arguments.
+        #[arg(value_name = "INVITATION")]
+        link: Option<String>,
+    },
+    #[command(flatten)]
+    Members(MembersCommand),
     /// Keeps a full replica, with all its files, in a file and serves it to other members, until it
     /// is stopped.
     Replicate {
@@ -113,6 +138,62 @@ pub(crate) enum Command {
     },
     /// Prints members, relays, mailboxes and storage as JSON.
     Status,
+}
+
+#[derive(Subcommand)]
+pub(crate) enum MembersCommand {
+    /// Prints the members, the former ones and the open invitations as JSON.
+    Members,
+    /// Prints a new invitation.
+    Invite {
+        /// [default: writer]
+        #[arg(long)]
+        role: Option<Role>,
+        /// How many may join by it. [default: 1000; 1 for an admin]
+        #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1000))]
+        uses: Option<u32>,
+        /// The time after which it ends, such as 12h. [default: 7d; never with --public]
+        #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+        expires: Option<Duration>,
+        /// Lets anybody read, without becoming a member.
+        #[arg(long, conflicts_with_all = ["role", "uses"])]
+        public: bool,
+    },
+    /// Changes the role of a member.
+    SetRole {
+        #[arg(allow_hyphen_values = true)]
+        member: String,
+        role: Role,
+        #[command(flatten)]
+        force: Force,
+    },
+    /// Removes a member.
+    Remove {
+        #[arg(allow_hyphen_values = true)]
+        member: String,
+        #[command(flatten)]
+        force: Force,
+    },
+    /// Ends an invitation, given its id. Those who have joined by it stay.
+    Revoke {
+        id: String,
+        #[command(flatten)]
+        force: Force,
+    },
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+pub(crate) enum Role {
+    Reader,
+    Writer,
+    Admin,
+}
+
+#[derive(Args)]
+pub(crate) struct Force {
+    /// Goes on if no mailbox answers. Writes and newcomers that only a mailbox knows may be lost.
+    #[arg(long)]
+    pub(crate) force: bool,
 }
 
 #[derive(Subcommand)]

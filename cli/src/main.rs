@@ -5,6 +5,7 @@ mod backup;
 mod files;
 mod json;
 mod member;
+mod members;
 mod output;
 mod rows;
 
@@ -22,7 +23,7 @@ use gossipstore_net::{Handle, NodeEvent, is_watched};
 use crate::{
     arguments::{Arguments, Command, RowsCommand},
     backup::Backup,
-    member::{Member, summary},
+    member::{Member, describe, summary},
 };
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
@@ -53,6 +54,7 @@ async fn run(mut arguments: Arguments) -> Result<ExitCode> {
             arguments.invitation = link.take().or(arguments.invitation);
             arguments.file.get_or_insert("gossipstore.redb".into());
         }
+        Command::Join { link } => arguments.invitation = link.take().or(arguments.invitation),
         Command::Set { json, .. } | Command::Rows(RowsCommand::Update { json, .. }) if json == "-" => {
             *json = io::read_to_string(io::stdin())?
         }
@@ -73,6 +75,14 @@ async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
     let store = &member.store;
     match command {
         Command::Replicate { .. } => report_status(store).await,
+        Command::Join { .. } => {
+            member.sync_log().await?;
+            if let Some(refusal) = store.status().invitation_refused {
+                return Err(describe(refusal).into());
+            }
+            writeln!(io::stdout(), "{}", store.membership().to_text())?;
+        }
+        Command::Members(command) => members::execute(command, member).await?,
         Command::Get { key } => {
             member.sync().await?;
             let Some(value) = store.get(&key).await? else {
@@ -122,6 +132,7 @@ async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
         }
         Command::Import { backup } => {
             let mut backup = Backup::open(&backup)?;
+            member.sync_before_write().await?;
             backup.add_files(store).await?;
             store.import(backup.snapshot()?).await?;
             backup.add_files(store).await?;

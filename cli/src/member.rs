@@ -1,16 +1,12 @@
 //! Opens the store, and waits until others hold the same data.
 
-use std::{
-    fs::File,
-    io,
-    path::Path,
-    time::{Duration, SystemTime},
-};
+use std::{fs::File, io, path::Path, time::Duration};
 
 use futures::StreamExt as _;
 use gossipstore_core::replica::{Operation, WriteBatch};
 use gossipstore_net::{
-    FileLimit, FilesStatus, Handle, Invitation, MailboxState, OpenError, Options, Status, StorageKind,
+    Access, FileLimit, FilesStatus, Handle, Invitation, InvitationRefusal, MailboxState, MemberRole, Membership,
+    Network, OpenError, Options, PeerStatus, Status, StorageKind,
     mailbox::{Mailboxes, NativeHttpClient, Referrals},
     storage::RedbStorage,
 };
@@ -41,14 +37,28 @@ impl Member {
     pub(crate) async fn open(arguments: &Arguments) -> Result<Self> {
         let file = arguments.file.as_deref();
         let has_joined = file.is_some_and(Path::exists);
-        let mut options = match &arguments.invitation {
-            Some(link) => Options {
-                name: STORE_NAME.into(),
-                ..Options::join(parse_invitation(link, has_joined)?)
-            },
-            None if has_joined => Options::new(STORE_NAME),
-            None => return Err("no store is named; set GOSSIPSTORE_INVITATION to an invitation or link".into()),
+        let invitation = arguments.invitation.as_deref().map(parse_invitation).transpose()?;
+        let key = arguments
+            .key
+            .as_deref()
+            .map(|key| {
+                Membership::from_text(key.trim()).ok_or("the key is damaged; copy the whole line that join has printed")
+            })
+            .transpose()?;
+        let is_kept = file.is_some() || key.is_some() || matches!(arguments.command, Command::Join { .. });
+        let mut options = match invitation {
+            Some(invitation) if key.as_ref().is_some_and(|key| !key.matches(&invitation)) => return Err("the key and the invitation are for different stores; unset one".into()),
+            Some(invitation) if is_kept || invitation.ticket.is_public => Options::join(invitation),
+            // Each call would be one more member.
+            Some(_) => return Err("an invitation is used once: run `gossipstore join` and set GOSSIPSTORE_KEY to what it prints, or give a --file".into()),
+            None if has_joined || key.is_some() => Options::default(),
+            None => return Err("no store is named; set GOSSIPSTORE_KEY to what `gossipstore join <invitation>` prints".into()),
         };
+        options.name = STORE_NAME.into();
+        options.member_name.clone_from(&arguments.name);
+        options.secret = key.as_ref().map(|key| key.secret.clone());
+        options.relays = options.relays.or(key.as_ref().map(|key| key.relays.clone()));
+        options.recovery = key;
         if matches!(arguments.command, Command::Replicate { .. }) {
             options.files = FileLimit::All;
         }
@@ -65,7 +75,10 @@ impl Member {
                 }
                 opened.map_err(|error| match error {
                     OpenError::NameTaken { .. } => {
-                        format!("{} holds another store; choose another --file", file.display())
+                        format!(
+                            "{} holds another store or member; choose another --file",
+                            file.display()
+                        )
                     }
                     error => error.to_string(),
                 })?
@@ -167,7 +180,7 @@ impl Member {
         while !condition(&self.store.status()) && events.next().await.is_some() {}
     }
 
-    /// Waits until another member holds the same data, or a mailbox if no member is linked.
+    /// Waits until a writer holds the same data, or a mailbox if no writer is linked.
     pub(crate) async fn sync(&self) -> Result<()> {
         let Some(timeout) = self.timeout else { return Ok(()) };
         if self.store.status().relays.is_empty() {
@@ -186,7 +199,7 @@ impl Member {
         let synced = async {
             tokio::select! {
                 () = with_mailbox => {}
-                () = self.wait_until(|status| status.peers.iter().any(|peer| peer.in_sync)) => {}
+                () = self.wait_until(|status| writers(status).any(|peer| peer.in_sync) || shut_out(status).is_some()) => {}
             }
         };
         tokio::time::timeout(timeout, synced).await.map_err(|_| {
@@ -195,8 +208,19 @@ impl Member {
                 timeout.as_secs(),
                 summary(&self.store.status())
             )
-            .into()
-        })
+        })?;
+        shut_out(&self.store.status()).map_or(Ok(()), |reason| Err(reason.into()))
+    }
+
+    /// Syncs, and waits until the mailboxes have the membership log, too. Newcomers and removed
+    /// members go there.
+    pub(crate) async fn sync_log(&self) -> Result<()> {
+        self.sync().await?;
+        if let Some((mailboxes, timeout)) = self.mailboxes.as_ref().zip(self.timeout) {
+            // A writer has the log by now, and will bring it there.
+            let _ = tokio::time::timeout(timeout, mailboxes.flush()).await;
+        }
+        Ok(())
     }
 }
 
@@ -215,6 +239,7 @@ pub(crate) fn summary(status: &Status) -> String {
     Vec::from_iter(
         [members]
             .into_iter()
+            .chain(shut_out(status).map(Into::into))
             .chain(relays)
             .chain(status.storage.problem.clone())
             .chain(status.files.problem.clone())
@@ -234,21 +259,43 @@ fn open_private_file(path: &Path) -> io::Result<File> {
 }
 
 fn is_saved(status: &Status) -> bool {
-    status.peers.is_empty()
+    writers(status).next().is_none()
         && status
             .mailboxes
             .iter()
             .any(|mailbox| mailbox.state == MailboxState::Saved)
 }
 
-fn parse_invitation(link: &str, has_joined: bool) -> Result<Invitation> {
+/// Returns why nobody exchanges data with this member.
+fn shut_out(status: &Status) -> Option<&'static str> {
+    let is_reading = status
+        .mailboxes
+        .iter()
+        .any(|mailbox| mailbox.state == MailboxState::Reading);
+    match status.access {
+        // The first contact may show that the member is back, by an invitation on another device.
+        Access::Removed if is_reading || status.network == Network::Connecting => None,
+        Access::Removed => Some("this member was removed; ask an admin for a new invitation"),
+        Access::Refused => status.invitation_refused.map(describe),
+        _ => None,
+    }
+}
+
+pub(crate) fn describe(refusal: InvitationRefusal) -> &'static str {
+    match refusal {
+        InvitationRefusal::Expired => "the invitation has expired; ask an admin for a new one",
+        InvitationRefusal::UsedUp => "the invitation was used as often as it allows; ask an admin for a new one",
+        InvitationRefusal::Revoked => "the invitation was revoked; ask an admin for a new one",
+        InvitationRefusal::TooManyMembers => "the store has as many members as it may; ask an admin for a public link",
+    }
+}
+
+fn writers(status: &Status) -> impl Iterator<Item = &PeerStatus> {
+    status.peers.iter().filter(|peer| peer.role >= MemberRole::Writer)
+}
+
+fn parse_invitation(link: &str) -> Result<Invitation> {
     let fragment = link.split_once('#').map_or(link, |(_, fragment)| fragment);
     let text = fragment.split(['&', '?']).find_map(|part| part.strip_prefix("join="));
-    // A service keeps its arguments, and must start again after the invitation has expired.
-    let now = if has_joined {
-        0
-    } else {
-        SystemTime::UNIX_EPOCH.elapsed()?.as_secs()
-    };
-    Ok(Invitation::decode(text.unwrap_or(fragment), now)?)
+    Ok(Invitation::decode(text.unwrap_or(fragment))?)
 }

@@ -3,7 +3,7 @@
 
 use std::process::Stdio;
 
-use gossipstore_net::{Invitation, Secret};
+use gossipstore_net::{Membership, Secret};
 use gossipstore_relay::{Identity, MailboxOptions, Options, Relay};
 use tempfile::TempDir;
 use tokio::{
@@ -14,7 +14,8 @@ use tokio::{
 /// A folder in which commands run, and a store at a relay of its own.
 struct Shell {
     folder: TempDir,
-    link: String,
+    /// The key of the store's owner.
+    key: String,
 }
 
 impl Shell {
@@ -28,16 +29,14 @@ impl Shell {
             ..Options::new("127.0.0.1:0".parse().unwrap(), Identity::fresh())
         };
         let relay = Relay::start(options).await.unwrap();
-        let invitation = Invitation {
-            name: "list".into(),
-            secret: Secret::from_name(&relay.peer_id().to_string()),
+        let owner = Membership {
             relays: vec![relay.addresses()[0].to_string()],
-            expires: None,
+            ..Membership::of_owner(Secret::from_name(&relay.peer_id().to_string()))
         };
         tokio::spawn(relay.run(std::future::pending()));
         Self {
             folder,
-            link: format!("https://example.org/#join={}", invitation.encode().unwrap()),
+            key: owner.to_text(),
         }
     }
 
@@ -45,7 +44,7 @@ impl Shell {
         let mut command = Command::new(env!("CARGO_BIN_EXE_gossipstore"));
         command
             .args(line.split(' '))
-            .env("GOSSIPSTORE_INVITATION", &self.link)
+            .env("GOSSIPSTORE_KEY", &self.key)
             .current_dir(&self.folder)
             .kill_on_drop(true);
         command
@@ -53,7 +52,18 @@ impl Shell {
 
     /// Runs a command that must end with this exit code. Returns all its output.
     async fn run(&self, line: &str, code: i32) -> String {
-        let output = self.command(line).output().await.unwrap();
+        Self::finish(self.command(line), line, code).await
+    }
+
+    /// Like [`Self::run`], without the owner's key.
+    async fn run_as_guest(&self, line: &str, code: i32) -> String {
+        let mut command = self.command(line);
+        command.env_remove("GOSSIPSTORE_KEY");
+        Self::finish(command, line, code).await
+    }
+
+    async fn finish(mut command: Command, line: &str, code: i32) -> String {
+        let output = command.output().await.unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert_eq!(output.status.code(), Some(code), "{line}: {text}");
         text.trim_end().into()
@@ -90,6 +100,51 @@ async fn commands_share_data_through_the_mailbox() {
     assert_eq!(shell.run("get a/2", 1).await, "");
     assert_eq!(shell.run("list a/", 0).await, r#"{"key":"a/1","value":-2.5}"#);
     assert!(shell.run("status", 0).await.contains(r#""state": "saved""#));
+}
+
+#[tokio::test]
+async fn a_bot_joins_is_promoted_and_removed() {
+    let shell = Shell::new().await;
+    shell.run("set a 1", 0).await;
+    let invitation = shell.run("invite --role reader --uses 1", 0).await;
+    let join = format!("join https://example.org/#join={invitation} --name bot");
+    let key = shell.run_as_guest(&join, 0).await;
+    let key = key.lines().next().unwrap();
+    let bot = async |line, code| shell.run_as_guest(&format!("{line} --key {key}"), code).await;
+    assert!(shell.run_as_guest(&join, 2).await.contains("as often as it allows"));
+    assert_eq!(bot("get a", 0).await, "1");
+    assert!(bot("set a 2", 2).await.contains("may not write"));
+    assert!(bot("invite --role reader", 2).await.contains("only an admin"));
+
+    let list: serde_json::Value = serde_json::from_str(&shell.run("members", 0).await).unwrap();
+    let member = list["members"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|member| member["name"] == "bot");
+    let id = member.unwrap()["id"].as_str().unwrap();
+    shell.run(&format!("set-role {id} writer"), 0).await;
+    bot("set a 2", 0).await;
+    shell.run(&format!("remove {id}"), 0).await;
+    assert!(bot("get a", 2).await.contains("was removed"));
+    assert_eq!(shell.run("get a", 0).await, "2");
+}
+
+#[tokio::test]
+async fn a_public_link_reads_without_joining_until_it_is_revoked() {
+    let shell = Shell::new().await;
+    shell.run("set a 1", 0).await;
+    let get = format!("get a --invitation {}", shell.run("invite --public", 0).await);
+    assert_eq!(shell.run_as_guest(&get, 0).await, "1");
+    let list: serde_json::Value = serde_json::from_str(&shell.run("members", 0).await).unwrap();
+    assert_eq!(list["members"].as_array().unwrap().len(), 1);
+    shell
+        .run(&format!("revoke {}", list["invitations"][0]["id"].as_str().unwrap()), 0)
+        .await;
+    assert!(shell.run_as_guest(&get, 2).await.contains("revoked"));
+
+    let get = format!("get a --invitation {}", shell.run("invite", 0).await);
+    assert!(shell.run_as_guest(&get, 2).await.contains("gossipstore join"));
 }
 
 #[tokio::test]
@@ -213,14 +268,14 @@ async fn watch_prints_entries_and_then_changes() {
 }
 
 #[tokio::test]
-async fn a_replica_serves_its_file_without_invitation_and_mailbox() {
+async fn a_replica_serves_its_file_without_key_and_mailbox() {
     let shell = Shell::new().await;
     shell
         .run("set a 1 --file gossipstore.redb --no-wait --no-mailbox", 0)
         .await;
     let _replica = shell
         .command("replicate --no-mailbox")
-        .env_remove("GOSSIPSTORE_INVITATION")
+        .env_remove("GOSSIPSTORE_KEY")
         .spawn()
         .unwrap();
     assert_eq!(shell.run("get a --no-mailbox", 0).await, "1");

@@ -91,7 +91,7 @@ fn join(case: &Case) -> io::Result<()> {
     let mut newcomer = Member::new(2, Sizes::default())?;
     let (start, mut keys_after, mut peak) = (Instant::now(), None, 0);
     for end in [&mut member, &mut newcomer] {
-        end.feed(Input::PeerUp { peer: PEER })?;
+        end.feed(Input::writer_up(PEER))?;
     }
     loop {
         let frames = newcomer.deliver(&mut member)? + member.deliver(&mut newcomer)?;

@@ -5,17 +5,19 @@
 
 use core::{fmt, str::FromStr};
 
+use gossipstore_relay_protocol::members::Identity;
+
 /// The id under which a replica writes: 8 random bytes, drawn at the first write after each
-/// opening, and the [`ReplicaId`]. It is never read back from disk, so that no dot is used twice
+/// opening, and the [`MemberId`]. It is never read back from disk, so that no dot is used twice
 /// after a crash that lost writes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct AuthorId(pub [u8; 16]);
 
 impl AuthorId {
-    /// Returns the replica that writes under this id.
-    pub fn replica(&self) -> ReplicaId {
+    /// Returns the member that writes under this id.
+    pub fn member(&self) -> MemberId {
         let [.., a, b, c, d, e, f, g, h] = self.0;
-        ReplicaId([a, b, c, d, e, f, g, h])
+        MemberId([a, b, c, d, e, f, g, h])
     }
 }
 
@@ -31,12 +33,29 @@ impl fmt::Display for AuthorId {
     }
 }
 
-/// The id of a replica: 8 random bytes, drawn once for each device and store. All its author ids
-/// end with it, so that writes can be attributed. Nobody checks it: a member can write under any.
+/// The id of a member: the first 8 bytes of its identity in the membership log. All its author ids
+/// end with it, so that writes can be attributed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
-pub struct ReplicaId(pub [u8; 8]);
+pub struct MemberId(pub [u8; 8]);
 
-impl fmt::Display for ReplicaId {
+impl MemberId {
+    /// Returns the id of the member with this identity.
+    pub fn of(identity: &Identity) -> Self {
+        Self(core::array::from_fn(|at| identity.0[at]))
+    }
+
+    /// Reads the written form.
+    pub fn parse(text: &str) -> Option<Self> {
+        data_encoding::BASE64URL_NOPAD
+            .decode(text.as_bytes())
+            .ok()?
+            .try_into()
+            .ok()
+            .map(Self)
+    }
+}
+
+impl fmt::Display for MemberId {
     /// Writes the id in 11 characters that need no escaping in keys and URLs.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", data_encoding::BASE64URL_NOPAD.encode_display(&self.0))

@@ -18,7 +18,8 @@
 //! * [`presence`]: what open tabs publish about themselves. It is never stored.
 //! * [`replica`]: joins the modules above into one state machine.
 //! * [`disk`]: the storage format, and what each storage transaction writes.
-//! * [`membership`]: the store secret, invitations and the handshake.
+//! * [`membership`]: secrets, keys, invitations and the handshake.
+//! * [`roster`]: keeps the membership log, and decides which peers and messages reach the replica.
 //! * [`mailbox`]: encrypted copies of a store at relays, for members who are never online together.
 //! * [`mutation`]: deliberate bugs for the tests. Every module may ask for them.
 //!
@@ -45,6 +46,7 @@ pub mod mutation;
 pub mod ordered;
 pub mod presence;
 pub mod replica;
+pub mod roster;
 pub mod rows;
 #[cfg(feature = "sim")]
 pub mod sim;

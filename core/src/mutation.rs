@@ -95,6 +95,44 @@ pub enum Mutation {
     UndoDropsExpiry,
     /// A restore removes entries that were written while it ran.
     RestoreRemovesConcurrent,
+    /// Sessions bring events from a reader.
+    ReaderIsSource,
+    /// The transactions that a reader gossips are applied.
+    ReaderGossipApplied,
+    /// A writer may gossip under the author id of another member.
+    ForeignAuthorGossiped,
+    /// The signature of gossip is not verified.
+    GossipUnverified,
+    /// Gossip is forwarded although it has overtaken a change of the log.
+    GossipOvertakesLog,
+    /// A removed member stays linked.
+    RemovedStaysLinked,
+    /// A reader never reloads after a removal.
+    ReaderNeverReloads,
+    /// A reader does not reload if its vector equals that of a writer.
+    ReaderKeepsLies,
+    /// Stages and pending transactions survive a removal.
+    StageSurvivesRemoval,
+    /// The vector of a reader makes a writer give up its author id.
+    ReaderRenewsAuthor,
+    /// No admin closes the invitations that have ended.
+    InvitationsNeverClosed,
+    /// The pack of a former writer is read.
+    FormerWritersPackRead,
+    /// The hash of a pack is not checked.
+    PackHashUnchecked,
+    /// The stage of a pack is kept although its hash is unknown.
+    UnverifiedStageKept,
+    /// The pack key stays after a removal.
+    NoRotation,
+    /// The pack key stays after an invitation has expired.
+    ExpiryKeepsKey,
+    /// A new key pack drops the keys that are in use.
+    OldKeysDropped,
+    /// A pack whose key this device lacks is replaced.
+    LockedPackReplaced,
+    /// A removal does not list the packs whose keys this device lacks.
+    LockedPackUnlisted,
 }
 
 impl Mutation {
@@ -154,6 +192,29 @@ impl Mutation {
         Self::ClockDifferenceForgotten,
         Self::ExpiredByKey,
         Self::UndoDropsExpiry,
+    ];
+
+    /// The deliberate bugs of members and roles.
+    pub const OF_MEMBERS: [Self; 19] = [
+        Self::ReaderIsSource,
+        Self::ReaderGossipApplied,
+        Self::ForeignAuthorGossiped,
+        Self::GossipUnverified,
+        Self::GossipOvertakesLog,
+        Self::RemovedStaysLinked,
+        Self::ReaderNeverReloads,
+        Self::ReaderKeepsLies,
+        Self::StageSurvivesRemoval,
+        Self::ReaderRenewsAuthor,
+        Self::InvitationsNeverClosed,
+        Self::FormerWritersPackRead,
+        Self::PackHashUnchecked,
+        Self::UnverifiedStageKept,
+        Self::NoRotation,
+        Self::ExpiryKeepsKey,
+        Self::OldKeysDropped,
+        Self::LockedPackReplaced,
+        Self::LockedPackUnlisted,
     ];
 }
 

@@ -9,7 +9,7 @@
 //!   tab that runs the replica crashes, the remaining tabs continue under another host.
 //! * At once if its host closed the link and had only this one tab: then no tab is left.
 //!
-//! A presence is not authenticated beyond the fact that it comes from a member.
+//! A presence belongs to the member that has published it first. No other can change it.
 //!
 //! Architecture invariant: `presence` uses `wire`, `id`, `time`, and `causality` for its bytes, and
 //! no other module.
@@ -19,7 +19,7 @@ use core::time::Duration;
 
 use crate::{
     causality::Value,
-    id::{PresenceHost, PresenceId},
+    id::{MemberId, PresenceHost, PresenceId},
     ordered::{OrderedMap, OrderedSet},
     time::Timestamp,
     wire::Presence,
@@ -56,6 +56,7 @@ const RESTORED_HOST: PresenceHost = PresenceHost(0);
 /// A known presence.
 #[derive(Debug)]
 struct Entry {
+    by: MemberId,
     host: PresenceHost,
     clock: u64,
     /// `None` if the tab has left. The entry remains so that older messages do not restore the
@@ -78,13 +79,14 @@ pub struct PresenceDiff {
     pub version: u64,
     /// The ids of all present tabs.
     pub present: Vec<PresenceId>,
-    /// The present tabs whose value has changed, with their new values.
-    pub changed: Vec<(PresenceId, Value)>,
+    /// The present tabs whose value has changed, with their members and new values.
+    pub changed: Vec<(PresenceId, MemberId, Value)>,
 }
 
 /// All known presences.
 #[derive(Debug)]
 pub struct Presences {
+    member: MemberId,
     host: PresenceHost,
     /// The id of the host that this one has replaced.
     former_host: Option<PresenceHost>,
@@ -103,8 +105,9 @@ pub struct Presences {
 
 impl Presences {
     /// Returns an empty set for a replica with this host id.
-    pub fn new(host: PresenceHost) -> Self {
+    pub fn new(member: MemberId, host: PresenceHost) -> Self {
         Self {
+            member,
             host,
             former_host: None,
             entries: OrderedMap::new(),
@@ -155,8 +158,15 @@ impl Presences {
             return;
         }
         let clock = before.map_or(0, |entry| entry.clock.saturating_add(1)).max(now.0);
-        let host = self.host;
-        if self.upsert(id, host, clock, value, now, now + TIME_TO_LIVE) {
+        let presence = Presence {
+            id,
+            by: self.member,
+            host: self.host,
+            clock,
+            age: 0,
+            value,
+        };
+        if self.upsert(presence, now, now + TIME_TO_LIVE) {
             self.unpublished.insert(id);
         }
     }
@@ -169,9 +179,17 @@ impl Presences {
 
     /// Adds a presence that one of this replica's tabs knew before the replica was opened here. It
     /// lasts 5 seconds ([`GRACE_PERIOD`]) unless its host renews it.
-    pub fn restore(&mut self, id: PresenceId, value: Value, now: Timestamp) {
+    pub fn restore(&mut self, id: PresenceId, by: MemberId, value: Value, now: Timestamp) {
+        let presence = Presence {
+            id,
+            by,
+            host: RESTORED_HOST,
+            clock: 0,
+            age: 0,
+            value: Some(value),
+        };
         if !self.entries.contains_key(&id)
-            && self.upsert(id, RESTORED_HOST, 0, Some(value), now, now + GRACE_PERIOD)
+            && self.upsert(presence, now, now + GRACE_PERIOD)
             && let Some(entry) = self.entries.get_mut(&id)
         {
             entry.is_departing = true;
@@ -182,10 +200,11 @@ impl Presences {
     pub fn apply_remote(&mut self, presence: Presence, now: Timestamp) {
         let Presence {
             id,
+            by,
             host,
             clock,
             age,
-            value,
+            ..
         } = presence;
         let age = Duration::from_millis(age);
         let Some(time_left) = TIME_TO_LIVE.checked_sub(age).filter(|left| !left.is_zero()) else {
@@ -196,11 +215,11 @@ impl Presences {
         }
         let ours = self.host;
         if let Some(entry) = self.entries.get_mut(&id) {
-            if clock <= entry.clock && entry.host != RESTORED_HOST {
+            if by != entry.by || clock <= entry.clock && entry.host != RESTORED_HOST {
                 return;
             }
             if entry.is_present_on(ours) {
-                // The tab had another host before, or an attacker imitates it. The value published
+                // The tab had another host before. The value published
                 // here is the newer one, so it is published again with a greater clock.
                 entry.clock = clock.saturating_add(1);
                 self.unpublished.insert(id);
@@ -212,7 +231,11 @@ impl Presences {
             return;
         }
         let published_at = Timestamp(now.0.saturating_sub(age.as_millis() as u64));
-        self.upsert(id, host, clock, value, published_at, now + time_left);
+        let is_new_host = self.entries.values().all(|entry| entry.host != host);
+        if self.upsert(presence, published_at, now + time_left) && is_new_host {
+            // Nobody else can tell it about the tabs here.
+            self.schedule_renewal(now + THROTTLE_INTERVAL);
+        }
     }
 
     /// Handles the loss of the link to a host. `has_left` says whether the host closed it. The
@@ -270,11 +293,9 @@ impl Presences {
         due.iter().filter_map(|id| self.to_wire(id, now)).collect()
     }
 
-    /// Returns all presences, for a new peer. Leaves out those whose host may be gone: other
-    /// members know more about them.
-    pub fn all(&self, now: Timestamp) -> Vec<Presence> {
-        let is_current = |entry: &Entry| entry.value.is_some() && !entry.is_departing;
-        let all = self.entries.iter().filter(|(_, entry)| is_current(entry));
+    /// Returns the presences of this replica's own tabs, for a new peer.
+    pub fn own(&self, now: Timestamp) -> Vec<Presence> {
+        let all = self.entries.iter().filter(|(_, entry)| entry.is_present_on(self.host));
         all.filter_map(|(id, _)| self.to_wire(id, now)).collect()
     }
 
@@ -302,7 +323,7 @@ impl Presences {
     /// Returns the changes since `since`, which is 0 or the `version` of an earlier answer.
     pub fn diff_since(&self, since: u64) -> PresenceDiff {
         let changed = self.entries.iter().filter(|(_, entry)| entry.version > since);
-        let changed = changed.filter_map(|(id, entry)| Some((*id, entry.value.clone()?)));
+        let changed = changed.filter_map(|(id, entry)| Some((*id, entry.by, entry.value.clone()?)));
         PresenceDiff {
             version: self.version,
             present: self.ids().collect(),
@@ -325,10 +346,24 @@ impl Presences {
         Some(*id)
     }
 
+    /// Returns a presence of another member that has more than half of all. So no member can keep
+    /// the others out.
+    fn surplus_of_another(&self, by: MemberId) -> Option<PresenceId> {
+        let count = |member| self.entries.values().filter(|entry| entry.by == member).count();
+        let mut others = self
+            .entries
+            .iter()
+            .filter(|(_, entry)| entry.by != by && !entry.is_present_on(self.host));
+        others
+            .find(|(_, entry)| count(entry.by) > PRESENCES_MAX / 2)
+            .map(|(id, _)| *id)
+    }
+
     fn to_wire(&self, id: &PresenceId, now: Timestamp) -> Option<Presence> {
         let entry = self.entries.get(id)?;
         Some(Presence {
             id: *id,
+            by: entry.by,
             host: entry.host,
             clock: entry.clock,
             age: if entry.is_present_on(self.host) {
@@ -341,18 +376,18 @@ impl Presences {
     }
 
     /// Stores the newest state of a presence. Returns `false` if there is no room.
-    fn upsert(
-        &mut self,
-        id: PresenceId,
-        host: PresenceHost,
-        clock: u64,
-        value: Option<Value>,
-        published_at: Timestamp,
-        expires_at: Timestamp,
-    ) -> bool {
+    fn upsert(&mut self, presence: Presence, published_at: Timestamp, expires_at: Timestamp) -> bool {
+        let Presence {
+            id,
+            by,
+            host,
+            clock,
+            value,
+            ..
+        } = presence;
         let before = self.entries.get(&id);
         if before.is_none() && self.entries.len() >= PRESENCES_MAX {
-            let Some(other) = self.eviction_candidate(host) else {
+            let Some(other) = self.eviction_candidate(host).or_else(|| self.surplus_of_another(by)) else {
                 self.rejected += 1;
                 return false;
             };
@@ -366,6 +401,7 @@ impl Presences {
             _ => self.version,
         };
         let entry = Entry {
+            by,
             host,
             clock,
             value,

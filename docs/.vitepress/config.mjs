@@ -33,6 +33,7 @@ const SECTIONS = {
     Expiry: 'guides/expiry',
     Presence: 'guides/presence',
     Invitations: 'guides/invitations',
+    'Members and roles': 'guides/members',
     'Offline and PWA': 'guides/offline',
     'Sync status': 'guides/sync-status',
     Undo: 'guides/undo',

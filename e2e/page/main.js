@@ -23,7 +23,9 @@ async function open() {
   const relays = link.has('relay') ? link.getAll('relay') : undefined;
   if (!link.has('join')) return GossipStore.open(link.get('list') ?? 'my-list', { relays });
   const { name } = await GossipStore.readInvitation(link.get('join'));
-  const store = await GossipStore.join(link.get('join'), { name });
+  const secret = link.has('owner') ? Uint8Array.from(link.get('owner').split('.')) : undefined;
+  const store = await GossipStore.join(link.get('join'), { name, secret });
+  if (secret) await store.invite({ expires: new Date(Number(link.get('expires'))), withoutRelays: true });
   history.replaceState(null, '', `#list=${name}`);
   return store;
 }

@@ -62,7 +62,7 @@ test('a follower tab shows values as text, edits them, and resolves a conflict',
   await expect(panel).toContainText('this tab (follower)');
   await expect(panel).toContainText('in sync');
   await button('Activity').click();
-  await expect(panel).toContainText(/TXN to \S+, \d+ B, this device #\d/);
+  await expect(panel).toContainText(/TXN to peer 1, \d+ B, this device #\d/);
   await panel.getByRole('switch', { name: 'Offline' }).click();
   await expect.poll(async () => (await ada.status).disconnected).toBe(true);
 
@@ -130,7 +130,7 @@ test('no tab and no report has the secret, and the report has no data or address
   await expect(panel).toContainText('hidden value');
   await panel.getByLabel('Store').selectOption('private');
   let shown = '';
-  for (const tab of ['Data', 'Conflicts', 'Network', 'Activity', 'Storage']) {
+  for (const tab of ['Data', 'Conflicts', 'Network', 'Members', 'Activity', 'Storage']) {
     await button(tab).click();
     await expect(panel.getByRole('region', { name: tab })).toBeVisible();
     shown += await panel.innerHTML();

@@ -71,16 +71,17 @@ test('the installed command reads and writes the same values as a browser', { ta
   join,
 }) => {
   const fragment = await invite(await start('--listen-ws', '127.0.0.1:0'));
-  const env = { PATH: process.env.PATH, GOSSIPSTORE_INVITATION: `https://example.org/${fragment}` };
+  const ada = await join('Ada', { fragment, expectedErrors: [RELAY_NOT_REACHED] });
+  await synced(ada.page);
+  const env: NodeJS.ProcessEnv = { PATH: process.env.PATH };
   const run = (...args: string[]) =>
     execFileSync('node_modules/.bin/gossipstore-relay', args, { cwd: folder, env, encoding: 'utf8' });
   // The package reads only canonical encodings.
   const json =
     '{"ü":[0,-0,1.0,1.5,0.1,100000.5,-25,1e300,5e-324,9007199254740991,9007199254740992],"aa":"𝄞","b":{"":null}}';
+  env.GOSSIPSTORE_KEY = run('join', `https://example.org/${fragment}`).trim();
   run('set', 'theirs', json);
-  const ada = await join('Ada', { fragment, expectedErrors: [RELAY_NOT_REACHED] });
-  await synced(ada.page);
-  expect(await get(ada.page, 'theirs')).toEqual(JSON.parse(json));
+  await expect.poll(() => get(ada.page, 'theirs')).toEqual(JSON.parse(json));
   await ada.page.evaluate((json) => window.gossipstore?.store.set('ours', [JSON.parse(json), new Date(1_000)]), json);
   await synced(ada.page);
   expect(JSON.parse(run('get', 'ours'))).toEqual([JSON.parse(json), { $tag: 1, value: 1 }]);

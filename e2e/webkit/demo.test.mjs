@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { DEMO_DIST, relayBinary, TEST_PAGE_DIST } from '../../scripts/paths.mjs';
 import { freePort, startRelay } from '../../scripts/relay.mjs';
 import { serve } from '../../scripts/serve.mjs';
-import { invitationToList, newSecret } from '../invitation.mjs';
+import { asOwner, invitationToList, newSecret } from '../invitation.mjs';
 import { WebKit } from './browser.mjs';
 import { newFolder, newProfile } from './page.mjs';
 
@@ -127,18 +127,22 @@ class Person {
   }
 }
 
-/** Starts a relay and serves the test page. Returns the relay and a link to a new list. */
+/**
+ * Starts a relay and serves the test page. Returns the relay, a link to a new list, and one for its
+ * owner.
+ */
 async function newList(t) {
   const relay = await Relay.start(t);
   const server = await serve(TEST_PAGE_DIST);
   t.after(() => server.close());
-  const invitation = await invitationToList(newSecret(), [relay.address]);
-  return { relay, url: `${server.origin}/#join=${invitation}` };
+  const secret = newSecret();
+  const url = `${server.origin}/#join=${await invitationToList(secret, [relay.address])}`;
+  return { relay, url, ownersUrl: url + asOwner(secret) };
 }
 
 test('somebody who comes alone finds the last write of a page that was left', TIMEOUT, async (t) => {
-  const { url } = await newList(t);
-  const ann = await Person.join(t, url, 'Ann');
+  const { url, ownersUrl } = await newList(t);
+  const ann = await Person.join(t, ownersUrl, 'Ann');
   await ann.waitUntil('the mailbox is read', () => window.gossipstore.store.status.mailboxes[0]?.state === 'saved');
   await ann.add('milk');
   await ann.leave();
@@ -147,8 +151,8 @@ test('somebody who comes alone finds the last write of a page that was left', TI
 });
 
 test('two people share a list through the relay, also after they were apart', TIMEOUT, async (t) => {
-  const { relay, url } = await newList(t);
-  const ann = await Person.join(t, url, 'Ann');
+  const { relay, url, ownersUrl } = await newList(t);
+  const ann = await Person.join(t, ownersUrl, 'Ann');
   await ann.add('milk');
   const ben = await Person.join(t, url, 'Ben');
   await ben.waitForTexts('milk');

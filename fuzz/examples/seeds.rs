@@ -10,8 +10,9 @@ use std::{collections::BTreeMap, fs, mem::take, path::Path};
 use data_encoding::BASE64URL_NOPAD;
 use gossipstore_core::{
     id::{Dot, Peer, StoreId},
-    membership::{Invitation, Secret},
+    membership::{Membership, Secret},
     replica::{Config, Context, Input, Key},
+    roster::{PartKind, Roster},
     testing::Driver,
 };
 use gossipstore_fuzz::{
@@ -58,12 +59,32 @@ fn vectors() -> BTreeMap<String, Vec<u8>> {
 }
 
 fn memberships(seeds: &mut Seeds) {
-    let invitation = Invitation {
-        name: "fuzz".into(),
-        secret: Secret::new([7; 32]),
-        relays: ["/ip4/127.0.0.1/tcp/4001/ws".into(), "/dns4/relay.example.org".into()].into(),
-        expires: Some(1 << 40),
-    };
+    let (owner, now) = (
+        Membership {
+            relays: ["/dns4/relay.example.org".into()].into(),
+            ..Membership::of_owner(Secret::new([0; 32]))
+        },
+        Default::default(),
+    );
+    let mut roster = Roster::open(owner, &[], None, now).expect("no record");
+    let ticket = roster.invite_by_default(now).expect("the owner is an admin");
+    let invitation = roster.invitation_for("fuzz", ticket);
+    let mut frames = Vec::new();
+    for frame in [roster.greeting()]
+        .into_iter()
+        .chain(PartKind::Push.frames(&roster.log().encode(&[], true)))
+    {
+        write_bytes(&frame, &mut frames);
+    }
+    seeds.insert(("membership", "frames".into()), frames);
+    // The owner invites an admin, who joins.
+    let script = [
+        &[0, 1, 0, 0, 0, 3, 0, 255, 255, 255, 255, 0, 0][..],
+        &[1, 1, 0, 4, 0, 0, 1],
+        &[0; 7],
+    ]
+    .concat();
+    seeds.insert(("membership", "operations".into()), script);
     let text = invitation.encode().expect("the invitation is valid");
     let decoded = BASE64URL_NOPAD
         .decode(text.as_bytes())
@@ -114,7 +135,7 @@ fn recorded() -> Vec<Vec<u8>> {
         .cloned()
         .collect();
     for driver in [&mut a, &mut b] {
-        driver.feed(Input::PeerUp { peer });
+        driver.feed(Input::writer_up(peer));
     }
     loop {
         let frames = [&mut a, &mut b].map(|driver| take(&mut driver.sent));

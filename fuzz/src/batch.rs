@@ -83,8 +83,8 @@ fn history(config: Config, tape: &mut Tape<'_>) -> (Vec<Batch>, Vec<(usize, Stat
 
 fn sync(a: &mut Driver, b: &mut Driver) {
     let peer = Peer(0);
-    a.feed(Input::PeerUp { peer });
-    b.feed(Input::PeerUp { peer });
+    a.feed(Input::writer_up(peer));
+    b.feed(Input::writer_up(peer));
     exchange(a, b, peer);
     a.feed(Input::PeerDown { peer });
     b.feed(Input::PeerDown { peer });

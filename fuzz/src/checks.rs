@@ -156,7 +156,7 @@ pub fn sync(a: &mut Driver, b: &mut Driver) {
     // A peer number that no script uses.
     let peer = Peer(u64::MAX);
     for driver in [&mut *a, &mut *b] {
-        driver.feed(Input::PeerUp { peer });
+        driver.feed(Input::writer_up(peer));
     }
     for _ in 0..SYNC_ROUNDS_MAX {
         exchange(a, b, peer);

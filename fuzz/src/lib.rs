@@ -4,10 +4,10 @@
 //! * [`session`] plays them as a hostile network around a replica.
 //! * [`batch`] plays them as a disk that has lost or altered data.
 //! * [`cache`] plays them as calls of the LRU cache.
-//! * [`membership`] decodes them as an invitation.
+//! * [`membership`] decodes them as an invitation, and plays them as operations of the [`log`].
 //! * [`rows`] plays them as forged entries and writes of rows.
 //!
-//! All but `frame` and `membership` read their input as a script from a [`tape`]. Reading a tape
+//! All but `frame` read their input as a script from a [`tape`]. Reading a tape
 //! never fails, so any bytes are a valid script. [`checks`] examines a
 //! replica after it.
 //!
@@ -20,6 +20,7 @@ pub mod batch;
 pub mod cache;
 pub mod checks;
 pub mod frame;
+pub mod log;
 pub mod membership;
 pub mod rows;
 pub mod session;

@@ -1,19 +1,21 @@
-//! Invitations from untrusted sources.
+//! Invitations and membership logs from untrusted sources.
 
 use data_encoding::BASE64URL_NOPAD;
 use gossipstore_core::membership::Invitation;
 use sha2::{Digest as _, Sha256};
 
 /// Decodes the input as an invitation, and as the content of an invitation with a valid checksum.
+/// Then plays it with the log.
 pub fn run(input: &[u8]) {
     invitation(&String::from_utf8_lossy(input));
     invitation(&with_checksum(input));
+    crate::log::run(input);
 }
 
 /// Returns an invitation with this content and a valid checksum. Without the checksum, decoding
 /// would never get beyond it.
 pub fn with_checksum(content: &[u8]) -> String {
-    let mut bytes = vec![1];
+    let mut bytes = vec![2];
     let mut length = content.len();
     while length >= 0x80 {
         bytes.push(length as u8 | 0x80);
@@ -27,7 +29,7 @@ pub fn with_checksum(content: &[u8]) -> String {
 }
 
 fn invitation(text: &str) {
-    let Ok(invitation) = Invitation::decode(text, 0) else {
+    let Ok(invitation) = Invitation::decode(text) else {
         return;
     };
     let written = invitation.encode().expect("a decoded invitation can be encoded");
@@ -36,5 +38,5 @@ fn invitation(text: &str) {
         text.trim().trim_start_matches('#'),
         "an invitation has a single encoding"
     );
-    assert_eq!(Invitation::decode(&written, 0), Ok(invitation));
+    assert_eq!(Invitation::decode(&written), Ok(invitation));
 }

@@ -262,7 +262,7 @@ impl World {
             driver.sent.retain(|(to, _)| *to != peer);
         }
         let input = if up {
-            Input::PeerUp { peer }
+            Input::writer_up(peer)
         } else {
             Input::PeerDown { peer }
         };

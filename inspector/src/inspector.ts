@@ -4,6 +4,7 @@ import { ActivityPane } from './activity-pane.js';
 import { CONFLICTS_MAX, ConflictsPane } from './conflicts-pane.js';
 import { DataPane } from './data-pane.js';
 import { plural } from './format.js';
+import { MembersPane } from './members-pane.js';
 import { NetworkPane } from './network-pane.js';
 import { type Pane, type Shell, textOf } from './pane.js';
 import { DOCS, type Problem, report } from './problems.js';
@@ -23,6 +24,7 @@ const createPanes = (session: Session, shell: Shell) => ({
   Data: new DataPane(session, shell),
   Conflicts: new ConflictsPane(session, shell),
   Network: new NetworkPane(session, shell),
+  Members: new MembersPane(session, shell),
   Activity: new ActivityPane(session, shell),
   Storage: new StoragePane(session, shell),
 });

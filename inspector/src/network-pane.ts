@@ -31,7 +31,7 @@ export class NetworkPane implements Pane {
     const nameOf = (by: string | undefined) => this.#session.nameOf(by);
     const reconnect = () => store.disconnect().then(() => store.reconnect());
     const peer = ({ by, path, rttMs, inSync, unresponsive, bytesIn, bytesOut, relayedBecause }: PeerStatus) => html`<tr>
-      <th scope="row">${nameOf(by) || 'new'}</th>
+      <th scope="row">${nameOf(by)}</th>
       <td class="wrap">${PATHS[path]} ${relayedBecause ? html`<p class="waiting">${relayedBecause}</p>` : nothing}</td>
       <td>${rttMs === undefined ? '' : `${rttMs} ms`}</td>
       <td class=${inSync ? 'good' : 'waiting'}>${unresponsive ? 'not answering' : inSync ? 'in sync' : 'syncing'}</td>
@@ -43,7 +43,7 @@ export class NetworkPane implements Pane {
         <td class=${state === 'connected' && !error ? 'good' : 'fault'}>${state}</td>
         <td class=${mailbox?.error ? 'fault' : ''}>${mailbox?.state ?? 'none'}</td></tr>`;
     });
-    return html`<div class="bar"><span class="grow">Store <code>${store.id.slice(0, 8)}</code>, device <code>${store.me.slice(0, 6)}</code>. Members see each other only if the store is the same.</span>
+    return html`<div class="bar"><span class="grow">Store <code>${store.id.slice(0, 8)}</code>, member <code>${store.me.slice(0, 6)}</code>. Members see each other only if the store is the same.</span>
         <button @click=${() => this.#shell.run(reconnect)}>Reconnect</button></div>
       ${this.#graph(status)}
       <h3>Peers</h3>

@@ -57,9 +57,9 @@ export class Session {
     return problemsOf(this.store, this.errorsSeenAt).flatMap((problem) => this.#latestOf(problem) ?? []);
   }
 
-  /** Names a device by its `me`. */
+  /** Names a member by its id. */
   nameOf(by: string | undefined): string {
-    return by === this.store.me ? 'this device' : (by?.slice(0, 6) ?? '');
+    return by === this.store.me ? 'this device' : (this.store.members.get(by)?.name ?? by?.slice(0, 6) ?? '');
   }
 
   /**
@@ -81,6 +81,7 @@ export class Session {
       observe(this.store, names, (changes) => this.#onChanges(changes)),
       trace(this.store, (message) => this.#onMessage(message)),
       this.store.presence.subscribe(this.#onChange),
+      this.store.members.subscribe(this.#onChange),
     ];
     this.#stopRecording = () => {
       for (const stop of stops) stop();
@@ -99,7 +100,12 @@ export class Session {
       mailbox: false,
       ...(isLeader && { relays: [] }),
     } as const;
-    const peer = await GossipStore.join(await store.invite({ withoutRelays: true }), options);
+    // An admin leaves no open invitation behind.
+    const uses = store.status.access === 'admin' ? 1 : undefined;
+    const peer = await GossipStore.join(await store.invite({ uses, withoutRelays: true }), {
+      ...options,
+      memberName: options.name,
+    });
     if (isLeader) await connect(store, peer).catch((error) => peer.close().then(() => Promise.reject(error)));
     return peer;
   }

@@ -5,6 +5,7 @@ use std::{error::Error, fmt};
 use gossipstore_core::{
     disk::SnapshotError,
     replica::{CommandError, Key, OpeningError},
+    roster::MemberError,
     wire::PRESENCE_BYTES_MAX,
 };
 
@@ -14,6 +15,8 @@ use gossipstore_core::{
 pub enum OpenError {
     /// The name is empty.
     EmptyName,
+    /// The member's name is too long.
+    MemberNameTooLong,
     /// More relays were given than a node connects to.
     TooManyRelays {
         /// The number of relays given.
@@ -35,12 +38,13 @@ pub enum OpenError {
     },
     /// The storage cannot be read at present. Its contents were left unchanged.
     Unreachable(StorageError),
-    /// A different store is already stored under this name. It was left unchanged.
+    /// A different store is already stored under this name, or the same for another member. It was
+    /// left unchanged.
     NameTaken {
         /// The name that is taken.
         name: String,
     },
-    /// The storage could not save the membership record (the store secret and the relays).
+    /// The storage could not save the membership record (the secrets and the relays).
     StorageUnavailable(StorageError),
     /// The system did not provide random bytes or a socket.
     System {
@@ -53,6 +57,7 @@ impl fmt::Display for OpenError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::EmptyName => write!(f, "the store's name is empty; use a non-empty name"),
+            Self::MemberNameTooLong => MemberError::NameTooLong.fmt(f),
             Self::TooManyRelays { count, max } => {
                 write!(
                     f,
@@ -72,7 +77,7 @@ impl fmt::Display for OpenError {
             ),
             Self::NameTaken { name } => write!(
                 f,
-                "a different store named `{name}` already exists on this device; choose another name for this one"
+                "the name `{name}` is taken on this device, by a different store or by another member's copy; choose another name for this one"
             ),
             Self::StorageUnavailable(error) => write!(f, "the store cannot be saved on this device: {error}"),
             Self::System { reason } => write!(f, "the system did not provide a resource that the node needs: {reason}"),

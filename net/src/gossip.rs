@@ -9,7 +9,7 @@
 
 use std::{collections::HashSet, mem};
 
-use gossipstore_core::{id::Peer, ordered::OrderedSet};
+use gossipstore_core::{id::Peer, ordered::OrderedSet, roster::Envelope};
 use libp2p::PeerId;
 use rand::{Rng, seq::IteratorRandom as _};
 
@@ -31,7 +31,8 @@ type Group = u64;
 /// Decides where messages go.
 #[derive(Debug)]
 pub(crate) struct Gossip {
-    /// This member and its links.
+    /// This member alone, and with its links.
+    local: Group,
     group: Group,
     seen: SeenCache,
     /// The peers that have forwarded messages which were known here. They receive messages from
@@ -43,19 +44,20 @@ impl Gossip {
     /// Makes the state of a member without links.
     pub(crate) fn new(local: &PeerId) -> Self {
         Self {
+            local: group_bits(local),
             group: group_bits(local),
             seen: SeenCache::default(),
             redundant_peers: OrderedSet::new(),
         }
     }
 
-    pub(crate) fn on_linked(&mut self, member: &PeerId) {
-        self.group ^= group_bits(member);
-    }
-
-    pub(crate) fn on_unlinked(&mut self, peer: Peer, member: &PeerId) {
-        self.group ^= group_bits(member);
-        self.redundant_peers.remove(&peer);
+    /// Sets the linked members.
+    pub(crate) fn set_links(&mut self, links: &[(Peer, PeerId)]) {
+        self.group = links
+            .iter()
+            .fold(self.local, |group, (_, member)| group ^ group_bits(member));
+        self.redundant_peers
+            .retain(|peer| links.iter().any(|(linked, _)| linked == peer));
     }
 
     /// Returns the bytes to send to all linked members for a message of this replica.
@@ -93,7 +95,7 @@ impl Gossip {
 
     /// Remembers a message. Returns whether it was unknown.
     fn insert_seen(&mut self, message: &[u8]) -> bool {
-        let is_new = self.seen.insert(message);
+        let is_new = self.seen.insert(Envelope::invariant(message));
         if is_new && self.seen.recent.is_empty() {
             // Links change, so the set is built again. Until then, all peers get all messages.
             self.redundant_peers.clear();
@@ -112,10 +114,14 @@ pub(crate) struct SeenCache {
 }
 
 impl SeenCache {
+    pub(crate) fn contains(&self, message: &[u8]) -> bool {
+        let hash = hash(message);
+        self.recent.contains(&hash) || self.previous.contains(&hash)
+    }
+
     /// Remembers a message. Returns whether it was unknown.
     pub(crate) fn insert(&mut self, message: &[u8]) -> bool {
-        let hash = blake3::hash(message);
-        let hash = u64::from_le_bytes(*hash.as_bytes().first_chunk().expect("a hash has 32 bytes"));
+        let hash = hash(message);
         if self.previous.contains(&hash) || !self.recent.insert(hash) {
             return false;
         }
@@ -126,7 +132,16 @@ impl SeenCache {
     }
 }
 
-/// Returns the message in received bytes. Bytes that are too short contain an empty one, which the
+fn hash(message: &[u8]) -> u64 {
+    u64::from_le_bytes(
+        *blake3::hash(message)
+            .as_bytes()
+            .first_chunk()
+            .expect("a hash has 32 bytes"),
+    )
+}
+
+/// Returns the envelope in received bytes. Bytes that are too short contain an empty one, which the
 /// replica refuses.
 pub(crate) fn payload_of(bytes: &[u8]) -> &[u8] {
     bytes.get(GROUP_BYTES..).unwrap_or_default()
@@ -168,7 +183,8 @@ mod tests {
                 for (index, to) in [(one, other), (other, one)] {
                     if !mesh.links[index].contains(&Peer(to as u64)) {
                         mesh.links[index].push(Peer(to as u64));
-                        mesh.members[index].on_linked(&ids[to]);
+                        let links = mesh.links[index].iter().map(|peer| (*peer, ids[peer.0 as usize]));
+                        mesh.members[index].set_links(&Vec::from_iter(links));
                     }
                 }
             }
@@ -179,7 +195,7 @@ mod tests {
         fn publish(&mut self) -> Vec<usize> {
             let mut received = vec![0; self.members.len()];
             self.published += 1;
-            let message = self.published.to_le_bytes();
+            let message = self.published.to_be_bytes();
             let bytes = self.members[0].publish(&message);
             assert_eq!(payload_of(&bytes), message);
             let mut in_flight = VecDeque::new();
@@ -281,7 +297,7 @@ mod tests {
             !gossip.mark_seen(from, b"own") && gossip.mark_seen(from, b"first") && !gossip.mark_seen(from, b"first")
         );
         for n in 0..2 * SEEN_CACHE_MIN {
-            let message = n.to_le_bytes();
+            let message = n.to_be_bytes();
             assert!(gossip.mark_seen(from, &message) && !gossip.mark_seen(from, &message));
             assert!(gossip.seen.recent.len() + gossip.seen.previous.len() <= 2 * SEEN_CACHE_MIN);
         }

@@ -5,8 +5,8 @@ use std::{future::Future, sync::Arc};
 use futures::{Stream, TryFutureExt as _};
 use gossipstore_core::{
     disk::Export,
-    id::{Dot, PresenceHost, PresenceId, ReplicaId, StoreId},
-    membership::{Invitation, InvitationError},
+    id::{Dot, MemberId, PresenceHost, PresenceId, StoreId},
+    membership::Membership,
     presence::PresenceDiff,
     replica::{
         Command, Input, Key, Outcome, Replica, RequestId, Restore, Restored, Value, ValueRef, Write, WriteBatch,
@@ -19,6 +19,7 @@ use crate::{
     error::{ImportError, StoreError},
     files::Files,
     mailbox::{HttpClient, Mailboxes, Referrals},
+    members::Members,
     replica::{
         Executed, SharedReplica,
         events::{Events, NodeEvent, WatchedPrefixes},
@@ -45,7 +46,7 @@ const EXPORT_SLICE_BYTES: usize = 256 * 1024;
 #[derive(Clone, Debug)]
 pub struct Handle {
     replica: Arc<SharedReplica>,
-    invitation: Arc<Invitation>,
+    name: Arc<str>,
 }
 
 /// The result of [`Handle::export_with_files`].
@@ -58,35 +59,33 @@ pub struct Exported {
 }
 
 impl Handle {
-    /// Makes a handle. `invitation` is the invitation that [`Handle::invite`] encodes.
-    pub(crate) fn new(replica: Arc<SharedReplica>, invitation: Invitation) -> Self {
-        let invitation = Arc::new(invitation);
-        Self { replica, invitation }
+    pub(crate) fn new(replica: Arc<SharedReplica>, name: String) -> Self {
+        Self {
+            replica,
+            name: name.into(),
+        }
     }
 
     /// Returns the id of the store. It is the same for all members, whatever name the store has on
     /// each device.
     pub fn store(&self) -> StoreId {
-        self.invitation.secret.store()
+        self.read(Replica::id)
     }
 
-    /// Returns the id of this device's replica, the same each time the store is opened.
-    pub fn replica(&self) -> ReplicaId {
-        self.read(Replica::replica)
+    /// Returns the id of this member. It is the same on all devices with its secret.
+    pub fn me(&self) -> MemberId {
+        self.read(Replica::member)
     }
 
-    /// Returns an invitation to the store: text for the fragment of a link. It contains the store's
-    /// name, its secret and the relays that it was opened with. Everyone who reads it becomes a
-    /// member; see [`Options::join`](crate::Options::join).
-    ///
-    /// `expires` is the time after which clients refuse the invitation, in seconds since 1970. It
-    /// does not revoke the access of people who have read it before.
-    ///
-    /// # Errors
-    /// Fails if the store's name is too long for an invitation.
-    pub fn invite(&self, expires: Option<u64>) -> Result<String, InvitationError> {
-        let invitation = Invitation::clone(&self.invitation);
-        Invitation { expires, ..invitation }.encode()
+    /// Returns the secrets that make this device a member; see
+    /// [`Options::recovery`](crate::Options::recovery).
+    pub fn membership(&self) -> Membership {
+        self.replica.read_roster(|roster, _| roster.membership().clone())
+    }
+
+    /// Returns the access to members and invitations.
+    pub fn members(&self) -> Members {
+        Members::new(Arc::clone(&self.replica), Arc::clone(&self.name))
     }
 
     /// Applies all the writes as one transaction: every replica shows all of them or none.
@@ -255,11 +254,15 @@ impl Handle {
     /// may come from another store. Resolves when the result is durable.
     ///
     /// # Errors
-    /// Fails without changing anything if the file was not made by [`Handle::export`].
+    /// Fails without changing anything if the file was not made by [`Handle::export`], or if this
+    /// member may not write.
     pub fn import(&self, file: Vec<u8>) -> impl Future<Output = Result<(), ImportError>> + 'static {
         let store = self.read(Replica::id);
         let replica = Arc::clone(&self.replica);
-        async move { Ok(import::merge(&replica, import::read(file, store).await?).await?) }
+        async move {
+            replica.check_rights()?;
+            Ok(import::merge(&replica, import::read(file, store).await?).await?)
+        }
     }
 
     /// Makes the store read like an exported file, by writing the difference. Writes that are
@@ -276,6 +279,7 @@ impl Handle {
     ) -> impl Future<Output = Result<Restored, ImportError>> + use<> {
         let handle = self.clone();
         async move {
+            handle.replica.check_rights()?;
             let backup = import::read(file, handle.store()).await?;
             if let Some(executed) = handle.executed() {
                 executed.await;
@@ -301,17 +305,13 @@ impl Handle {
     /// [`Mailboxes::run`] is polled. `http` sends the requests. A cluster may name further relays
     /// on the hosts of `referrals`.
     pub fn mailboxes(&self, http: impl HttpClient, referrals: Referrals) -> Mailboxes {
-        Mailboxes::new(
-            Arc::clone(&self.replica),
-            self.invitation.secret.clone(),
-            http,
-            referrals,
-        )
+        Mailboxes::new(Arc::clone(&self.replica), http, referrals)
     }
 
     /// Links this store with another one of this process, which must have the same
-    /// [`Handle::store`], for tests without a relay. They exchange data as over a network while the
-    /// returned future is polled: until [`LocalConnection::end`], or until one of them is closed.
+    /// [`Handle::store`], for tests without a relay. They check their roles and exchange data as
+    /// over a network while the returned future is polled: until [`LocalConnection::end`], or until
+    /// one of them is closed.
     ///
     /// # Errors
     /// Fails if one of the stores is closed.
@@ -452,7 +452,7 @@ impl Handle {
     /// Fails if the store is closed.
     pub fn restore_presences(
         &self,
-        presences: Vec<(PresenceId, Value)>,
+        presences: Vec<(PresenceId, MemberId, Value)>,
         former: Option<PresenceHost>,
     ) -> Result<(), StoreError> {
         self.replica.try_feed(Input::RestorePresences { presences, former })

@@ -9,6 +9,7 @@
 //! |---|---|
 //! | `node` | the event loop, which joins the replica, the swarm and the clock |
 //! | `replica` | the replica behind its lock, its subscribers, and the import of files |
+//! | `members` | invitations and changes of roles, for callers |
 //! | [`storage`] | the storage interface, loading a store from it, and writing to it |
 //! | [`mailbox`] | encrypted copies of the store at relays, for members who are never online together |
 //! | `discovery` | relays, members found there or introduced by others, upgrades to direct connections |
@@ -22,9 +23,10 @@
 //!
 //! A new link: the node connects to a relay and reserves a slot there. It registers under the
 //! store's name of the day, finds other members, and dials one through a relay circuit. Both open a
-//! `/gossipstore/sync/1` stream and authenticate as members (`link::handshake`). Only then do they
-//! see each other's gossip and exchange sessions. Two browsers also try a direct WebRTC connection,
-//! which then replaces the circuit.
+//! `/gossipstore/sync/1` stream and authenticate (`link::handshake`, `link::identity`). They merge
+//! their membership logs. Only if both are members by it do they see each other's gossip and
+//! exchange sessions. Two browsers also try a direct WebRTC connection, which then replaces the
+//! circuit.
 //!
 //! Architecture invariant: only `transport`, `storage`, `node::swarm`, `runtime::yield_now` and the
 //! HTTP client of `mailbox` depend on the platform.
@@ -42,6 +44,7 @@ mod handle;
 mod limits;
 mod link;
 pub mod mailbox;
+mod members;
 mod membership;
 #[cfg(test)]
 mod memory_swarm;
@@ -59,10 +62,12 @@ mod validated_options;
 pub use error::{ImportError, OpenError, StoreError};
 pub use files::{FileWriter, Files};
 pub use gossipstore_core::{
-    membership::{Invitation, InvitationError, Secret},
+    membership::{Credential, Invitation, InvitationError, Membership, Secret},
     replica::{Rescued, SkippedPart},
+    roster::MemberError,
 };
 pub use handle::{Exported, Handle};
+pub use members::{InvitationInfo, InviteOptions, MemberInfo, MemberList, MemberRole, Members, MembersError};
 pub use node::Node;
 pub use open::{Opening, open, open_simulated, open_stored};
 pub use options::{FileLimit, IceServer, Options};
@@ -76,8 +81,8 @@ pub use replica::{
 pub use rescue::rescue;
 pub use runtime::yield_now::YieldNow;
 pub use status::{
-    FilesStatus, MailboxState, MailboxStatus, Network, PeerPath, PeerStatus, Refusals, RelayState, RelayStatus, Role,
-    Status, StorageKind, StorageStatus, SyncState,
+    Access, FilesStatus, InvitationRefusal, MailboxState, MailboxStatus, Network, PeerPath, PeerStatus, Refusals,
+    RelayState, RelayStatus, Role, Status, StorageKind, StorageStatus, SyncState,
 };
 pub use storage::{
     partial_store::PartialStore,

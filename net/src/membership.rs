@@ -1,13 +1,12 @@
-//! The membership record: the store secret, this replica's id and the relays. It is read from the
+//! The membership record: the secrets of this member, and the relays. It is read from the
 //! storage, or created at the first opening and made durable before anything else is written.
 
 use std::sync::Arc;
 
-use futures::future::try_join;
+use futures::future::try_join3;
 use gossipstore_core::{
-    disk::{Membership, StoredMembership},
-    id::ReplicaId,
-    membership::{Invitation, Secret},
+    disk::StoredMembership,
+    membership::{MEMBER_NAME_BYTES_MAX, Membership, Secret},
 };
 
 use crate::{
@@ -23,8 +22,8 @@ use crate::{
 const ATTEMPTS_MAX: usize = 8;
 
 /// Returns the membership for a store that is in memory only.
-pub(crate) fn in_memory(options: &Options) -> Result<Membership, OpenError> {
-    resolve(options, StoredMembership::New)
+pub(crate) fn in_memory(options: &Options) -> Result<StoredMembership, OpenError> {
+    resolve(options, None)
 }
 
 /// Returns the membership of a stored store, and whether the storage was empty. The record is
@@ -32,75 +31,91 @@ pub(crate) fn in_memory(options: &Options) -> Result<Membership, OpenError> {
 pub(crate) async fn load_or_create(
     options: &Options,
     storage: &mut dyn Storage,
-) -> Result<(Membership, bool), OpenError> {
+) -> Result<(StoredMembership, bool), OpenError> {
     for _ in 0..ATTEMPTS_MAX {
         let reader = storage.reader();
-        let [state, last] = StoredMembership::keys().map(|key| reader.last(&key));
-        let (state, last) = try_join(state, last).await.map_err(OpenError::Unreachable)?;
-        let records = [&state, &last].map(|record| record.as_ref().map(|(key, record)| (&key[..], &record[..])));
+        let [state, last, roster] = StoredMembership::keys().map(|key| reader.last(&key));
+        let records: [_; 3] = try_join3(state, last, roster)
+            .await
+            .map_err(OpenError::Unreachable)?
+            .into();
+        let records = records
+            .each_ref()
+            .map(|record| record.as_ref().map(|(key, record)| (&key[..], &record[..])));
         let found = StoredMembership::read(records).map_err(|error| unreadable(&error))?;
-        let membership = resolve(options, found.clone())?;
-        let transaction = match &found {
-            StoredMembership::Member(before) if *before == membership => return Ok((membership, false)),
-            StoredMembership::Member(_) => membership.replace(),
-            StoredMembership::New => membership.insert(),
+        let before = found.as_ref().map(|found| found.membership.clone());
+        let resolved = resolve(options, found)?;
+        let transaction = match &before {
+            Some(before) if *before == resolved.membership => return Ok((resolved, false)),
+            Some(_) => StoredMembership::replace(&resolved.membership),
+            None => StoredMembership::insert(&resolved.membership),
         };
-        match (storage.write(Arc::new(transaction)).await, found) {
-            (Ok(()), found) => return Ok((membership, found == StoredMembership::New)),
+        match storage.write(Arc::new(transaction)).await {
+            Ok(()) => return Ok((resolved, before.is_none())),
             // Another process has written the record, or possibly this transaction was carried out:
             // read again.
-            (Err(StorageError::Superseded | StorageError::Disconnected { .. }), _) => {}
-            // Only the list of relays would change, so opening can continue. Later writes report
+            Err(StorageError::Superseded | StorageError::Disconnected { .. }) => {}
+            // Only the relays would change, so opening can continue. Later writes report
             // the problem.
-            (Err(_), StoredMembership::Member(_)) => return Ok((membership, false)),
-            (Err(error), _) => return Err(OpenError::StorageUnavailable(error)),
+            Err(_) if before.is_some() => return Ok((resolved, false)),
+            Err(error) => return Err(OpenError::StorageUnavailable(error)),
         }
     }
     Err(OpenError::StorageUnavailable(StorageError::Superseded))
 }
 
-/// Determines the membership from the stored record, the recovery invitation and the options.
-fn resolve(options: &Options, found: StoredMembership) -> Result<Membership, OpenError> {
+/// Determines the membership from the stored record, its recovery copy and the options.
+fn resolve(options: &Options, found: Option<StoredMembership>) -> Result<StoredMembership, OpenError> {
     if options.name.is_empty() {
         return Err(OpenError::EmptyName);
+    } else if options
+        .member_name
+        .as_ref()
+        .is_some_and(|name| name.len() > MEMBER_NAME_BYTES_MAX)
+    {
+        return Err(OpenError::MemberNameTooLong);
     }
-    // The recovery invitation applies only if nothing is stored and the options name no other
-    // secret.
-    let (secret, relays, replica) = match found {
-        StoredMembership::New => match &options.recovery_invitation {
-            Some(Invitation { secret, relays, .. })
-                if options.secret.as_ref().is_none_or(|requested| requested == secret) =>
-            {
-                (Some(secret.clone()), Some(relays.clone()), None)
-            }
-            _ => (None, None, None),
+    let fits = |known: &Membership| {
+        options.secret.as_ref().is_none_or(|secret| *secret == known.secret)
+            && options
+                .invitation
+                .as_ref()
+                .is_none_or(|invitation| known.matches(invitation))
+    };
+    let mut stored = match found {
+        Some(found) if fits(&found.membership) => found,
+        Some(_) => {
+            return Err(OpenError::NameTaken {
+                name: options.name.clone(),
+            });
+        }
+        None => StoredMembership {
+            membership: options
+                .recovery
+                .clone()
+                .filter(fits)
+                .map_or_else(|| create(options), Ok)?,
+            roster: Vec::new(),
         },
-        StoredMembership::Member(stored) => (Some(stored.secret), Some(stored.relays), Some(stored.replica)),
     };
-    let secret = match (secret, &options.secret) {
-        (Some(secret), Some(requested)) if secret != *requested => {
-            let name = options.name.clone();
-            return Err(OpenError::NameTaken { name });
-        }
-        (Some(secret), _) => secret,
-        (None, Some(requested)) => requested.clone(),
-        (None, None) => random().map(Secret::new)?,
-    };
-    let relays = match (&options.relays, relays) {
-        (Some(requested), _) => {
-            // Invalid relays are refused before they are stored.
-            address::parse(requested)?;
-            requested.clone()
-        }
+    let relays = &mut stored.membership.relays;
+    if let Some(requested) = &options.relays {
+        // Invalid relays are refused before they are stored.
+        address::parse(requested)?;
+        relays.clone_from(requested);
+    } else if address::parse(relays).is_err() {
         // Another version may have stored relay addresses that this version does not support.
-        (None, Some(persisted)) if address::parse(&persisted).is_err() => valid_relays(persisted),
-        (None, persisted) => persisted.unwrap_or_default(),
-    };
-    let replica = replica.map_or_else(|| random().map(ReplicaId), Ok)?;
-    Ok(Membership {
-        secret,
-        replica,
-        relays,
+        *relays = valid_relays(std::mem::take(relays));
+    }
+    Ok(stored)
+}
+
+fn create(options: &Options) -> Result<Membership, OpenError> {
+    let random = || random_bytes().map(Secret::new).map_err(|error| system_error(&error));
+    let secret = options.secret.clone().map_or_else(random, Ok)?;
+    Ok(match &options.invitation {
+        Some(invitation) => Membership::by_invitation(secret, invitation.clone()),
+        None => Membership::of_owner(secret),
     })
 }
 
@@ -116,16 +131,17 @@ fn valid_relays(relays: Vec<String>) -> Vec<String> {
     valid_relays
 }
 
-fn random<const N: usize>() -> Result<[u8; N], OpenError> {
-    random_bytes().map_err(|error| system_error(&error))
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
 
     use futures::executor::block_on;
-    use gossipstore_core::disk::Transaction;
+    use gossipstore_core::{
+        disk::Transaction,
+        membership::{Invitation, Role},
+        roster::Roster,
+        time::Timestamp,
+    };
 
     use super::*;
     use crate::storage::MemoryStorage;
@@ -133,7 +149,14 @@ mod tests {
     const RELAY: &str = "/ip4/127.0.0.1/tcp/4001/ws/p2p/12D3KooWPjceQrSwdWXPyLLeABRXmuqt69Rg3sBYbU1Nft9HyQ6X";
 
     fn open(options: &Options, storage: &mut MemoryStorage) -> Result<Membership, OpenError> {
-        block_on(load_or_create(options, storage)).map(|(membership, _)| membership)
+        block_on(load_or_create(options, storage)).map(|(stored, _)| stored.membership)
+    }
+
+    fn invitation(owner: u8, role: Role) -> Invitation {
+        let now = Timestamp::default();
+        let mut roster = Roster::open(Membership::of_owner(Secret::new([owner; 32])), &[], None, now).unwrap();
+        let ticket = roster.invite(roster.default_terms(role, now), now).unwrap();
+        roster.invitation_for("list", ticket)
     }
 
     fn bytes(hex: &str) -> Vec<u8> {
@@ -161,34 +184,58 @@ mod tests {
     }
 
     #[test]
-    fn restores_the_store_of_the_recovery_invitation_when_nothing_is_stored() {
-        let recovery = Invitation {
-            name: "the name in the invitation".into(),
-            secret: Secret::new([1; 32]),
-            relays: vec![RELAY.into()],
-            expires: None,
+    fn restores_the_member_of_the_recovery_copy_when_nothing_is_stored() {
+        let recovery = open(
+            &Options::join(invitation(1, Role::Writer)).relays([RELAY]),
+            &mut MemoryStorage::default(),
+        )
+        .unwrap();
+        let options = Options {
+            recovery: Some(recovery.clone()),
+            ..Options::new("list")
         };
-        let options = Options::new("list").recovery_invitation(Some(recovery.clone()));
         let mut storage = MemoryStorage::default();
-        let (reopened, is_new) = block_on(load_or_create(&options, &mut storage)).unwrap();
-        assert_eq!(
-            (&reopened.secret, &reopened.relays),
-            (&recovery.secret, &recovery.relays)
-        );
-        assert!(is_new);
-        assert_eq!(
-            block_on(load_or_create(&options, &mut storage)),
-            Ok((reopened.clone(), false))
-        );
-        assert_eq!(in_memory(&options).unwrap().secret, reopened.secret);
-        // A secret in the options and a stored membership both take precedence over the recovery
-        // invitation.
+        for is_new in [true, false] {
+            let (reopened, was_empty) = block_on(load_or_create(&options, &mut storage)).unwrap();
+            assert_eq!((&reopened.membership, was_empty), (&recovery, is_new));
+        }
+        // A secret in the options, an invitation to another store and a stored membership all take
+        // precedence.
         let explicit = Secret::new([2; 32]);
-        let other = open(&options.clone().secret(explicit.clone()), &mut MemoryStorage::default()).unwrap();
-        assert_eq!(other.secret, explicit);
+        assert_eq!(
+            in_memory(&options.clone().secret(explicit.clone()))
+                .unwrap()
+                .membership
+                .secret,
+            explicit
+        );
+        let elsewhere = Options {
+            invitation: Some(invitation(2, Role::Writer)),
+            ..options.clone()
+        };
+        assert_ne!(in_memory(&elsewhere).unwrap().membership.secret, recovery.secret);
         let mut storage = MemoryStorage::default();
         let stored = open(&Options::new("list"), &mut storage).unwrap();
         assert_eq!(open(&options, &mut storage), Ok(stored));
+    }
+
+    #[test]
+    fn a_member_keeps_its_secret_and_refuses_invitations_to_other_stores() {
+        let mut storage = MemoryStorage::default();
+        let first = open(&Options::join(invitation(1, Role::Writer)), &mut storage).unwrap();
+        assert_eq!(
+            open(&Options::join(invitation(1, Role::Reader)), &mut storage),
+            Ok(first)
+        );
+        assert_eq!(
+            open(&Options::join(invitation(2, Role::Writer)), &mut storage),
+            other_store()
+        );
+        let diverted = Invitation {
+            discovery: invitation(2, Role::Admin).discovery,
+            ..invitation(1, Role::Admin)
+        };
+        assert_eq!(open(&Options::join(diverted), &mut storage), other_store());
     }
 
     #[test]
@@ -204,7 +251,7 @@ mod tests {
         let mut storage = MemoryStorage::default();
         let mut persisted = open(&Options::new("list"), &mut storage).unwrap();
         persisted.relays = ["nowhere", RELAY].map(str::to_owned).into();
-        block_on(storage.write(Arc::new(persisted.replace()))).unwrap();
+        block_on(storage.write(Arc::new(StoredMembership::replace(&persisted)))).unwrap();
         let reopened = open(&Options::new("list"), &mut storage).unwrap();
         assert_eq!(
             (reopened.secret, reopened.relays),

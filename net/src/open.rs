@@ -7,6 +7,7 @@ use gossipstore_core::{
     disk::{DiskReader, PreviewStamp, Sizes, StoragePlanner},
     files::Catalog,
     id::{Dot, StoreId},
+    membership::Secret,
     replica::{Opened, Opener as Records, Replica},
     time::Timestamp,
 };
@@ -14,6 +15,7 @@ use gossipstore_core::{
 use crate::{
     error::OpenError,
     handle::Handle,
+    members::MemberList,
     membership,
     node::{Node, start},
     options::Options,
@@ -38,8 +40,8 @@ use crate::{
 /// an error: the status reports them, and the node retries them for as long as it runs.
 pub fn open(options: Options) -> Result<(Node, Handle), OpenError> {
     let membership = membership::in_memory(&options)?;
-    let validated = ValidatedOptions::new(options, membership)?;
     let mut clock = Clock::new();
+    let validated = ValidatedOptions::new(options, membership, clock.now())?;
     let replica = Replica::new(validated.config(), clock.now());
     start(validated, replica, clock, None)
 }
@@ -54,18 +56,27 @@ pub fn open(options: Options) -> Result<(Node, Handle), OpenError> {
     allow(clippy::arc_with_non_send_sync, reason = "a tab has one thread")
 )]
 pub fn open_simulated(
-    options: Options,
+    mut options: Options,
     seed: [u8; 32],
     now: Timestamp,
 ) -> Result<(SimulatedNode, impl Future<Output = ()>, Handle), OpenError> {
+    options
+        .secret
+        .get_or_insert_with(|| Secret::new(blake3::derive_key("gossipstore 1 simulated member", &seed)));
     let membership = membership::in_memory(&options)?;
-    let validated = ValidatedOptions::new(options, membership)?.seeded(seed);
+    let validated = ValidatedOptions::new(options, membership, now)?.seeded(seed);
     let replica = Replica::new(validated.config(), now);
-    let replica = Arc::new(SharedReplica::new(replica, Clock::Simulated(now), None, Vec::new()));
+    let replica = Arc::new(SharedReplica::new(
+        replica,
+        validated.roster,
+        Clock::Simulated(now),
+        None,
+        Vec::new(),
+    ));
     replica.with_files(|files, _, _| files.limit = validated.files);
     let (node, handle) = (
         SimulatedNode(Arc::clone(&replica)),
-        Handle::new(replica, validated.invitation),
+        Handle::new(replica, validated.name),
     );
     let tasks = select(Box::pin(node.clone().run()), Box::pin(handle.files().maintain()));
     Ok((node, tasks.map(drop), handle))
@@ -110,8 +121,8 @@ impl Opening {
         let (resume_from, takes_over) = (options.resume_from, options.takes_over);
         let kind = storage.kind();
         let (membership, is_new) = membership::load_or_create(&options, &mut *storage).await?;
-        let validated = ValidatedOptions::new(options, membership)?;
         let mut clock = Clock::new();
+        let validated = ValidatedOptions::new(options, membership, clock.now())?;
         if takes_over {
             take_over(&mut *storage, validated.disk_id).await?;
         }
@@ -138,7 +149,7 @@ impl Opening {
 
     /// Returns the id of the store, which is the same for all its members.
     pub fn store(&self) -> StoreId {
-        self.validated.invitation.secret.store()
+        self.validated.roster.membership().store
     }
 
     /// Returns whether the storage was empty.
@@ -153,7 +164,9 @@ impl Opening {
         let (point_reader, totals) = self.loading.opening().point_reader()?;
         Some(PartialStore {
             store: self.store(),
-            replica: self.validated.replica,
+            me: self.validated.roster.me(),
+            access: self.validated.roster.access().into(),
+            members: MemberList::of(&self.validated.roster, self.clock.now()),
             point_reader,
             totals,
             stamp: PreviewStamp::new(self.loading.opening().vector(), totals),

@@ -3,7 +3,7 @@
 use gossipstore_core::{
     cache::Limits,
     id::Dot,
-    membership::{Invitation, Secret},
+    membership::{Invitation, Membership, Secret},
 };
 
 /// The options for one opening of a store.
@@ -11,11 +11,14 @@ use gossipstore_core::{
 pub struct Options {
     /// The store's name. At least one character.
     pub name: String,
-    /// The store secret. Everyone who knows it is a member. If omitted, the secret stored under the
-    /// name is used. If none is stored, a new secret is generated. The new
-    /// store has no other members until you invite them with
-    /// [`Handle::invite`](crate::Handle::invite).
+    /// The member's secret, for applications with their own login. All devices that have it are one
+    /// member. Without an invitation, it opens the store that it owns. If omitted, the stored
+    /// secret is used, or a new one is generated.
     pub secret: Option<Secret>,
+    /// The invitation by which this member joins a store, or gets a higher role in it.
+    pub invitation: Option<Invitation>,
+    /// The name that the member takes, unless it has one.
+    pub member_name: Option<String>,
     /// The multiaddresses of the relays, each ending in `/p2p/<peer id>`. With an empty list the
     /// store stays on this device. If omitted, the relays of the last opening are used.
     pub relays: Option<Vec<String>>,
@@ -33,10 +36,10 @@ pub struct Options {
     pub cache: Limits,
     /// Which files this device keeps.
     pub files: FileLimit,
-    /// The recovery invitation: a copy of the store's invitation that is kept outside the storage.
-    /// If the storage is empty, it restores the membership in the same store instead of creating a
-    /// new one.
-    pub recovery_invitation: Option<Invitation>,
+    /// A copy of [`Handle::membership`](crate::Handle::membership) that was kept outside the
+    /// storage. If the storage is empty, this device is that member again, instead of creating a
+    /// new store.
+    pub recovery: Option<Membership>,
     /// Whether to begin as after [`Handle::set_disconnected`](crate::Handle::set_disconnected).
     pub is_disconnected: bool,
 }
@@ -74,26 +77,19 @@ impl Options {
     pub fn new(name: impl Into<String>) -> Self {
         Self {
             name: name.into(),
-            secret: None,
-            relays: None,
-            ice: None,
-            resume_from: None,
-            takes_over: false,
-            cache: Limits::default(),
-            files: FileLimit::default(),
-            recovery_invitation: None,
-            is_disconnected: false,
+            ..Self::default()
         }
     }
 
     /// Returns the options for joining the store of an invitation, under the name given there.
     pub fn join(invitation: Invitation) -> Self {
-        Self::new(invitation.name)
-            .secret(invitation.secret)
-            .relays(invitation.relays)
+        Self {
+            invitation: Some(invitation.clone()),
+            ..Self::new(invitation.name).relays(invitation.relays)
+        }
     }
 
-    /// Sets the store secret. All who know it share the store.
+    /// Sets the member's secret.
     pub fn secret(mut self, secret: Secret) -> Self {
         self.secret = Some(secret);
         self
@@ -123,9 +119,9 @@ impl Options {
         self
     }
 
-    /// Sets the recovery invitation, which restores the membership if the storage is empty.
-    pub fn recovery_invitation(mut self, invitation: Option<Invitation>) -> Self {
-        self.recovery_invitation = invitation;
+    /// Sets the name that the member takes, unless it has one.
+    pub fn member_name(mut self, name: Option<String>) -> Self {
+        self.member_name = name;
         self
     }
 

@@ -1,15 +1,11 @@
 //! The options after validation.
 
 use gossipstore_core::{
-    cache::Limits,
-    disk::Membership,
-    id::{ReplicaId, StoreId},
-    membership::Invitation,
-    replica::Config,
+    cache::Limits, disk::StoredMembership, id::StoreId, replica::Config, roster::Roster, time::Timestamp,
 };
 
 use crate::{
-    error::{OpenError, system_error},
+    error::{OpenError, system_error, unreadable},
     options::{FileLimit, IceServer, Options},
     runtime::random::random_bytes,
     status::{RelayState, RelayStatus},
@@ -18,13 +14,12 @@ use crate::{
 
 /// Valid options, with the random seed for the replica.
 pub(crate) struct ValidatedOptions {
-    /// The invitation that others join the store with.
-    pub(crate) invitation: Invitation,
+    pub(crate) name: String,
+    pub(crate) roster: Roster,
     pub(crate) relays: Vec<RelayAddress>,
     pub(crate) ice: Option<Vec<IceServer>>,
     /// The id written into the stored data, so that it is not mistaken for another store's.
     pub(crate) disk_id: StoreId,
-    pub(crate) replica: ReplicaId,
     pub(crate) cache: Limits,
     pub(crate) files: FileLimit,
     pub(crate) is_disconnected: bool,
@@ -39,17 +34,17 @@ const SESSION_VALUE_BYTES_MIN: usize = 1024 * 1024;
 const REPLAY_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 impl ValidatedOptions {
-    pub(crate) fn new(options: Options, membership: Membership) -> Result<Self, OpenError> {
-        let relays = address::parse(&membership.relays)?;
+    pub(crate) fn new(options: Options, stored: StoredMembership, now: Timestamp) -> Result<Self, OpenError> {
+        let relays = address::parse(&stored.membership.relays)?;
+        let roster = Roster::open(stored.membership, &stored.roster, options.member_name, now);
+        let mut roster = roster.map_err(|error| unreadable(&error))?;
+        if let Some(invitation) = &options.invitation {
+            roster.use_ticket(&invitation.ticket, now);
+        }
         Ok(Self {
             disk_id: StoreId::from_name(&options.name),
-            replica: membership.replica,
-            invitation: Invitation {
-                name: options.name,
-                secret: membership.secret,
-                relays: membership.relays,
-                expires: None,
-            },
+            name: options.name,
+            roster,
             relays,
             ice: options.ice,
             cache: options.cache,
@@ -59,18 +54,17 @@ impl ValidatedOptions {
         })
     }
 
-    /// Replaces all that was drawn at random.
+    /// Replaces the seed that was drawn at random.
     pub(crate) fn seeded(self, seed: [u8; 32]) -> Self {
-        let replica = Config::new(self.disk_id, seed).replica;
-        Self { replica, seed, ..self }
+        Self { seed, ..self }
     }
 
     pub(crate) fn config(&self) -> Config {
-        let config = Config::new(self.invitation.secret.store(), self.seed);
+        let config = Config::new(self.roster.membership().store, self.seed);
         // The values that a session brings are in memory in addition to the cache.
         let cache_bytes = usize::try_from(self.cache.max_bytes()).unwrap_or(usize::MAX);
         Config {
-            replica: self.replica,
+            member: self.roster.me(),
             values: self.cache,
             value_bytes_max: cache_bytes.clamp(SESSION_VALUE_BYTES_MIN, config.value_bytes_max),
             ..config

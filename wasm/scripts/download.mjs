@@ -5,9 +5,12 @@ import { brotliCompressSync, constants } from 'node:zlib';
 import { Failure, kilobytes } from '../../scripts/console.mjs';
 
 /** The guard for the wasm and the JavaScript of a store, in bytes of Brotli. */
-const DOWNLOAD_BYTES_MAX = 650_000;
-/** A service worker of `vite-plugin-pwa` caches no longer file, unless it is configured. */
-const WASM_BYTES_MAX = 2 * 1024 * 1024;
+const DOWNLOAD_BYTES_MAX = 700_000;
+/**
+ * The longest file that a service worker caches if it is configured as `docs/guides/offline.md`
+ * says.
+ */
+const WASM_BYTES_MAX = 3_000_000;
 
 /**
  * Returns sizes in bytes: the wasm file (`raw`), and with Brotli the same file (`wasm`), the file

@@ -94,7 +94,7 @@ fn compare(replica: &Replica, prefix: &str, known: Option<&Known>) -> (Vec<Chang
 
 fn written(replica: &Replica, item: Item<'_>) -> Change {
     let winner = replica.siblings(item.key).values.into_iter().next();
-    let is_own = item.dot.author.replica() == replica.replica();
+    let is_own = replica.store().own_authors().contains(&item.dot.author);
     Change {
         key: item.key.clone(),
         current: winner.map(|winner| Winner {

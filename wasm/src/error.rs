@@ -10,7 +10,7 @@ use gossipstore_core::{
     replica::{CommandError, StorageFailure},
 };
 use gossipstore_net::{
-    ImportError, OpenError, StoreError,
+    ImportError, MemberError, MembersError, OpenError, StoreError,
     mailbox::{EraseError, HttpError},
     storage::StorageError,
 };
@@ -69,6 +69,8 @@ impl From<CommandError> for Failure {
             CommandError::UndoValueLost => "ValueLost",
             CommandError::TransactionTooLarge { .. } => "TransactionTooLarge",
             CommandError::TooManyAuthors => "TooManyAuthors",
+            CommandError::ReadOnly => "ReadOnly",
+            CommandError::Removed => "Removed",
             CommandError::NotACounter { .. } => "NotACounter",
             CommandError::CounterOverflow { .. } => "CounterOverflow",
             CommandError::Changed { .. } => "TransactionConflict",
@@ -95,6 +97,7 @@ impl From<EraseError> for Failure {
     fn from(error: EraseError) -> Self {
         match error {
             EraseError::Unreachable(error) => error.into(),
+            EraseError::NotAnAdmin => MembersError::Refused(MemberError::NotAnAdmin).into(),
             EraseError::FilesMissing { files } => Self {
                 code: "FileUnavailable",
                 message: format!(
@@ -161,14 +164,31 @@ impl From<ImportError> for Failure {
     }
 }
 
-impl From<InvitationError> for Failure {
-    fn from(error: InvitationError) -> Self {
+impl From<MembersError> for Failure {
+    fn from(error: MembersError) -> Self {
         let code = match error {
-            InvitationError::Expired(_) => "InvitationExpired",
-            _ => "InvalidInvitation",
+            MembersError::Refused(MemberError::NotAnAdmin | MemberError::NotBelow | MemberError::NotAMember) => {
+                "NotAllowed"
+            }
+            MembersError::Refused(MemberError::NoSuchMember | MemberError::NoSuchInvitation) => "NoSuchMember",
+            MembersError::Refused(MemberError::TooManyMembers) => "TooManyMembers",
+            MembersError::Refused(_) => "InvalidOptions",
+            MembersError::MailboxUnreachable => "MailboxUnreachable",
+            MembersError::Invitation(error) => return error.into(),
+            MembersError::Store(error) => return error.into(),
+            _ => return Self::internal(error),
         };
         Self {
             code,
+            message: error.to_string(),
+        }
+    }
+}
+
+impl From<InvitationError> for Failure {
+    fn from(error: InvitationError) -> Self {
+        Self {
+            code: "InvalidInvitation",
             message: error.to_string(),
         }
     }
@@ -187,7 +207,7 @@ impl From<StorageError> for Failure {
 impl From<OpenError> for Failure {
     fn from(error: OpenError) -> Self {
         let code = match error {
-            OpenError::EmptyName | OpenError::TooManyRelays { .. } => "InvalidOptions",
+            OpenError::EmptyName | OpenError::MemberNameTooLong | OpenError::TooManyRelays { .. } => "InvalidOptions",
             OpenError::InvalidRelayAddress { .. } => "InvalidRelayAddress",
             OpenError::Unreadable { .. } | OpenError::Unreachable(_) => "StorageUnreadable",
             OpenError::NameTaken { .. } => "NameTaken",

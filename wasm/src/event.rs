@@ -8,7 +8,7 @@ use gossipstore_core::{
     replica::{Change, Key, Origin, Replica, StoredValue, Value, ValueRef, Winner},
     rows::RowKey,
 };
-use gossipstore_net::{Events, Handle, NodeEvent, WatchedPrefixes, is_watched};
+use gossipstore_net::{Events, Handle, MemberList, NodeEvent, WatchedPrefixes, is_watched};
 use js_sys::Function;
 use serde::Serialize;
 use tsify::Tsify;
@@ -45,6 +45,9 @@ pub(crate) enum EngineEvent {
     /// that is passed to JavaScript. The facade reads it when it needs it.
     StatusChanged,
     PresenceChanged,
+    Members {
+        list: MemberList,
+    },
     /// Progress of a first sync or a catch-up.
     Progress {
         peer: String,
@@ -133,6 +136,9 @@ pub(crate) async fn from_node(
             failure("SiblingsDropped", message)
         }
         NodeEvent::StatusChanged => EngineEvent::StatusChanged,
+        NodeEvent::MembersChanged => EngineEvent::Members {
+            list: handle.members().list(),
+        },
         NodeEvent::PresenceChanged => EngineEvent::PresenceChanged,
         NodeEvent::Progress { peer, done, expected } => EngineEvent::Progress {
             peer,
@@ -142,7 +148,7 @@ pub(crate) async fn from_node(
         NodeEvent::Forked(fork) => {
             let message = format!(
                 "a member sent different writes to different tabs as event {} of author {}, or claims that another member did; entries \
-                 that differ are removed from all of them; if you do not know why, create a new store and invite only people you trust",
+                 that differ are removed from all of them; if you do not know why, remove that member",
                 fork.dot.n, fork.dot.author
             );
             failure("Forked", message)
@@ -193,7 +199,7 @@ pub(crate) async fn to_columns(revision: u64, changes: &[Change], watched: &[Str
         // instead of `undefined`, because the key did have a value.
         let is_replaced = |previous: &&Winner| current.is_none_or(|current| current.dot != previous.dot);
         let previous = change.previous.as_ref().filter(is_replaced);
-        let by = current.map(|winner| winner.dot.author.replica().to_string());
+        let by = current.map(|winner| winner.dot.author.member().to_string());
         columns.keys.push(change.key.clone());
         columns.values.push(current.map(winner_bytes));
         columns.previous.push(previous.map(winner_bytes));

@@ -1,43 +1,57 @@
-//! Reads invitations. That needs no open store.
+//! Reads invitations and recovery copies. That needs no open store.
 
-use gossipstore_core::membership::{Invitation, Secret};
+use gossipstore_core::{
+    id::{MemberId, StoreId},
+    membership::{Invitation, Keys, Membership, Secret},
+};
+use gossipstore_net::MemberRole;
 use serde::Serialize;
 use tsify::Tsify;
 use wasm_bindgen::prelude::*;
 
-use crate::{
-    convert::{self, Bytes},
-    error::Failure,
-};
+use crate::{convert, error::Failure};
 
 #[derive(Serialize, Tsify)]
 struct DecodedInvitation {
     name: String,
-    secret: Bytes,
+    /// The id of the store, in hexadecimal.
+    store: String,
     relays: Vec<String>,
-    /// In seconds since 1970.
-    expires: Option<f64>,
+    role: MemberRole,
+    public: bool,
 }
 
-/// Decodes an invitation. Fails if it has expired by `now`, in seconds since 1970.
+/// Decodes an invitation.
 #[wasm_bindgen(js_name = readInvitation, unchecked_return_type = "DecodedInvitation")]
-pub fn read_invitation(text: &str, now: f64) -> Result<JsValue, Failure> {
-    let invitation = Invitation::decode(text, now as u64)?;
+pub fn read_invitation(text: &str) -> Result<JsValue, Failure> {
+    let invitation = Invitation::decode(text)?;
     convert::to_js(&DecodedInvitation {
         name: invitation.name,
-        secret: Bytes(invitation.secret.bytes()[..].into()),
+        store: invitation.store.to_string(),
         relays: invitation.relays,
-        expires: invitation.expires.map(|at| at as f64),
+        role: invitation.ticket.role.into(),
+        public: invitation.ticket.is_public,
     })
 }
 
-/// Returns the id of the store that has this secret, in hexadecimal.
-#[wasm_bindgen(js_name = storeOf)]
-pub fn store_of(secret: &[u8]) -> Result<String, Failure> {
-    Ok(secret_of(secret)?.store().to_string())
+/// Returns the id of the store and the relays of a recovery copy. Nothing if it is damaged.
+#[wasm_bindgen(js_name = readRecoveryCopy)]
+pub fn read_recovery_copy(text: &str) -> Vec<String> {
+    Membership::from_text(text).map_or_else(Vec::new, |copy| {
+        [copy.store.to_string()].into_iter().chain(copy.relays).collect()
+    })
+}
+
+/// Returns the id that the member with this secret has in a store.
+#[wasm_bindgen(js_name = memberOf)]
+pub fn member_of(secret: &[u8], store: &str) -> Result<String, Failure> {
+    let store = u128::from_str_radix(store, 16).map_err(Failure::internal)?;
+    let (secret, store) = (secret_of(secret)?, StoreId(store.to_be_bytes()));
+    let keys = Keys::of_member(&secret, (secret.store() != store).then_some(store));
+    Ok(MemberId::of(&keys.identity()).to_string())
 }
 
 pub(crate) fn secret_of(bytes: &[u8]) -> Result<Secret, Failure> {
     let secret = bytes.try_into().map(Secret::new);
-    secret.map_err(|_| Failure::internal("the store secret has the wrong length"))
+    secret.map_err(|_| Failure::internal("the secret has the wrong length"))
 }

@@ -64,9 +64,9 @@ async fn open_on(
     options: Options,
     listener: EventListener,
 ) -> Result<WasmStore, Failure> {
-    let recovery_invitation = options.recovery_invitation.clone();
+    let recovery = options.recovery.as_ref().map(|copy| copy.store);
     let mut opening = Opening::begin(options, storage).await?;
-    let recovered = recovery_invitation.filter(|invitation| invitation.secret.store() == opening.store());
+    let recovered = recovery.filter(|store| *store == opening.store());
     let lost = opening
         .is_new()
         .then(|| describe_loss(creation.as_ref(), recovered.is_some()))
@@ -79,7 +79,7 @@ async fn open_on(
 }
 
 /// Describes how the stored data was lost, for a store that has none. `is_same` says whether the
-/// recovery invitation has restored the same store.
+/// recovery copy has restored the same store.
 fn describe_loss(creation: Option<&Creation>, is_same: bool) -> Option<String> {
     let reason = match creation.and_then(|creation| creation.lost.as_ref()) {
         Some(reason) => format!("the browser found the database files damaged and deleted them ({reason})"),

@@ -1,7 +1,7 @@
 //! The options with which a store is opened.
 
 use gossipstore_core::cache;
-use gossipstore_net::{FileLimit, IceServer, Invitation, Options};
+use gossipstore_net::{FileLimit, IceServer, Invitation, Membership, Options};
 use serde::Deserialize;
 use tsify::Tsify;
 use wasm_bindgen::JsValue;
@@ -13,9 +13,13 @@ use crate::{error::Failure, invitation::secret_of};
 #[serde(rename_all = "camelCase")]
 struct StoreOptions {
     name: String,
-    /// The store secret, for a store that is new here or that must be the one with this secret.
+    /// The member's secret.
     #[tsify(optional, type = "Uint8Array | undefined")]
     secret: Option<Vec<u8>>,
+    #[tsify(optional, type = "string | undefined")]
+    invitation: Option<String>,
+    #[tsify(optional, type = "string | undefined")]
+    member_name: Option<String>,
     /// Default: the relays that the store was last opened with.
     #[tsify(optional, type = "readonly string[] | undefined")]
     relays: Option<Vec<String>>,
@@ -31,9 +35,9 @@ struct StoreOptions {
     /// under the same author.
     #[serde(default)]
     resume_from: Option<String>,
-    /// The invitation that restores the store if its data is lost.
+    /// Restores the member if the stored data is lost.
     #[serde(default)]
-    recovery_invitation: Option<String>,
+    recovery_copy: Option<String>,
     /// Whether to begin without the network.
     #[tsify(optional, type = "boolean | undefined")]
     disconnected: Option<bool>,
@@ -67,12 +71,13 @@ pub(crate) fn read(options: JsValue) -> Result<Options, Failure> {
         limits.max_items.map(|max| max as usize),
         limits.max_memory_bytes.map(|max| max as u64),
     );
-    // A recovery invitation that cannot be decoded is ignored.
-    let recovery_invitation = options
-        .recovery_invitation
-        .and_then(|text| Invitation::decode(&text, 0).ok());
+
     let node_options = Options {
         secret,
+        invitation: options.invitation.as_deref().map(Invitation::decode).transpose()?,
+        member_name: options.member_name,
+        // A copy that cannot be decoded is ignored.
+        recovery: options.recovery_copy.as_deref().and_then(Membership::from_text),
         relays: options.relays,
         is_disconnected: options.disconnected.unwrap_or_default(),
         files: options
@@ -86,8 +91,7 @@ pub(crate) fn read(options: JsValue) -> Result<Options, Failure> {
     Ok(node_options
         .ice(ice)
         .resume_from(options.resume_from.and_then(|last| last.parse().ok()))
-        .cache(cache.map_err(Failure::internal)?)
-        .recovery_invitation(recovery_invitation))
+        .cache(cache.map_err(Failure::internal)?))
 }
 
 fn ice_server(server: IceServerOptions) -> IceServer {

@@ -14,8 +14,9 @@ const ADDRESS = '/ip4/127.0.0.1/tcp/1/ws/p2p/x';
 
 const CONNECTED: Status = {
   role: 'leader',
+  access: 'admin',
   network: 'relayed',
-  peers: [{ id: 'peer', path: 'relayed', inSync: false, bytesIn: 1, bytesOut: 2 }],
+  peers: [{ id: 'peer', by: 'member', role: 'writer', path: 'relayed', inSync: false, bytesIn: 1, bytesOut: 2 }],
   storage: { kind: 'memory', persisted: false, usedBytes: 7 },
   relays: [{ address: ADDRESS, state: 'connected' }],
   mailboxes: [],
@@ -31,6 +32,7 @@ function offlineEvent(reason: string): HostEvent {
     event: 'status',
     status: {
       role: 'leader',
+      access: 'admin',
       network: 'offline',
       peers: [],
       storage: { kind: 'memory', persisted: false, usedBytes: 0 },
@@ -54,6 +56,10 @@ class StuckStore {
 
   static openStored(): Promise<StuckStore> {
     return new Promise(() => {});
+  }
+
+  members() {
+    return { members: [], invitations: [] };
   }
 
   status(): Status {

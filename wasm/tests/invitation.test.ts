@@ -1,7 +1,7 @@
 // Invitations, as an application creates and uses them.
 import { readFileSync } from 'node:fs';
 import { GossipStore } from '@gossipstore/core';
-import { afterEach, expect, test, vi } from 'vitest';
+import { afterEach, expect, test } from 'vitest';
 import { failure } from './store.js';
 
 const RELAY = '/dns4/relay.example.org/tcp/443/wss/p2p/12D3KooWEyoppNCUx8Yx66oV9fJnriXwCcXwDDUA2kj6vnc6iDEp';
@@ -17,7 +17,6 @@ async function kept(opening: Promise<GossipStore>): Promise<GossipStore> {
 }
 
 afterEach(async () => {
-  vi.useRealTimers();
   for (const store of open.splice(0)) await store.close();
 });
 
@@ -27,10 +26,12 @@ test('joining by an invitation opens the same store', async () => {
   const ben = await kept(GossipStore.join(invitation, { ...memory, name: 'list of Ann' }));
   expect([ben.name, ben.id]).toEqual(['list of Ann', ann.id]);
   expect(ann.id).toMatch(/^[0-9a-f]{32}$/);
-  // An invited member can invite others. The invitation contains the name that they gave the store.
+  // A newcomer passes on its own invitation. That contains the name that they gave the store.
   expect(await GossipStore.readInvitation(await ben.invite({ withoutRelays: true }))).toEqual({
     name: 'list of Ann',
     relays: [],
+    role: 'writer',
+    public: false,
   });
 });
 
@@ -40,15 +41,15 @@ test('two stores opened without an invitation are different stores', async () =>
   expect(first.id).not.toBe(second.id);
 });
 
-test('an invitation is short and contains its relays and its expiry', async () => {
+test('an invitation is short and contains its relays and its role', async () => {
   const store = await kept(GossipStore.open('shopping', { ...memory, relays: [RELAY] }));
-  const expires = new Date(Date.now() + 3_600_000.5);
-  const invitation = await store.invite({ expires });
+  const invitation = await store.invite({ role: 'reader' });
   expect(invitation).toMatch(/^[\w-]{150,250}$/);
   expect(await GossipStore.readInvitation(invitation)).toEqual({
     name: 'shopping',
     relays: [RELAY],
-    expires: new Date(Math.ceil(expires.getTime() / 1_000) * 1_000),
+    role: 'reader',
+    public: false,
   });
 });
 
@@ -76,11 +77,10 @@ test('reports what is wrong with an invitation', async () => {
   expect((await failure('InvalidInvitation', () => join(invitation.slice(0, -3)))).message).toContain('cut off');
   expect((await failure('InvalidInvitation', () => join(`${invitation}A`))).message).toContain('characters');
   expect((await failure('InvalidInvitation', () => join(`https://${invitation}`))).message).toContain(':');
-  vi.useFakeTimers({ now: 1_800_000_000_000, toFake: ['Date'] });
-  await failure('InvitationExpired', () => join(vectors.invitation));
+
   await failure('InvalidOptions', () => join(7 as unknown as string));
   await failure('InvalidOptions', () => GossipStore.join(invitation, { secret: 1 } as object));
-  await failure('InvalidOptions', () => store.invite({ expires: new Date(0) }));
+  await failure('InvalidOptions', () => store.invite({ expires: new Date(0), withoutRelays: true }));
   await failure('InvalidOptions', () => store.invite({ expires: new Date(Number.NaN) }));
   await failure('InvalidOptions', () => GossipStore.open('short', { ...memory, secret: new Uint8Array(31) }));
 });

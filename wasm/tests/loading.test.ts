@@ -14,6 +14,7 @@ import { NOTHING_REFUSED } from './store.js';
 
 const STATUS: Status = {
   role: 'leader',
+  access: 'admin',
   network: 'offline',
   peers: [],
   storage: { kind: 'indexeddb', persisted: false, usedBytes: 7 },
@@ -55,7 +56,15 @@ class LoadingStore {
 
   executed(): undefined {}
 
+  recoveryCopy(): string {
+    return '';
+  }
+
   async preview(): Promise<undefined> {}
+
+  members() {
+    return { members: [], invitations: [] };
+  }
 
   status(): Status {
     return STATUS;

@@ -15,6 +15,7 @@ it('notifies the engine that the network is back until the store is closed', asy
   let notifications = 0;
   const store = {
     size: 0,
+    members: () => ({ members: [], invitations: [] }),
     status: () => ({ peers: [], relays: [], storage: {} }),
     networkChanged: () => {
       notifications += 1;

@@ -7,16 +7,19 @@ import { beforeEach, expect, it, vi } from 'vitest';
 import { encodeValue } from '../ts/codec/codec.js';
 import { UnreadableValue } from '../ts/codec/payload.js';
 import type { HostEvent, Request, StoreHost } from '../ts/engine/host.js';
+import type { PresenceEntry } from '../ts/gossipstore.js';
 import { Presence } from '../ts/operations/presence.js';
 import { open } from './store.js';
 
 let requests: Request[];
 let emit: (present: readonly string[], changed: Record<string, unknown>) => void;
-let emitEncoded: (present: readonly string[], changed: readonly (readonly [string, Uint8Array])[]) => void;
+let emitEncoded: (present: readonly string[], changed: readonly PresenceEntry[]) => void;
 let presence: Presence;
 
 const encodePresences = (values: Record<string, unknown>) =>
-  Object.entries(values).map(([id, value]) => [id, encodeValue([`${id}'s`, { '': encodeValue(value) }])] as const);
+  Object.entries(values).map(
+    ([id, value]) => [id, { by: `${id}'s`, bytes: encodeValue({ '': encodeValue(value) }) }] as PresenceEntry,
+  );
 
 beforeEach(() => {
   requests = [];
@@ -42,6 +45,7 @@ beforeEach(() => {
     size: 0,
     revision: 0,
     status: {} as never,
+    members: { members: [], invitations: [] },
     presences: encodePresences({ ada: { name: 'Ada' } }),
   };
   presence = new Presence(host, opened, 'tab');
@@ -117,7 +121,7 @@ it('publishes a value only if it is valid', () => {
   expect(presence.value).toEqual({ cursor: 3 });
   presence.set(undefined);
   expect(requests).toEqual([
-    { call: 'present', id: presence.id, value: encodeValue(['me', { '': encodeValue({ cursor: 3 }) }]) },
+    { call: 'present', id: presence.id, value: encodeValue({ '': encodeValue({ cursor: 3 }) }) },
     { call: 'present', id: presence.id, value: undefined },
   ]);
   const errorWith = (code: string, text: string) =>
@@ -143,7 +147,7 @@ it('works in a store without other members, and is ignored after closing', async
 });
 
 it('shows a value of a newer version as unreadable', () => {
-  const bytes = encodeValue(['eve', { '': new Uint8Array([255, 255]) }]);
+  const bytes = encodeValue({ '': new Uint8Array([255, 255]) });
   const host = { call: () => Promise.resolve(undefined), subscribe: () => () => {} } as unknown as StoreHost;
   const limits = { keyBytes: 1, transactionWrites: 1, presenceBytes: 1 };
   const opened = {
@@ -153,7 +157,8 @@ it('shows a value of a newer version as unreadable', () => {
     size: 0,
     revision: 0,
     status: {} as never,
-    presences: [['eve', bytes]] as const,
+    members: { members: [], invitations: [] },
+    presences: [['eve', { by: 'eve', bytes: bytes as never }]] as const,
   };
   const [eve] = new Presence(host, opened, 'tab').others;
   expect(eve?.value).toBeInstanceOf(UnreadableValue);
@@ -165,11 +170,14 @@ it('has channels, whose changes do not touch each other', () => {
   const before = presence.others;
   const calls = vi.fn();
   cursors.subscribe(calls);
-  const ada = (cursor: number) => ['ada', { '': encodeValue({ name: 'Ada' }), cursor: encodeValue(cursor) }];
-  emitEncoded(['ada'], [['ada', encodeValue(ada(1))]]);
-  expect(cursors.others).toEqual([{ id: 'ada', by: 'ada', value: 1 }]);
+  const ada = (cursor: number) => ({
+    by: "ada's",
+    bytes: encodeValue({ '': encodeValue({ name: 'Ada' }), cursor: encodeValue(cursor) }) as never,
+  });
+  emitEncoded(['ada'], [['ada', ada(1)]]);
+  expect(cursors.others).toEqual([{ id: 'ada', by: "ada's", value: 1 }]);
   expect(presence.others[0]?.value).toBe(before[0]?.value);
-  emitEncoded(['ada'], [['ada', encodeValue(ada(2))]]);
+  emitEncoded(['ada'], [['ada', ada(2)]]);
   expect(calls).toHaveBeenCalledTimes(2);
   cursors.set(7);
   presence.set({ name: 'Cy' });
@@ -177,15 +185,15 @@ it('has channels, whose changes do not touch each other', () => {
   const last = requests.map((request) => request.call === 'present' && request.value);
   const name = encodeValue({ name: 'Cy' });
   expect(last).toEqual([
-    encodeValue(['me', { cursor: encodeValue(7) }]),
-    encodeValue(['me', { cursor: encodeValue(7), '': name }]),
-    encodeValue(['me', { '': name }]),
+    encodeValue({ cursor: encodeValue(7) }),
+    encodeValue({ cursor: encodeValue(7), '': name }),
+    encodeValue({ '': name }),
   ]);
 });
 
 it('ignores what is no presence', () => {
-  for (const junk of [null, 7, [], ['eve', 7], ['eve', { '': 7 }], { '': new Uint8Array() }]) {
-    emitEncoded(['eve'], [['eve', encodeValue(junk)]]);
+  for (const junk of [null, 7, [], ['eve', 7], { '': 7 }]) {
+    emitEncoded(['eve'], [['eve', { by: 'eve', bytes: encodeValue(junk) as never }]]);
     expect(presence.others).toEqual([]);
   }
 });

@@ -42,7 +42,9 @@ it('copies a secret into its own array', () => {
 
 it('accepts the expiry date of an invitation', () => {
   const expires = runInNewContext('new Date(Date.now() + 60000)');
-  expect(checkInvite({ expires }, 1)).toBe(Math.ceil(expires.getTime() / 1_000));
+  expect(checkInvite({ expires }, 1)).toEqual({
+    invite: [undefined, undefined, Math.ceil(expires.getTime() / 1_000), false],
+  });
   expect(() => checkInvite({ expires: runInNewContext('new Date(NaN)') }, 1)).toThrow(/not a valid Date/);
 });
 

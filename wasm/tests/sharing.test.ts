@@ -1,6 +1,6 @@
 /** Links, the list of stores, and calls that are not awaited before the store is closed. */
 import { GossipStore } from '@gossipstore/core';
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { failure, open, temporaryFolder } from './store.js';
 
 const RELAY = '/ip4/127.0.0.1/tcp/9/ws/p2p/12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN';
@@ -23,9 +23,9 @@ it('makes links that open the same store, and opens the own one without an invit
 });
 
 describe('a link', () => {
-  const linkOf = async (page: string, expires?: Date) => {
+  const linkOf = async (page: string) => {
     const store = await open({ ...MEMORY, relays: [] });
-    return { id: store.id, link: await store.link({ page, withoutRelays: true, ...(expires && { expires }) }) };
+    return { id: store.id, link: await store.link({ page, withoutRelays: true }) };
   };
   const idAt = async (link: string, directory = temporaryFolder()) => {
     await using store = await GossipStore.openLink(link, { name: 'app', relays: [], storage: { directory } });
@@ -71,15 +71,6 @@ describe('a link', () => {
 
   it.each(['..', 'app%20(2)', 'other'])('fails if it only names the store %s', async (name) => {
     await failure('NoSuchStore', () => idAt(`https://example.org/#store=${name}`));
-  });
-
-  it('lets a member in after it has expired, and nobody else', async () => {
-    const directory = temporaryFolder();
-    const { id, link } = await linkOf('https://example.org/', new Date(Date.now() + 3_600_000));
-    await idAt(link, directory);
-    using _ = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 2 * 86_400_000);
-    expect(await idAt(link, directory)).toBe(id);
-    await failure('InvitationExpired', () => idAt(link));
   });
 });
 

@@ -12,7 +12,7 @@ it('lets two people work together, apart and together again', async () => {
   await ada.set('before', 'ada');
   ada.presence.set('Ada');
   const disconnect = await connect(ada, ben);
-  await ben.synced();
+  await Promise.all([ada.synced(), ben.synced()]);
   expect(await ben.get('before')).toBe('ada');
   expect(ben.status.network).toBe('direct');
   expect(ada.status.peers).toMatchObject([{ by: ben.me, path: 'direct', inSync: true }]);

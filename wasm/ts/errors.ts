@@ -23,16 +23,22 @@ export type ErrorCode =
   | 'InvalidRelayAddress'
   | 'InvalidRow'
   | 'InvitationExpired'
+  | 'InvitationRevoked'
+  | 'InvitationUsedUp'
   | 'KeyEmpty'
   | 'InvalidKey'
   | 'KeyTooLong'
   | 'MailboxUnreachable'
   | 'NoRelay'
+  | 'NoSuchMember'
   | 'NoSuchRow'
   | 'NoSuchStore'
   | 'NotACounter'
+  | 'NotAllowed'
   | 'NotDurable'
   | 'QuotaExceeded'
+  | 'ReadOnly'
+  | 'Removed'
   | 'SessionFailed'
   | 'SiblingsDropped'
   | 'StorageLost'
@@ -40,6 +46,7 @@ export type ErrorCode =
   | 'Superseded'
   | 'RandomUnavailable'
   | 'TooManyAuthors'
+  | 'TooManyMembers'
   | 'TransactionConflict'
   | 'TransactionEnded'
   | 'TransactionTooLarge'
@@ -51,7 +58,8 @@ export type ErrorCode =
   | 'ValueNotStorable'
   | 'ValueTooLarge'
   | 'WasmBlocked'
-  | 'WasmNotFound';
+  | 'WasmNotFound'
+  | 'WritesRejected';
 
 /**
  * Every error that this package throws, except `RangeError` from `LRUCache`. Tell errors apart by

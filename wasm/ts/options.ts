@@ -45,11 +45,13 @@ export interface OpenOptions extends EngineOptions {
    */
   ice?: readonly IceServer[] | undefined;
   /**
-   * The store secret, 32 random bytes, for applications that distribute it among members by
-   * themselves. By default a new store generates its own, and others become members by `invite` and
-   * `join`. It is stored with the store and need not be passed again.
+   * The secret of a member, 32 random bytes, for applications with their own login. All devices
+   * that pass it are one member. `open` opens the store that it owns, also offline; `join` joins as
+   * that member. It is stored and need not be passed again. By default the device draws its own.
    */
   secret?: Uint8Array | undefined;
+  /** The name that the other members see, up to 128 bytes. A member who has one keeps it. */
+  memberName?: string | undefined;
   /**
    * Where this device stores the data. `indexeddb` (default): it survives reloads, and all tabs of
    * the browser share it. `memory`: it is lost when this tab closes, and the tab exchanges data
@@ -89,11 +91,24 @@ export interface ForgetOptions extends EngineOptions, Pick<OpenOptions, 'storage
   discard?: boolean | undefined;
 }
 
-/** The options of `open` that `join` takes as well. */
-export const SHARED_OPTIONS = ['relays', 'ice', 'storage', 'cache', 'files', 'mailbox', 'referrals', 'wasm'] as const;
+/** The names of the options of `open`. */
+export const OPEN_OPTIONS = [
+  'secret',
+  'memberName',
+  'relays',
+  'ice',
+  'storage',
+  'cache',
+  'files',
+  'mailbox',
+  'referrals',
+  'wasm',
+] as const;
 
-/** The length of a store secret. */
+/** The length of a member's secret. */
 const SECRET_BYTES = 32;
+
+const MEMBER_NAME_BYTES_MAX = 128;
 
 export interface IceServer {
   /**
@@ -110,6 +125,10 @@ export interface IceServer {
 export interface CheckedOptions {
   readonly name: string;
   readonly secret: Uint8Array | undefined;
+  readonly memberName: string | undefined;
+  /** For `join`: the invitation, and the id of its store. */
+  readonly invitation?: string | undefined;
+  readonly store?: string | undefined;
   readonly relays: readonly string[] | undefined;
   readonly ice: readonly CheckedIceServer[] | undefined;
   readonly storage: StorageOption;
@@ -132,6 +151,7 @@ export function checkOpen(name: unknown, options: OpenOptions | undefined): Chec
   if (!checked) throw invalidOptions('open', 'the store has no name; pass one');
   const {
     secret,
+    memberName,
     relays,
     ice,
     storage = 'indexeddb',
@@ -140,7 +160,7 @@ export function checkOpen(name: unknown, options: OpenOptions | undefined): Chec
     mailbox,
     referrals,
     wasm,
-  } = checkOptions('open', options, ['secret', ...SHARED_OPTIONS]);
+  } = checkOptions('open', options, OPEN_OPTIONS);
   const isDirectory = (path: unknown) => typeof path === 'string' && path !== '';
   if (storage !== 'indexeddb' && storage !== 'memory' && !isDirectory(storage?.directory)) {
     throw invalidOptions('open', '`storage` must be `indexeddb`, `memory` or `{ directory }` with a path');
@@ -167,6 +187,7 @@ export function checkOpen(name: unknown, options: OpenOptions | undefined): Chec
   return {
     name: checked,
     secret: secretBytes?.slice(),
+    memberName: checkMemberName('open', memberName),
     relays: relays && [...relays],
     storage: typeof storage === 'string' ? storage : { directory: storage.directory },
     ice: ice?.map(checkIce),
@@ -175,6 +196,13 @@ export function checkOpen(name: unknown, options: OpenOptions | undefined): Chec
     mailbox,
     referrals: referrals && [...referrals],
   };
+}
+
+/** Returns an optional name of a member. */
+export function checkMemberName(method: string, name: unknown): string | undefined {
+  const text = checkText(method, 'memberName', name);
+  if (new TextEncoder().encode(text).length <= MEMBER_NAME_BYTES_MAX) return text;
+  throw invalidOptions(method, `a member's name may have up to ${MEMBER_NAME_BYTES_MAX} bytes of UTF-8; shorten it`);
 }
 
 /**

@@ -22,8 +22,10 @@ export { ConflictEvent, StatusEvent, StoreErrorEvent, type StoreEventMap, SyncPr
 export type { ExportOptions, RestoreOptions } from './files/backup.js';
 export { type ReadOptions, type Storable, StoredFile } from './files/stored-file.js';
 export type {
+  Access,
   FilesStatus,
   MailboxStatus,
+  MemberRole,
   PeerStatus,
   Refusals,
   RelayStatus,
@@ -34,6 +36,7 @@ export type {
 } from './gossipstore.js';
 export type { Invitation, InviteOptions, JoinOptions } from './membership/invitation.js';
 export type { LinkOptions, OpenLinkOptions } from './membership/link.js';
+export type { ChangeMemberOptions, Member, Members, OpenInvitation } from './membership/members.js';
 export type { BatchOptions, ExpiringBatchOptions } from './operations/batch.js';
 export type { Change, ChangesOptions } from './operations/changes.js';
 export type { Counter } from './operations/counter.js';

@@ -44,8 +44,9 @@ import {
 import { FileWrites } from './files/file-writes.js';
 import { Files } from './files/files.js';
 import type { Storable } from './files/stored-file.js';
-import type { Limits, Restored, Status, ValueBytes } from './gossipstore.js';
+import type { Limits, MemberChange, Restored, Status, ValueBytes } from './gossipstore.js';
 import type { Internals } from './internals.js';
+import { accessErrors } from './membership/access.js';
 import {
   checkInvite,
   type Invitation,
@@ -55,6 +56,7 @@ import {
 } from './membership/invitation.js';
 import { join } from './membership/join.js';
 import { checkLink, type LinkOptions, type OpenLinkOptions, openLink, toLink } from './membership/link.js';
+import { Members } from './membership/members.js';
 import {
   type BatchOptions,
   checkBatch,
@@ -125,6 +127,11 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   readonly #simulation: Simulation | undefined;
   #isClosed = false;
   #closing: Promise<void> | undefined;
+  /** The codes of the errors about access that still apply, and were reported. */
+  #reportedAccess: readonly string[] = [];
+
+  /** The members, with their names and roles, and the open invitations. */
+  readonly members: Members;
 
   /** The open tabs of the store, here and on other devices, and the value that each publishes. */
   readonly presence: Presence<P>;
@@ -136,8 +143,9 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   readonly id: string;
 
   /**
-   * The identity of this device in the store: 11 characters, the same each time the store is opened
-   * here. Others see it as `by` in changes, siblings, rows and presences. Members could imitate it.
+   * The id of this device's member: 11 characters, the same on all devices with its `secret`.
+   * Others see it as `by` in changes, siblings, rows and presences. Only a writer with modified
+   * software could imitate it, and not in presences.
    */
   readonly me: string;
 
@@ -158,7 +166,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     this.id = opened.store;
     this.me = me;
     this.presence = presence as Presence<P>;
-    const files = new Files(opening, me, simulation);
+    const files = new Files(opening, place === 'memory' ? state : JSON.stringify([me, place, name]), simulation);
     const host = new FileWrites(opening, files);
     this.#host = host;
     this.#files = files;
@@ -173,19 +181,20 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     const views = new Views(opened.revision, watched, reportError);
     this.#keyViews = new KeyViews(views, queue, files);
     const writer = new Writer(host, queue, views, this.#keyViews, status, environment);
-    const updates = new Updates({ me, limits, files }, queue, writer, views);
+    const updates = new Updates({ limits, files }, queue, writer, views);
     this.#status = status;
     this.#queue = queue;
     this.#pending = pending;
     this.#views = views;
     this.#writer = writer;
     this.#updates = updates;
+    this.members = new Members(opened.members, (change) => this.#changeMembers(change));
     const commit = async (commit: Commit) => {
       await writer.commit(commit);
       this.#ranges.skip(commit.keys.filter((_, i) => (commit.values as readonly unknown[])[i] === null));
     };
     this.#transactions = new Transactions(
-      { me, limits, files },
+      { limits, files },
       { read: (request) => queue.call(request), commit },
       (done) => {
         return new Promise((resolve) => {
@@ -224,10 +233,11 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
       if (this.internals.errors.push({ at: environment.now(), error }) > ERRORS_KEPT) this.internals.errors.shift();
     });
     host.subscribe((event) => this.#onHostEvent(event));
+    // Deferred, so that the caller of `open` can add a listener first.
+    if (accessErrors(opened.status).length > 0) setTimeout(() => this.#reportAccess());
     const { lost } = opened.status.storage;
     if (lost !== undefined) {
       const error = new GossipStoreError('StorageLost', `the stored data was lost: ${lost}`);
-      // Deferred, so that the caller of `open` can add a listener first.
       setTimeout(() => this.dispatchEvent(new StoreErrorEvent(error)));
     }
   }
@@ -247,7 +257,12 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * Opens the store of an invitation or of a link. Afterwards `open` with
    * `store.name` opens it, too. That is the option `name`, or the name in the invitation and a part
    * of the store's id, as in `list (5f0c21d7)`. Rejects with `NameTaken` if another store has the
-   * requested name. Joining a store again is harmless, also after the invitation has expired.
+   * requested name.
+   *
+   * It resolves at once, also offline. `status.access` is `joining` until a relay or a member has
+   * accepted the invitation, and writes stay on this device meanwhile. A refusal is an `error`
+   * event, and `synced` rejects with it. Joining again is harmless, and changes something only for
+   * a higher role.
    */
   static async join<V = unknown, P = unknown>(invitation: string, options?: JoinOptions): Promise<GossipStore<V, P>> {
     return join(invitation, options, true, (checked) => GossipStore.#open(checked));
@@ -258,8 +273,8 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * Without an invitation in the link, it opens the visitor's own store of this name, or creates
    * it. A joined store never takes that name.
    *
-   * If `link` is the page's own address, the invitation is removed from there, because it makes
-   * every reader a member. The field `store` takes its place; on other devices, such an address
+   * If `link` is the page's own address, the invitation is removed from there, because it lets
+   * in everybody who sees it. The field `store` takes its place; on other devices, such an address
    * rejects with `NoSuchStore`. The page is reloaded when another link is pasted into its address.
    */
   static async openLink<V = unknown, P = unknown>(
@@ -273,7 +288,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * Deletes the store of this name from this device: its data and its membership. Other members
    * keep theirs (`clear` deletes the data for everybody), and an invitation lets this device join
    * again. Other tabs of this browser that have the store open get an `error` event, and their
-   * calls fail with `Forgotten`. Call it in a page: a worker cannot delete the recovery invitation
+   * calls fail with `Forgotten`. Call it in a page: a worker cannot delete the recovery copy
    * in `localStorage`. Does nothing if there is no such store. A store in memory or in a directory
    * is closed first, and is found only with its option `storage`.
    *
@@ -301,8 +316,8 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
 
   /** @internal What a simulated network needs of this bundle. */
   static readonly simulation = {
-    open: <V, P>(name: string, options: OpenOptions, simulation: Simulation) =>
-      GossipStore.#open<V, P>(checkOpen(name, options), simulation),
+    open: <V, P>(name: string, options: OpenOptions, invitation: string | undefined, simulation: Simulation) =>
+      GossipStore.#open<V, P>({ ...checkOpen(name, options), invitation }, simulation),
     seedOrderKeys,
     whenIdle,
   };
@@ -364,12 +379,16 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   }
 
   /**
-   * Returns an invitation, a text of 200 characters or a few more for the fragment of a link.
-   * It makes every reader a member, with the right to read, write and invite others. Rejects with
-   * `NoRelay` for a store without relays, because its members could not find each other.
+   * Returns an invitation, a text of about 200 characters for the fragment of a link. It works once
+   * a relay or a member has learned of it, which `synced` waits for.
+   *
+   * Without options it is for writers, and the same one is returned for some days. Other members
+   * than admins get the one that they came by, while that is open, and `NotAllowed` otherwise.
+   * Rejects with `NoRelay` for a store without relays, because its members could not find each
+   * other.
    */
   async invite(options?: InviteOptions): Promise<string> {
-    return this.#queue.call({ call: 'invite', expires: checkInvite(options, this.status.relays.length) });
+    return this.#changeMembers(checkInvite(options, this.status.relays.length));
   }
 
   /**
@@ -672,10 +691,11 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   }
 
   /**
-   * Waits until another member holds everything that is here, and this one holds everything that it
-   * has. While no member is linked, a mailbox counts, unless `peers` asks for a number of members.
+   * Waits until another writer holds everything that is here, and this one holds everything that it
+   * has. While no writer is linked, a mailbox counts, unless `peers` asks for a number of writers.
    * That includes the writes of all earlier calls, awaited or not. If there are mailboxes, one
    * must also have the files of this device. Views then show what has arrived.
+   * Rejects if this member was removed, or its invitation was refused.
    */
   async synced(options?: SyncedOptions): Promise<void> {
     const checked = checkSynced(options);
@@ -710,13 +730,15 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   }
 
   /**
-   * Deletes the encrypted copies at the relays. Members upload new ones at their next visit. While
-   * this device lacks a file, it rejects with `FileUnavailable`, unless `discard` gives such files
-   * up.
+   * Deletes the encrypted copies at the relays. Only an admin can. Other members upload new ones at
+   * their next visit, and this device at its next write, change of members or opening. While this
+   * device lacks a file, it rejects with `FileUnavailable`, unless `discard` gives such files up.
    */
   async eraseMailbox(options?: { discard?: boolean | undefined }): Promise<void> {
     const { discard } = checkOptions('eraseMailbox', options, ['discard']);
     await this.#queue.call({ call: 'eraseMailbox', discard: checkFlag('eraseMailbox', 'discard', discard) });
+    // An event that is still throttled must not leave "saved" standing.
+    await this.#queue.call({ call: 'status' });
   }
 
   /** Deletes the store from this device only; see `GossipStore.forget`. */
@@ -762,7 +784,18 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     await this.#pending.add(writeBatch(items, splitter, this.#writer.keyBatches(options.ttl), options));
   }
 
+  #changeMembers(change: MemberChange): Promise<string> {
+    return this.#pending.add(this.#queue.call({ call: 'changeMembers', change }));
+  }
+
+  #reportAccess(): void {
+    const [errors, reported] = [accessErrors(this.status), this.#reportedAccess];
+    this.#reportedAccess = errors.map(({ code }) => code);
+    for (const error of errors) if (!reported.includes(error.code)) this.dispatchEvent(new StoreErrorEvent(error));
+  }
+
   #onHostEvent(event: HostEvent): void {
+    if (event.event === 'members') this.members.update(event.list);
     if (event.event === 'reopened') this.#collections.onReopened();
     for (const consumer of [this.#views, this.#streams]) {
       try {
@@ -771,7 +804,10 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
         this.reportError(error);
       }
     }
-    if (event.event === 'status') this.#status.report(event.status);
+    if (event.event === 'status') {
+      this.#status.report(event.status);
+      this.#reportAccess();
+    }
     // Another opening of this page may have deleted the store.
     if (this.#host.hasEnded) this.#views.end();
     for (const domEvent of eventsOf(event)) {

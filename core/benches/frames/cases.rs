@@ -323,6 +323,7 @@ pub(crate) const CASES: &[Case] = &[
         run: |victim| {
             let presences = (0..3_000).map(|id| Presence {
                 id: PresenceId(id),
+                by: Default::default(),
                 host: PresenceHost(id),
                 clock: 1_700_000_000_000,
                 age: 0,

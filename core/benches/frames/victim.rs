@@ -31,7 +31,7 @@ impl Victim {
     pub(crate) fn new() -> Self {
         let mut node = Node::new(1);
         authors::feed_gossip(&mut node, &authors::gossip(AUTHORS, KEYS));
-        node.feed(Input::PeerUp { peer: PEER });
+        node.feed(Input::writer_up(PEER));
         let vector = node.replica.vector().clone();
         let mut victim = Self { node, vector };
         victim.start_timing();

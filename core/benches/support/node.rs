@@ -155,8 +155,9 @@ fn name(input: &Input) -> &'static str {
         | Input::Loaded { .. } => "storage",
         Input::SetPresence { .. } | Input::RestorePresences { .. } => "presence",
         Input::GuestUp { .. } | Input::Replay { .. } | Input::ReplayValues { .. } => "guest",
-        Input::Mailbox { .. } | Input::Uploaded { .. } | Input::MailboxErased => "mailbox",
+        Input::Mailbox { .. } | Input::Uploaded { .. } | Input::CopiesLost => "mailbox",
         Input::AwaitValues { .. } => "await",
+        Input::SetRights(_) | Input::WriterRemoved | Input::MailboxRead { .. } | Input::StoreRoster(_) => "roster",
         Input::Tick | Input::Expire | Input::RelayClock { .. } => "tick",
     }
 }
@@ -198,8 +199,8 @@ pub fn sync(a: &mut Node, b: &mut Node) -> Cost {
 
 /// Links two replicas.
 pub fn link(a: &mut Node, b: &mut Node) {
-    a.feed(Input::PeerUp { peer: PEER });
-    b.feed(Input::PeerUp { peer: PEER });
+    a.feed(Input::writer_up(PEER));
+    b.feed(Input::writer_up(PEER));
 }
 
 /// Delivers the frames that both replicas have sent so far. Returns how many bytes crossed the

@@ -71,7 +71,7 @@ mod value_ref;
 
 pub use error::DiskError;
 pub use files::{FIRST_PART_KEY, FileRecords};
-pub use membership::{Membership, StoredMembership};
+pub use membership::StoredMembership;
 pub use planner::{Maintenance, StoragePlanner};
 pub use point_reader::{PointRead, PointReader};
 pub use preview::{Preview, PreviewStamp};
@@ -143,7 +143,7 @@ impl Default for Sizes {
 
 /// The version of the format. Any other one is rejected with its number, before anything else is
 /// read.
-pub const FORMAT: u8 = 9;
+pub const FORMAT: u8 = 10;
 
 /// The longest value in bytes that is stored in a commit or page. A longer one gets a record of its
 /// own. It is then written once, and not again with every change of its page.

@@ -69,6 +69,10 @@ impl Pages {
         }
     }
 
+    pub(super) fn first_keys(&self) -> impl Iterator<Item = &Key> {
+        self.by_first_key.keys()
+    }
+
     /// Returns the number of dirty pages.
     pub(super) fn dirty_count(&self) -> usize {
         self.dirty.len()
@@ -91,7 +95,10 @@ impl Pages {
 
     /// Takes the values that were read, with `None` for those that could not be read.
     pub(super) fn supply(&mut self, values: impl IntoIterator<Item = (ValueRef, Option<Value>)>) {
-        self.is_loading = false;
+        // Otherwise the store was reset meanwhile.
+        if !mem::take(&mut self.is_loading) {
+            return;
+        }
         self.loaded.extend(values.into_iter().map(|(evicted, value)| {
             let value = value.map_or_else(|| StoredValue::Evicted(evicted.content_id.into()), StoredValue::from);
             (evicted.dot, value)

@@ -66,6 +66,11 @@ impl PendingBatches {
         self.last = Some(id);
     }
 
+    /// Adds a batch that needs no commit.
+    pub(super) fn push_empty(&mut self, id: BatchId) {
+        self.last = Some(id);
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.last.is_none()
     }

@@ -44,6 +44,8 @@ pub struct StoragePlanner {
     /// The preview that is not written yet.
     preview: Option<Preview>,
     relay_ahead_ms: Option<i64>,
+    /// Changes that the next transaction begins with: a reset, and the record of the roster.
+    first: Transaction,
 }
 
 /// The records that [`super::DiskReader`] found on a disk.
@@ -93,6 +95,7 @@ impl StoragePlanner {
             has_state: false,
             preview: None,
             relay_ahead_ms: None,
+            first: Transaction::default(),
         }
     }
 
@@ -128,7 +131,12 @@ impl StoragePlanner {
     /// transaction, together with the other batches that have arrived by then.
     pub fn push(&mut self, id: BatchId, batch: Batch) {
         self.relay_ahead_ms = batch.relay_ahead_ms.or(self.relay_ahead_ms);
-        self.pending.push(id, batch);
+        match batch.roster {
+            Some(record) => self.first.put(RecordKey::Roster, record),
+            None if batch.is_reset => self.reset(&batch),
+            None => return self.pending.push(id, batch),
+        }
+        self.pending.push_empty(id);
     }
 
     /// Returns the next transaction, and the last batch that is durable with it; all batches before
@@ -148,7 +156,7 @@ impl StoragePlanner {
         }
         let mut transaction = Transaction {
             guard: Some(self.guard()),
-            ..Transaction::default()
+            ..mem::take(&mut self.first)
         };
         let (last, commits) = self.pending.take(self.journal.next());
         // Deleting the records of removed values is not urgent. It goes along with a write, a retry
@@ -250,6 +258,40 @@ impl StoragePlanner {
             }
             BatchItem::Record(..) | BatchItem::Skipped => {}
         })
+    }
+
+    /// Deletes all records of the data. The numbers of commits continue, because they fence.
+    fn reset(&mut self, batch: &Batch) {
+        while !self.prepare() {}
+        let (mut first, next) = (mem::take(&mut self.first), self.journal.next());
+        let large = batch.removed.iter().filter(|removed| removed.bytes > INLINE_BYTES_MAX);
+        let dead = self.removed_bodies.iter().chain(&self.dead_bodies).copied();
+        large
+            .map(|removed| removed.dot)
+            .chain(dead)
+            .for_each(|dot| first.delete(RecordKey::Body(dot)));
+        self.pages
+            .first_keys()
+            .for_each(|key| first.delete(RecordKey::Page(key)));
+        self.segments.delete_all(&mut first);
+        self.journal.cut(next, &mut first);
+        first.delete(RecordKey::Preview);
+        let state = State {
+            first_commit: next,
+            next_commit: next,
+            ..State::empty(self.store)
+        };
+        first.put(RecordKey::State, state.encode());
+        let mut pages = Pages::new(Vec::new(), self.sizes);
+        pages.mark_dirty(&Key::new(), next);
+        *self = Self {
+            pages,
+            journal: self.journal.clone(),
+            has_state: true,
+            relay_ahead_ms: self.relay_ahead_ms,
+            first,
+            ..Self::new(self.store, self.sizes)
+        };
     }
 
     /// Appends commits to the journal.

@@ -165,7 +165,7 @@ impl DiskReader {
             Ok(RecordKey::Part(..)) if self.state.is_some() => return self.end_pages(),
             Ok(RecordKey::Part(..)) => return Ok(()),
             // Files may be added before the first commit.
-            Ok(parsed @ (RecordKey::Clock | RecordKey::Catalog(_))) => {
+            Ok(parsed @ (RecordKey::Clock | RecordKey::Catalog(_) | RecordKey::Roster)) => {
                 let read = unseal(key, record, parsed.name()).and_then(|payload| self.push_payload(parsed, payload));
                 return read.or_else(|error| self.skip_or_fail(error));
             }
@@ -198,7 +198,7 @@ impl DiskReader {
         match parsed {
             RecordKey::State => self.read_state(payload)?,
             // These are read separately.
-            RecordKey::Membership | RecordKey::Preview | RecordKey::Part(..) => {}
+            RecordKey::Membership | RecordKey::Roster | RecordKey::Preview | RecordKey::Part(..) => {}
             RecordKey::Clock => self.relay_ahead_ms = payload.try_into().map_or(0, i64::from_le_bytes),
             RecordKey::Catalog(_) => self.catalog.load(payload).map_err(|error| damaged(error.into()))?,
             RecordKey::Commit(number) => self.read_commit(number, payload)?,

@@ -114,6 +114,7 @@ pub(super) enum Key<'a> {
     Preview,
     Clock,
     Catalog(u8),
+    Roster,
     Commit(u64),
     Ring(u64),
     Page(&'a str),
@@ -130,6 +131,7 @@ impl<'a> Key<'a> {
             Key::Preview => bytes.push(1),
             Key::Clock => bytes.push(2),
             Key::Catalog(number) => bytes.extend([3, number]),
+            Key::Roster => bytes.push(4),
             Key::Part(id, part) => {
                 bytes.extend(id.0);
                 bytes.extend(part.to_be_bytes());
@@ -153,6 +155,7 @@ impl<'a> Key<'a> {
             0 if *rest == [1] => Some(Key::Preview),
             0 if *rest == [2] => Some(Key::Clock),
             0 if rest.len() == 2 && rest[0] == 3 => Some(Key::Catalog(rest[1])),
+            0 if *rest == [4] => Some(Key::Roster),
             1 => number().ok().map(Key::Commit),
             2 => number().ok().map(Key::Ring),
             3 => core::str::from_utf8(rest).ok().map(Key::Page),
@@ -175,7 +178,7 @@ impl<'a> Key<'a> {
 
     fn kind(self) -> u8 {
         match self {
-            Key::State | Key::Membership | Key::Preview | Key::Clock | Key::Catalog(_) => 0,
+            Key::State | Key::Membership | Key::Preview | Key::Clock | Key::Catalog(_) | Key::Roster => 0,
             Key::Commit(_) => 1,
             Key::Ring(_) => 2,
             Key::Page(_) => 3,
@@ -189,6 +192,7 @@ impl<'a> Key<'a> {
             Key::State => "state",
             Key::Membership => "membership",
             Key::Preview => "preview",
+            Key::Roster => "roster",
             Key::Commit(_) => "commit",
             Key::Ring(_) => "ring",
             Key::Page(_) => "page",

@@ -44,14 +44,18 @@ impl Segments {
             return;
         }
         if self.numbers.len() >= SEGMENTS_MAX {
-            for number in self.numbers.drain(..) {
-                transaction.delete(Key::Ring(number));
-            }
-            self.written = 0;
+            self.delete_all(transaction);
         }
         transaction.put(Key::Ring(number), encode(store.records_since(self.written)));
         self.numbers.push_back(number);
         self.written = pushed;
+    }
+
+    pub(super) fn delete_all(&mut self, transaction: &mut Transaction) {
+        for number in self.numbers.drain(..) {
+            transaction.delete(Key::Ring(number));
+        }
+        self.written = 0;
     }
 }
 

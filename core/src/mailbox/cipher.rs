@@ -9,9 +9,9 @@ use core::fmt;
 
 use chacha20poly1305::{AeadInPlace as _, ChaCha20Poly1305, KeyInit as _};
 
-use super::PackId;
+use super::{PackBytes, PackId};
 use crate::wire::{
-    FRAME_BYTES_MAX, WireError,
+    FRAME_BYTES_MAX, Frame, WireError,
     bytes::{DecodeError, Reader, Writer as _},
 };
 
@@ -24,6 +24,9 @@ const TAG_BYTES: usize = 16;
 /// The most bytes of a sealed chunk.
 const SEALED_BYTES_MAX: usize = CHUNK_BYTES + FRAME_BYTES_MAX + 8 + TAG_BYTES;
 
+/// The most bytes from the first END of a pack on: those of a vector with a million authors.
+const HELD_BYTES_MAX: usize = 32 * 1024 * 1024;
+
 const CHUNK: u8 = 0;
 const LAST: u8 = 1;
 const SUMMARY: u8 = 2;
@@ -33,8 +36,8 @@ const SUMMARY: u8 = 2;
 pub(super) struct PackCipher(ChaCha20Poly1305);
 
 impl PackCipher {
-    pub(super) fn new(mailbox_key: &[u8; 32], id: PackId, parent: Option<PackId>) -> Self {
-        let mut hasher = blake3::Hasher::new_keyed(mailbox_key);
+    pub(super) fn new(pack_key: &[u8; 32], id: PackId, parent: Option<PackId>) -> Self {
+        let mut hasher = blake3::Hasher::new_keyed(pack_key);
         hasher.update(&id.0);
         hasher.update(&parent.map_or([0; 16], |parent| parent.0));
         Self(ChaCha20Poly1305::new(hasher.finalize().as_bytes().into()))
@@ -85,6 +88,7 @@ pub(super) struct PackWriter {
     number: u64,
     plaintext: Vec<u8>,
     sealed: Vec<u8>,
+    hasher: blake3::Hasher,
 }
 
 impl PackWriter {
@@ -94,6 +98,7 @@ impl PackWriter {
             number: 0,
             plaintext: Vec::new(),
             sealed: Vec::new(),
+            hasher: blake3::Hasher::new(),
         }
     }
 
@@ -120,16 +125,26 @@ impl PackWriter {
         self.sealed.len()
     }
 
+    /// Returns the length and the hash of all sealed chunks.
+    pub(super) fn bytes(&self) -> PackBytes {
+        PackBytes::of(&self.hasher)
+    }
+
     fn seal_chunk(&mut self, kind: u8) {
         let plaintext = core::mem::take(&mut self.plaintext);
         let sealed = self.cipher.seal(kind, self.number, plaintext);
         self.number += 1;
+        let start = self.sealed.len();
         self.sealed.varint(sealed.len() as u64);
         self.sealed.put(&sealed);
+        self.hasher.update(&self.sealed[start..]);
     }
 }
 
 /// Reads the frames from a pack whose bytes arrive in pieces of any size.
+///
+/// Readers have the key too, so only the signed hash shows that a writer has made the bytes. END
+/// makes a session visible, and is held back until that hash is right.
 #[derive(Debug)]
 pub struct PackReader {
     cipher: PackCipher,
@@ -137,11 +152,18 @@ pub struct PackReader {
     /// Bytes of the next chunk.
     buffer: Vec<u8>,
     is_complete: bool,
+    hasher: blake3::Hasher,
+    expected: Option<PackBytes>,
+    /// The frames from the first END on, and their length.
+    held: (Vec<Vec<u8>>, usize),
 }
 
 impl PackReader {
-    pub(super) fn new(cipher: PackCipher) -> Self {
+    pub(super) fn new(cipher: PackCipher, expected: Option<PackBytes>) -> Self {
         Self {
+            hasher: blake3::Hasher::new(),
+            expected,
+            held: (Vec::new(), 0),
             cipher,
             number: 0,
             buffer: Vec::new(),
@@ -154,6 +176,7 @@ impl PackReader {
     /// # Errors
     /// If the pack is damaged.
     pub fn push(&mut self, bytes: &[u8], frames: &mut Vec<Vec<u8>>) -> Result<(), WireError> {
+        self.hasher.update(bytes);
         self.buffer.put(bytes);
         let rest = core::mem::take(&mut self.buffer);
         let mut reader = Reader::new(&rest);
@@ -184,7 +207,26 @@ impl PackReader {
             let mut plaintext = Reader::new(&plaintext);
             while !plaintext.is_empty() {
                 let length = plaintext.length("frame", FRAME_BYTES_MAX)?;
-                frames.push(plaintext.take(length)?.into());
+                let frame = plaintext.take(length)?;
+                let (held, held_bytes) = &mut self.held;
+                if held.is_empty() && !Frame::is_end(frame) {
+                    frames.push(frame.into());
+                    continue;
+                }
+                *held_bytes += size_of::<Vec<u8>>() + length;
+                if *held_bytes > HELD_BYTES_MAX {
+                    return Err(WireError::OutOfRange("end of a pack"));
+                }
+                held.push(frame.into());
+            }
+            if self.is_complete {
+                if self
+                    .expected
+                    .is_some_and(|expected| expected != PackBytes::of(&self.hasher))
+                {
+                    return Err(WireError::OutOfRange("hash of a pack"));
+                }
+                frames.append(&mut self.held.0);
             }
         }
     }
@@ -225,7 +267,7 @@ mod tests {
         ];
         let pack = pack(&frames);
         for size in [1, 1_000, 70_000, pack.len()] {
-            let (mut reader, mut read) = (PackReader::new(cipher()), Vec::new());
+            let (mut reader, mut read) = (PackReader::new(cipher(), None), Vec::new());
             for piece in pack.chunks(size) {
                 assert!(!reader.is_complete());
                 reader.push(piece, &mut read).unwrap();
@@ -240,7 +282,7 @@ mod tests {
         let frames = vec![vec![5; 40_000]; 4];
         let pack = pack(&frames);
         let read = |bytes: &[u8]| {
-            let mut reader = PackReader::new(cipher());
+            let mut reader = PackReader::new(cipher(), None);
             let outcome = reader.push(bytes, &mut Vec::new());
             outcome.is_ok() && reader.is_complete()
         };
@@ -254,7 +296,23 @@ mod tests {
         assert!(!read(&pack[..first]), "the last chunk is missing");
         assert!(!read(&pack[first..]), "the first chunk is missing");
         assert!(!read(&[&pack[..], &pack[first..]].concat()));
-        let mut other = PackReader::new(PackCipher::new(&[7; 32], ID, Some(ID)));
+        let mut other = PackReader::new(PackCipher::new(&[7; 32], ID, Some(ID)), None);
         assert!(other.push(&pack, &mut Vec::new()).is_err(), "another parent");
+    }
+
+    #[test]
+    fn holds_back_the_end_of_a_pack_with_another_hash() {
+        let (events, end) = (vec![2; 70_000], vec![5; 70_000]);
+        let expected = PackBytes::of(blake3::Hasher::new().update(&pack(&[events.clone()])));
+        let (mut reader, mut read) = (PackReader::new(cipher(), Some(expected)), Vec::new());
+        assert!(
+            reader
+                .push(
+                    &pack(&[events[..9].into(), end[..60_000].into(), end[..60_000].into()]),
+                    &mut read
+                )
+                .is_err()
+        );
+        assert_eq!(read, [&events[..9]]);
     }
 }

@@ -2,14 +2,16 @@
 //! member is online (PROTOCOL.md, section 7).
 
 mod cipher;
+mod header;
+mod key_pack;
+mod keyring;
 mod packs;
 mod recorder;
 
 pub use cipher::PackReader;
-pub use gossipstore_relay_protocol::mailbox::{
-    AccessKey, Action, AnswerChecksum, CHECKSUM_BYTES, ListDigest, ListFlags, Listed, Listing, Locator,
-    NAMED_FILES_MAX, PACKS_MAX, PART_BYTES_MAX, PackId, Part, REQUEST_BYTES_MAX, Request, STATUS_OUTDATED,
-    SUMMARY_BYTES_MAX, read_list,
-};
-pub use packs::{Defect, Pack, Packs, Spooled, Upload};
+pub use gossipstore_relay_protocol::{list::*, mailbox::*};
+pub use header::PackBytes;
+pub use key_pack::KeyId;
+pub use keyring::Keyring;
+pub use packs::{Defect, Pack, Packs, Rotation, Sealed, Spooled, Upload};
 pub use recorder::Recorder;

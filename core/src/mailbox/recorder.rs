@@ -2,7 +2,10 @@
 
 use alloc::{sync::Arc, vec::Vec};
 
-use super::cipher::{PackCipher, PackWriter};
+use super::{
+    PackBytes,
+    cipher::{PackCipher, PackWriter},
+};
 use crate::{
     budget::Budget,
     causality::{Value, ValueRef, VersionVector},
@@ -65,6 +68,11 @@ impl Recorder {
     /// Returns the number of bytes that [`Self::take`] would return.
     pub fn buffered_bytes(&self) -> usize {
         self.writer.len()
+    }
+
+    /// Returns the length and the hash of all that is recorded.
+    pub(super) fn bytes(&self) -> PackBytes {
+        self.writer.bytes()
     }
 
     /// Returns the values that must be read before the next step.

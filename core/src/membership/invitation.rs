@@ -1,16 +1,16 @@
-//! Invitations: text that carries the store secret, the store's name and its relays. It fits the
-//! fragment of a link, which one person sends to another to share a store.
+//! Invitations as text: all that a newcomer needs to find a store and to join it. The text fits
+//! the fragment of a link. Its uses and its expiry are in the membership log.
 //!
 //! ```text
 //! text     = base64url without padding (RFC 4648, section 5) of:
 //!            version (1 byte), varint length of content, content, checksum (4 bytes)
-//! content  = secret (32 bytes), varint expiry in seconds since 1970 (0: never),
-//!            varint length, name, varint count of relays, per relay varint length, address
+//! content  = discovery secret (32), store (16), ticket, varint length, name,
+//!            varint count of relays, per relay varint length, address
+//! ticket   = role or 4 for a public link (1), seed (16)
 //! checksum = the first bytes of SHA-256 of all bytes before it
 //! ```
 //!
-//! The checksum detects accidental damage. It does not protect against an attacker: every reader of
-//! an invitation is a member.
+//! The checksum detects accidental damage. It does not protect against an attacker.
 
 use alloc::{string::String, vec::Vec};
 use core::fmt;
@@ -18,13 +18,16 @@ use core::fmt;
 use data_encoding::BASE64URL_NOPAD;
 use sha2::{Digest as _, Sha256};
 
-use super::secret::{SECRET_BYTES, Secret};
-use crate::wire::{
-    WireError,
-    bytes::{Reader, Writer as _},
+use super::{DiscoverySecret, Ticket};
+use crate::{
+    id::StoreId,
+    wire::{
+        WireError,
+        bytes::{Reader, Writer as _},
+    },
 };
 
-const VERSION: u8 = 1;
+const VERSION: u8 = 2;
 
 /// The longest store name that an invitation can carry, in bytes.
 pub const NAME_BYTES_MAX: usize = 256;
@@ -38,20 +41,21 @@ pub const RELAY_BYTES_MAX: usize = 512;
 const CHECKSUM_BYTES: usize = 4;
 
 /// The most characters that any invitation can have. Longer text is rejected before it is decoded.
-const TEXT_CHARS_MAX: usize = (SECRET_BYTES + NAME_BYTES_MAX + RELAYS_MAX * (RELAY_BYTES_MAX + 2) + 32) * 4 / 3;
+const TEXT_CHARS_MAX: usize = (65 + NAME_BYTES_MAX + RELAYS_MAX * (RELAY_BYTES_MAX + 2) + 32) * 4 / 3;
 
 /// The contents of an invitation.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Invitation {
     /// The store's name.
     pub name: String,
-    /// The store secret, which makes its holder a member.
-    pub secret: Secret,
+    /// Finds the members and the mailboxes.
+    pub discovery: DiscoverySecret,
+    /// The store, whose id makes its log verifiable.
+    pub store: StoreId,
+    /// Lets its holder join or read.
+    pub ticket: Ticket,
     /// The addresses of the relays where members find each other.
     pub relays: Vec<String>,
-    /// When the invitation expires, in seconds since 1970. Only software that reads the invitation
-    /// checks this. It does not revoke the membership of anyone who has the secret.
-    pub expires: Option<u64>,
 }
 
 /// Why text is not a valid invitation.
@@ -87,8 +91,6 @@ pub enum InvitationError {
     Version(u8),
     /// The invitation is undamaged, but its contents are not valid.
     Malformed(&'static str),
-    /// The invitation expired at this time, in seconds since 1970.
-    Expired(u64),
 }
 
 impl fmt::Display for InvitationError {
@@ -117,10 +119,6 @@ impl fmt::Display for InvitationError {
                 "the invitation has version {version}, which this software does not support; update the software"
             ),
             Self::Malformed(problem) => write!(f, "the invitation {problem}; ask for a new one"),
-            Self::Expired(_) => write!(
-                f,
-                "the invitation has expired by this device's clock; correct the clock if it is wrong, or ask for a new one"
-            ),
         }
     }
 }
@@ -134,8 +132,8 @@ impl Invitation {
     /// [`InvitationError::Malformed`] if the name or the relays exceed their bounds.
     pub fn encode(&self) -> Result<String, InvitationError> {
         validate(&self.name, &self.relays)?;
-        let mut content = Vec::from(*self.secret.bytes());
-        content.varint(self.expires.unwrap_or(0));
+        let mut content = [&self.discovery.0[..], &self.store.0].concat();
+        Ticket::write(Some(&self.ticket), &mut content);
         content.text(&self.name);
         content.varint(self.relays.len() as u64);
         for relay in &self.relays {
@@ -149,11 +147,11 @@ impl Invitation {
         Ok(BASE64URL_NOPAD.encode(&bytes))
     }
 
-    /// Decodes an invitation. `now`, in seconds since 1970, decides whether it has expired.
+    /// Decodes an invitation.
     ///
     /// # Errors
     /// An [`InvitationError`] that names the cause and a remedy.
-    pub fn decode(input: &str, now: u64) -> Result<Self, InvitationError> {
+    pub fn decode(input: &str) -> Result<Self, InvitationError> {
         let text = fragment(input)?;
         let bytes = decode_prefix(text);
         let mut reader = Reader::new(&bytes);
@@ -182,16 +180,14 @@ impl Invitation {
         let malformed = |_| InvitationError::Malformed("has malformed contents");
         let invitation = Self::read(&content[..length]).map_err(malformed)?;
         validate(&invitation.name, &invitation.relays)?;
-        match invitation.expires {
-            Some(expires) if expires <= now => Err(InvitationError::Expired(expires)),
-            _ => Ok(invitation),
-        }
+        Ok(invitation)
     }
 
     fn read(content: &[u8]) -> Result<Self, WireError> {
         let reader = &mut Reader::new(content);
-        let secret = Secret::new(reader.array()?);
-        let expires = reader.varint()?;
+        let discovery = DiscoverySecret(reader.array()?);
+        let store = StoreId(reader.array()?);
+        let ticket = Ticket::read(reader)?.ok_or(WireError::OutOfRange("role"))?;
         let name = reader.text(NAME_BYTES_MAX)?.into();
         let count = reader.length("relays", RELAYS_MAX)?;
         let relays = (0..count)
@@ -200,9 +196,10 @@ impl Invitation {
         reader.clone().finish()?;
         Ok(Self {
             name,
-            secret,
+            discovery,
+            store,
+            ticket,
             relays,
-            expires: (expires > 0).then_some(expires),
         })
     }
 }
@@ -262,35 +259,39 @@ mod tests {
 
     use proptest::prelude::*;
 
-    use super::*;
+    use super::{super::Role, *};
 
     const RELAY: &str = "/dns4/relay.example.org/tcp/443/wss/p2p/12D3KooWGzBhyT3a2YzTsNcXVqGZTBQ8UYxQ8gYxxG8gGZ4pCkwQ";
-    const NOW: u64 = 1_800_000_000;
 
     fn invitation() -> Invitation {
         Invitation {
             name: "shopping-list".into(),
-            secret: Secret::new([0xa5; 32]),
+            discovery: DiscoverySecret([0xa5; 32]),
+            store: StoreId([1; 16]),
+            ticket: Ticket {
+                role: Role::Writer,
+                is_public: false,
+                seed: [2; 16],
+            },
             relays: [RELAY.into()].into(),
-            expires: None,
         }
     }
 
     fn decode(text: &str) -> Result<Invitation, InvitationError> {
-        Invitation::decode(text, NOW)
+        Invitation::decode(text)
     }
 
     #[test]
-    fn an_invitation_with_one_relay_has_under_200_characters() {
+    fn an_invitation_with_one_relay_has_under_250_characters() {
         let text = invitation().encode().unwrap();
         assert_eq!(decode(&text), Ok(invitation()));
-        assert_eq!(text.len(), 198, "{text}");
+        assert_eq!(text.len(), 240, "{text}");
         let long = Invitation {
             name: "n".repeat(64),
-            expires: Some(u64::from(u32::MAX)),
+
             ..invitation()
         };
-        assert!(long.encode().unwrap().len() < 300);
+        assert!(long.encode().unwrap().len() < 320);
     }
 
     #[test]
@@ -316,16 +317,6 @@ mod tests {
         }
         let doubled = format!("{text}{text}");
         assert!(matches!(decode(&doubled), Err(InvitationError::Trailing { .. })));
-        let expired = Invitation {
-            expires: Some(NOW),
-            ..invitation()
-        };
-        assert_eq!(decode(&expired.encode().unwrap()), Err(InvitationError::Expired(NOW)));
-        let good = Invitation {
-            expires: Some(NOW + 1),
-            ..invitation()
-        };
-        assert_eq!(decode(&good.encode().unwrap()), Ok(good));
     }
 
     #[test]
@@ -371,9 +362,9 @@ mod tests {
             name in "\\PC{1,60}",
             secret in any::<[u8; 32]>(),
             relays in proptest::collection::vec("[ -~]{1,100}", 0..RELAYS_MAX),
-            expires in proptest::option::of(NOW + 1..u64::MAX),
+
         ) {
-            let invitation = Invitation { name, secret: Secret::new(secret), relays, expires };
+            let invitation = Invitation { name, discovery: DiscoverySecret(secret), relays, ..invitation() };
             prop_assert_eq!(decode(&invitation.encode().unwrap()), Ok(invitation));
         }
 

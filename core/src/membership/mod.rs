@@ -1,17 +1,27 @@
-//! Membership: the store secret, the keys derived from it, and the invitations that carry it.
+//! The secrets and keys of members, and the invitations that carry some of them.
 //!
-//! Every holder of the secret is a member. This module contains values and computations only: the
-//! caller supplies randomness and the time, as everywhere in this crate. The cryptographic
-//! primitives are those of RustCrypto, combined only as standards define.
+//! The membership log itself is in `gossipstore_relay_protocol::members`, because relays evaluate
+//! it too. This module contains values and computations only: the caller supplies randomness and
+//! the time, as everywhere in this crate. The cryptographic primitives are those of RustCrypto and
+//! dalek, combined only as standards define.
 //!
-//! Architecture invariant: `membership` uses `id`, the primitives of `wire` and the access key of
-//! `mailbox`, and no other module.
+//! Architecture invariant: `membership` uses `id` and the primitives of `wire`, and no other
+//! module.
 
+mod discovery;
 mod invitation;
+mod keys;
 mod proof;
-mod secret;
+mod record;
+pub(crate) mod secret;
 
-pub use gossipstore_relay_protocol::relay_url;
+pub use discovery::{DiscoverySecret, NamespaceKey};
+pub use gossipstore_relay_protocol::{
+    members::{Invitation as LoggedInvitation, NAME_BYTES_MAX as MEMBER_NAME_BYTES_MAX, *},
+    relay_url,
+};
 pub use invitation::{Invitation, InvitationError, NAME_BYTES_MAX, RELAY_BYTES_MAX, RELAYS_MAX};
+pub use keys::{KeyPair, Keys};
 pub use proof::{CHALLENGE_BYTES, PROOF_BYTES, Prover, Side};
-pub use secret::{NamespaceKey, SECRET_BYTES, Secret};
+pub use record::{Membership, Ticket};
+pub use secret::{SECRET_BYTES, Secret};

@@ -1,5 +1,5 @@
-//! The proof of membership. Both ends of a connection exchange it before they send anything about
-//! the store.
+//! The proof of the discovery secret, and of a member's key. Both ends of a connection exchange it
+//! before they send anything about the store.
 //!
 //! ```text
 //! challenge = 32 random bytes, drawn for this connection
@@ -8,7 +8,8 @@
 //!             length of the peer id (2 bytes, big endian), peer id, challenge
 //! ```
 //!
-//! Three properties protect the proof:
+//! The member also signs its proof, which binds its key to the connection. Three properties protect
+//! the proof:
 //!
 //! * It covers the peer ids that the connection itself has authenticated (by Noise, or by DTLS with
 //!   fingerprints that were exchanged over Noise). So a man in the middle cannot forward it.
@@ -38,7 +39,7 @@ pub struct Side<'a> {
     pub challenge: &'a [u8; CHALLENGE_BYTES],
 }
 
-/// Creates and verifies proofs of membership for one store.
+/// Creates and verifies proofs of the discovery secret for one store.
 #[derive(Clone)]
 pub struct Prover(Zeroizing<[u8; 32]>);
 
@@ -52,8 +53,8 @@ impl Prover {
         self.mac(prover, verifier).finalize().into_bytes().into()
     }
 
-    /// Whether `proof` shows `verifier` that `prover` has the store secret. Runs in constant time,
-    /// so that the duration reveals nothing about the right proof.
+    /// Whether `proof` shows `verifier` that `prover` has the discovery secret. Runs in constant
+    /// time, so that the duration reveals nothing about the right proof.
     pub fn verify(&self, prover: Side<'_>, verifier: Side<'_>, proof: &[u8]) -> bool {
         self.mac(prover, verifier).verify_slice(proof).is_ok()
     }
@@ -92,7 +93,7 @@ mod tests {
     };
 
     fn prover(secret: u8) -> Prover {
-        Secret::new([secret; 32]).prover()
+        Secret::new([secret; 32]).discovery().prover()
     }
 
     #[test]

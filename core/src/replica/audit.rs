@@ -43,6 +43,11 @@ impl Audit {
         has_new_forks || state.ours != state.theirs && self.last != Some(state)
     }
 
+    /// Returns whether an audit has compared exactly this state, and the contents still differ.
+    pub(super) fn has_failed(&self, state: AuditState) -> bool {
+        state.ours != state.theirs && self.last == Some(state)
+    }
+
     /// Handles a new session, and returns whether it is an audit. `state` is `None` unless both
     /// vectors are equal, because only then are entries compared.
     pub(super) fn on_session(&mut self, state: Option<AuditState>) -> bool {

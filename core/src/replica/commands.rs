@@ -3,7 +3,8 @@
 use alloc::{collections::VecDeque, vec::Vec};
 
 use super::{
-    BatchId, COMMAND_MERGE_BUDGET, Command, CommandError, CommandId, Expected, Output, Replica, RequestId, Write,
+    BatchId, COMMAND_MERGE_BUDGET, Command, CommandError, CommandId, Expected, Output, Replica, RequestId, Rights,
+    Write,
     causal_view::CausalView,
     pending_command::{CommandKind, PendingCommand},
     write_job::WriteJob,
@@ -25,6 +26,7 @@ const IMMEDIATE_WRITES_MAX: usize = 1_000;
 /// The commands that are not executed yet, and the author that writes their events.
 #[derive(Debug, Default)]
 pub(super) struct Commands {
+    pub(super) rights: Rights,
     /// The author id of this opening, drawn at its first write.
     pub(super) author: Option<AuthorId>,
     /// Commands that wait for the merge or for the command in progress.
@@ -67,6 +69,9 @@ impl Replica {
         request: Option<RequestId>,
         command: Command,
     ) -> Result<PendingCommand, CommandError> {
+        if !command.only_compares() {
+            self.check_rights()?;
+        }
         // While storage fails, only comparisons are accepted; if it is full, also commands that
         // only delete.
         if let Some(failure) = self.durability.failure()
@@ -110,6 +115,18 @@ impl Replica {
             kind,
             view,
         })
+    }
+
+    /// Checks that this device may write.
+    ///
+    /// # Errors
+    /// [`CommandError::ReadOnly`] or [`CommandError::Removed`].
+    pub fn check_rights(&self) -> Result<(), CommandError> {
+        match self.commands.rights {
+            Rights::Write => Ok(()),
+            Rights::Read => Err(CommandError::ReadOnly),
+            Rights::Removed => Err(CommandError::Removed),
+        }
     }
 
     /// Queues an event that the replica writes on its own.

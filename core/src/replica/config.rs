@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use crate::{
     cache::Limits,
-    id::{ReplicaId, StoreId},
+    id::{MemberId, StoreId},
     limits::{AUTHORS_MAX, FRONTIER_MAX},
     mutation::Mutated,
     store::BLOCK_DOTS_MAX,
@@ -17,8 +17,8 @@ use crate::{
 pub struct Config {
     /// The id of the store that this replica belongs to.
     pub store: StoreId,
-    /// The id of this device's replica, the same each time it is opened.
-    pub replica: ReplicaId,
+    /// The member that this device acts for.
+    pub member: MemberId,
     /// The seed of all randomness in the replica: author ids, salts and jitter. It must come from
     /// the system's random source and must not be used for two openings.
     pub seed: [u8; 32],
@@ -89,13 +89,13 @@ pub struct Config {
 
 impl Config {
     /// Returns the defaults for `store`, with `seed` as the source of randomness, also for the
-    /// replica's id.
+    /// member's id.
     pub fn new(store: StoreId, seed: [u8; 32]) -> Self {
         let random = blake3::keyed_hash(&seed, b"replica id");
         let [a, b, c, d, e, f, g, h, ..] = *random.as_bytes();
         Self {
             store,
-            replica: ReplicaId([a, b, c, d, e, f, g, h]),
+            member: MemberId([a, b, c, d, e, f, g, h]),
             seed,
             ring_records: 65_536,
             block_dots: BLOCK_DOTS_MAX,

@@ -78,6 +78,11 @@ impl Replica {
                 return;
             };
             let (surplus, mut values) = self.surplus(&key);
+            if !surplus.is_empty() && self.check_rights().is_err() {
+                // The merge event of a writer will drop them.
+                self.upkeep.crowded.insert(key, excess, now + MERGE_DELAY);
+                continue;
+            }
             if surplus.is_empty() && self.distinct_values(&key) >= self.values_max(&key) {
                 // No write has resolved the conflict, so another replica's merge event came first.
                 values = excess;

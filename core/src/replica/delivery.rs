@@ -69,26 +69,26 @@ impl Replica {
         });
     }
 
-    /// Records that all own events are stored elsewhere, if a member is in sync.
+    /// Records that all own events are stored elsewhere, if a writer is in sync.
     pub(super) fn confirm_by_members(&mut self) {
         let mut members = self
             .inbox
             .connected()
             .iter()
-            .filter(|(_, kind)| **kind == PeerKind::Member);
+            .filter(|(_, kind)| **kind == PeerKind::Writer);
         if self.unconfirmed() > 0 && members.any(|(peer, _)| self.in_sync(*peer) == Some(true)) {
             self.mark_confirmed(&self.snapshot());
         }
     }
 
-    /// Handles [`Input::MailboxErased`](super::Input::MailboxErased).
-    pub(super) fn on_mailbox_erased(&mut self) {
+    /// Handles [`Input::CopiesLost`](super::Input::MailboxErased).
+    pub(super) fn on_copies_lost(&mut self) {
         self.update_deliveries(|_, delivery| delivery.confirmed = 0);
         self.confirm_by_members();
     }
 
     fn has_members(&self) -> bool {
-        self.inbox.connected().values().any(|kind| *kind == PeerKind::Member)
+        self.inbox.connected().values().any(|kind| *kind != PeerKind::Guest)
     }
 
     /// Applies a change to the delivery of each own author.

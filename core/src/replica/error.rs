@@ -18,6 +18,10 @@ pub struct StorageFailure {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum CommandError {
+    /// This member may only read. Nothing was changed.
+    ReadOnly,
+    /// This member was removed from the store. Nothing was changed.
+    Removed,
     /// A key is empty. Nothing was changed.
     KeyEmpty,
     /// A key is longer than [`crate::limits::KEY_BYTES_MAX`]. Nothing was changed.
@@ -97,6 +101,11 @@ pub enum CommandError {
 impl fmt::Display for CommandError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::ReadOnly => write!(f, "this member may not write; ask an admin for the role `writer`"),
+            Self::Removed => write!(
+                f,
+                "this member was removed from the store; ask an admin for a new invitation"
+            ),
             Self::KeyEmpty => write!(f, "the key is empty; use a non-empty string"),
             Self::KeyTooLong { bytes } => {
                 write!(

@@ -26,7 +26,9 @@ impl Inbox {
     pub(super) fn push(&mut self, input: Input) {
         self.bytes += bytes_of(&input);
         match &input {
-            Input::PeerUp { peer } => drop(self.connected.insert(*peer, PeerKind::Member)),
+            Input::PeerUp { peer, is_writer, .. } => {
+                self.connected.insert(*peer, PeerKind::of_member(*is_writer));
+            }
             Input::GuestUp { peer } => drop(self.connected.insert(*peer, PeerKind::Guest)),
             Input::PeerDown { peer } | Input::PeerLeft { peer } => drop(self.connected.remove(peer)),
             _ => {}

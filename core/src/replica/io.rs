@@ -5,7 +5,7 @@ use alloc::{boxed::Box, sync::Arc, vec::Vec};
 use super::{CommandError, Outcome, StorageFailure, WriteBatch};
 use crate::{
     causality::{Context, Equivocation, Key, StoredValue, Value, ValueRef, VersionVector},
-    id::{Dot, Peer, PresenceHost, PresenceId},
+    id::{Dot, MemberId, Peer, PresenceHost, PresenceId},
     store::{Batch, BatchId, Change, RequestId},
     sync::SessionError,
     time::Hlc,
@@ -122,7 +122,24 @@ pub enum Input {
         /// the replica remembers the last version vector that both agreed on, which makes the next
         /// session short.
         peer: Peer,
+        /// The member that the peer has proved to be.
+        member: MemberId,
+        /// Whether it may write. Only writers are asked for events, and only they count as a copy.
+        is_writer: bool,
     },
+    /// Sets what this device may do. A replica begins as a writer.
+    SetRights(Rights),
+    /// A member has lost the right to write. All events that have arrived and are not applied yet
+    /// are dropped, because it may have sent them.
+    WriterRemoved,
+    /// Reports the events of a mailbox that is complete and was read just now. A reader compares
+    /// itself with it as with a writer.
+    MailboxRead {
+        /// The version vector of the mailbox.
+        vector: Arc<VersionVector>,
+    },
+    /// Hands the record of the roster to storage, before all later changes.
+    StoreRoster(Vec<u8>),
     /// Like [`Self::PeerUp`], for a replica in this process that is to be merged. Sessions with it
     /// take all values at once, because it may not stay.
     GuestUp {
@@ -183,8 +200,9 @@ pub enum Input {
         /// The version vector of the mailbox.
         vector: Arc<VersionVector>,
     },
-    /// The mailboxes were erased, so the own events may have no copy any more.
-    MailboxErased,
+    /// The own events may have no copy any more: the mailboxes were erased, or this member was
+    /// removed and cannot tell which of its packs have stayed.
+    CopiesLost,
     /// Sends a peer the digests now and not after [`super::Config::digest_delay`], for a link that
     /// costs nothing.
     Compare {
@@ -260,8 +278,8 @@ pub enum Input {
     /// Presences that another replica of this store on this device knew a moment ago. They count
     /// for some seconds, until their own hosts renew them.
     RestorePresences {
-        /// The tabs and the values that they published.
-        presences: Vec<(PresenceId, Value)>,
+        /// The tabs, their members, and the values that they published.
+        presences: Vec<(PresenceId, MemberId, Value)>,
         /// The presence host that this replica replaces, if known. Presences that peers still
         /// report for it are ignored.
         former: Option<PresenceHost>,
@@ -271,6 +289,29 @@ pub enum Input {
     Expire,
     /// The time that [`super::Replica::poll_timeout`] returned has come.
     Tick,
+}
+
+impl Input {
+    /// Returns [`Self::PeerUp`] for a writer whose id does not matter.
+    pub fn writer_up(peer: Peer) -> Self {
+        Self::PeerUp {
+            peer,
+            member: MemberId::default(),
+            is_writer: true,
+        }
+    }
+}
+
+/// What a device may do with the data.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Rights {
+    /// It writes, and answers sessions.
+    #[default]
+    Write,
+    /// Commands that would write fail with [`CommandError::ReadOnly`].
+    Read,
+    /// They fail with [`CommandError::Removed`].
+    Removed,
 }
 
 /// A task for the driver. Drain all outputs after each input.
@@ -365,6 +406,11 @@ pub enum Event {
     /// Only the first case of each author is reported. In the end, every replica removes the
     /// entries that differ under the dot.
     Forked(Equivocation),
+    /// This reader holds nothing that a removed writer alone has given it.
+    Agreed,
+    /// This device has lost the right to write, and holds own writes that the writers lack. It
+    /// keeps them.
+    WritesRejected,
     /// A tab appeared, left or published another value. See [`super::Replica::presences`].
     PresenceChanged,
     /// A peer forwarded an invalid gossip message, which another member may have created. Nothing

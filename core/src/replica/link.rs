@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 use super::{agreement::Agreement, audit::Audit};
 use crate::{
     causality::VersionVector,
-    id::{Digest, PresenceHost},
+    id::{Digest, MemberId, PresenceHost},
     limits::AUTHORS_MAX,
     sync::{Incoming, Outgoing, SessionError, VectorDescent},
     time::Timestamp,
@@ -19,15 +19,25 @@ pub(super) const HAVE_BLOCKS_MAX: usize = 65_536;
 /// What a peer is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum PeerKind {
-    /// Another device. Gossip reaches it, and it keeps what it is sent.
-    Member,
+    /// A device that may write. Gossip reaches it, and it keeps what it is sent.
+    Writer,
+    /// A device that may only read. It is no source of events.
+    Reader,
     /// A file or a pack that is being merged.
     Guest,
+}
+
+impl PeerKind {
+    pub(super) fn of_member(is_writer: bool) -> Self {
+        if is_writer { Self::Writer } else { Self::Reader }
+    }
 }
 
 /// The state of one connected peer.
 #[derive(Debug)]
 pub(super) struct Link {
+    pub(super) kind: PeerKind,
+    pub(super) member: MemberId,
     /// The peer's HELLO, while more frames of it are expected.
     request: Option<SessionRequest>,
     /// A descent that finds out the peer's version vector, if its HELLO left it open, and the
@@ -109,8 +119,10 @@ pub(super) struct SessionRequest {
 }
 
 impl Link {
-    pub(super) fn new(value_bytes_max: usize, now: Timestamp) -> Self {
+    pub(super) fn new(kind: PeerKind, member: MemberId, value_bytes_max: usize, now: Timestamp) -> Self {
         Self {
+            kind,
+            member,
             value_bytes_max,
             request: None,
             vector_query: None,
@@ -138,6 +150,11 @@ impl Link {
             agreement: Agreement::default(),
             last_digest_sent: None,
         }
+    }
+
+    /// Returns whether sessions may bring events from the peer.
+    pub(super) fn is_source(&self) -> bool {
+        self.kind != PeerKind::Reader
     }
 
     /// Processes a HELLO frame. `base` is the vector that its counts refer to, if known here.

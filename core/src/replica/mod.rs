@@ -47,6 +47,7 @@ mod presence;
 mod random;
 mod reads;
 mod recent_hashes;
+mod reload;
 mod rescue;
 mod restore;
 mod sessions;
@@ -67,10 +68,11 @@ use self::{
     durability::Durability,
     expiry::Expiry,
     inbox::{INPUT_BYTES_MAX, Inbox},
-    link::Link,
+    link::{Link, PeerKind},
     merge::Merge,
     pending_txns::PendingTxns,
     random::Random,
+    reload::Doubt,
     sessions::{Sessions, next_anti_entropy},
     value_fetcher::ValueFetcher,
 };
@@ -86,7 +88,7 @@ pub use self::{
 };
 use crate::{
     budget::Budget,
-    id::{Peer, PresenceHost},
+    id::{MemberId, Peer, PresenceHost},
     ordered::OrderedMap,
     presence::Presences,
     rows::Indexes,
@@ -144,13 +146,14 @@ pub struct Replica {
     presences: Presences,
 }
 
-/// The schedules of the events that a replica writes on its own.
+/// The schedules of the changes that a replica makes on its own.
 #[derive(Debug, Default)]
 struct Upkeep {
     crowded: CrowdedKeys,
     expiry: Expiry,
     /// When to write a join event, if the frontier has too many tips.
     join_at: Option<Timestamp>,
+    doubt: Doubt,
 }
 
 impl Replica {
@@ -159,14 +162,7 @@ impl Replica {
         let mut random = Random::new(config.seed);
         let anti_entropy_at = next_anti_entropy(&config, &mut random, now);
         Self {
-            store: Store::new(
-                config.ring_records,
-                config.block_dots,
-                config.siblings_max,
-                random.next_u64(),
-                config.values,
-                config.mutated,
-            ),
+            store: empty_store(&config, &mut random),
             indexes: RefCell::default(),
             clock: Clock::default(),
             digests: Digests::default(),
@@ -181,7 +177,7 @@ impl Replica {
             merge: None,
             fetcher: ValueFetcher::default(),
             upkeep: Upkeep::default(),
-            presences: Presences::new(PresenceHost::of(&config.seed)),
+            presences: Presences::new(config.member, PresenceHost::of(&config.seed)),
             random,
             config,
         }
@@ -206,6 +202,8 @@ impl Replica {
             Input::Persisted { id } => self.on_persisted(id, now),
             Input::PersistFailed { failure } => self.durability.on_failed(failure, &mut self.outputs),
             Input::Expire => {}
+            Input::SetRights(rights) => self.commands.rights = rights,
+            Input::StoreRoster(record) => self.store_roster(record),
             Input::StorageRecovered => self.durability.on_recovered(),
             Input::Mailbox { is_reachable } => self.inbox.has_mailbox = is_reachable,
             Input::ValuesPersisted { dots } => self.on_values_persisted(&dots, now),
@@ -255,8 +253,14 @@ impl Replica {
             let Some((input, bytes)) = self.inbox.pop() else { return };
             budget.spend(UNITS_PER_INPUT + bytes / BYTES_PER_UNIT + self.vector_cost());
             match input {
-                Input::PeerUp { peer } => self.on_peer_up(peer, self.config.value_bytes_max, now),
-                Input::GuestUp { peer } => self.on_peer_up(peer, usize::MAX, now),
+                Input::PeerUp {
+                    peer,
+                    member,
+                    is_writer,
+                } => self.on_peer_up(peer, PeerKind::of_member(is_writer), member, now),
+                Input::GuestUp { peer } => self.on_peer_up(peer, PeerKind::Guest, MemberId::default(), now),
+                Input::WriterRemoved => self.on_writer_removed(now),
+                Input::MailboxRead { vector } => self.compare_with_writer(Some(&vector), now),
                 Input::PeerDown { peer } => self.on_peer_down(peer, false, now),
                 Input::PeerLeft { peer } => self.on_peer_down(peer, true, now),
                 Input::Received { peer, frame } => self.on_frame(peer, &frame, now),
@@ -264,7 +268,7 @@ impl Replica {
                 Input::ReplayValues { peer, since } => self.on_replay_values(peer, since, now),
                 Input::RelayClock { ahead_ms } => self.on_relay_clock(ahead_ms, now),
                 Input::Uploaded { vector } => self.mark_confirmed(&vector),
-                Input::MailboxErased => self.on_mailbox_erased(),
+                Input::CopiesLost => self.on_copies_lost(),
                 Input::Drained { peer } => self.on_drained(peer, now),
                 Input::Compare { peer } => self.compare_with(peer, now),
                 Input::Gossiped { peer, message } => self.on_gossip(peer, message, now),
@@ -275,6 +279,8 @@ impl Replica {
                 | Input::Persisted { .. }
                 | Input::PersistFailed { .. }
                 | Input::Expire
+                | Input::SetRights(_)
+                | Input::StoreRoster(_)
                 | Input::StorageRecovered
                 | Input::Mailbox { .. }
                 | Input::ValuesPersisted { .. }
@@ -319,6 +325,9 @@ impl Replica {
         if self.has_work() {
             return Some(Timestamp::default());
         }
+        if self.upkeep.doubt.is_due() || self.was_lied_to() {
+            return Some(Timestamp::default());
+        }
         if self.links.is_empty() {
             // Without peers there are no sessions and digests to schedule.
             return [
@@ -345,10 +354,22 @@ impl Replica {
                 self.expiry_timeout(),
                 self.fetcher.lost.retry_at,
                 self.fetcher.retry_at,
+                self.upkeep.doubt.poll_timeout(),
                 self.presences.poll_timeout(true),
                 Some(self.sessions.poll_timeout()),
             ])
             .flatten()
             .min()
     }
+}
+
+fn empty_store(config: &Config, random: &mut Random) -> Store {
+    Store::new(
+        config.ring_records,
+        config.block_dots,
+        config.siblings_max,
+        random.next_u64(),
+        config.values,
+        config.mutated,
+    )
 }

@@ -191,6 +191,14 @@ impl PendingTxns {
         }
     }
 
+    /// Drops all transactions.
+    pub(super) fn clear(&mut self) {
+        *self = Self {
+            dropped: self.dropped,
+            ..Self::new(self.capacity)
+        };
+    }
+
     /// Returns when the oldest transaction arrived, and which peer sent it.
     pub(super) fn oldest(&self) -> Option<(Timestamp, Option<Peer>)> {
         let (since, id) = self.by_age.first()?;

@@ -43,6 +43,15 @@ impl Replica {
         id
     }
 
+    /// Handles [`Input::StoreRoster`](super::Input::StoreRoster).
+    pub(super) fn store_roster(&mut self, record: Vec<u8>) {
+        self.persist(Batch {
+            roster: Some(record),
+            ..Batch::default()
+        });
+        self.durability.mark_changed();
+    }
+
     pub(super) fn on_persisted(&mut self, id: BatchId, now: Timestamp) {
         self.durability.on_persisted(id, &mut self.outputs);
         if self.links.is_empty() || !self.is_stored() {

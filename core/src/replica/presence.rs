@@ -1,4 +1,4 @@
-//! Sends presences to peers and reports them to callers. A new peer receives all of them, and
+//! Sends presences to peers and reports them to callers. A new peer receives our own, and
 //! changes are gossiped (PROTOCOL.md, section 2).
 
 use alloc::vec::Vec;
@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use super::{Event, Output, Replica, sessions::send_outputs};
 use crate::{
     causality::Value,
-    id::{Peer, PresenceHost, PresenceId},
+    id::{MemberId, Peer, PresenceHost, PresenceId},
     sync::SessionError,
     time::Timestamp,
     wire::{Frame, Gossip, PRESENCE_BYTES_MAX, Presence},
@@ -24,15 +24,15 @@ impl Replica {
     /// Takes the presences that another replica on this device knew a moment ago.
     pub(super) fn restore_presences(
         &mut self,
-        presences: Vec<(PresenceId, Value)>,
+        presences: Vec<(PresenceId, MemberId, Value)>,
         former: Option<PresenceHost>,
         now: Timestamp,
     ) {
         if let Some(former) = former {
             self.presences.set_former_host(former);
         }
-        for (id, value) in presences {
-            self.presences.restore(id, value, now);
+        for (id, by, value) in presences {
+            self.presences.restore(id, by, value, now);
         }
         self.flush_presences(now);
     }
@@ -45,7 +45,7 @@ impl Replica {
         self.flush_presences(now);
     }
 
-    /// Sends all presences to a new peer. Also renews our own by gossip: through the new peer,
+    /// Sends our own presences to a new peer. Also renews them by gossip: through the new peer,
     /// members may become reachable that do not know them.
     pub(super) fn sync_presences(&mut self, peer: Peer, now: Timestamp) {
         if !self.presences.is_empty() {
@@ -55,13 +55,13 @@ impl Replica {
         }
     }
 
-    /// Sends all known presences and our presence host to a peer. The peer needs the host to know
+    /// Sends our own presences and our presence host to a peer. The peer needs the host to know
     /// which tabs may be gone when the link is lost.
     fn send_presences(&mut self, peer: Peer, now: Timestamp) {
         if let Some(link) = self.links.get_mut(&peer) {
             link.knows_our_host = true;
         }
-        let frames = Frame::present(self.presences.host(), self.presences.all(now));
+        let frames = Frame::present(self.presences.host(), self.presences.own(now));
         self.outputs.extend(send_outputs(peer, frames));
     }
 
@@ -73,9 +73,10 @@ impl Replica {
         presences: &[u8],
         now: Timestamp,
     ) -> Result<(), SessionError> {
-        let presences = Frame::presences(presences)?;
+        let mut presences = Frame::presences(presences)?;
         if let Some(link) = self.links.get_mut(&peer) {
             link.host.get_or_insert(host);
+            presences.iter_mut().for_each(|presence| presence.by = link.member);
         }
         self.on_presences(presences, now);
         Ok(())

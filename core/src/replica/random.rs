@@ -1,6 +1,6 @@
 //! Pseudo-random numbers from the seed that the driver provides.
 
-use crate::id::{AuthorId, ReplicaId};
+use crate::id::{AuthorId, MemberId};
 
 /// A stream of pseudo-random numbers: BLAKE3 keyed with the seed, over a counter.
 #[derive(Clone, Debug)]
@@ -14,12 +14,12 @@ impl Random {
         Self { seed, counter: 0 }
     }
 
-    /// Returns a new author id of a replica.
-    pub(super) fn author(&mut self, ReplicaId(replica): ReplicaId) -> AuthorId {
+    /// Returns a new author id of a member.
+    pub(super) fn author(&mut self, MemberId(member): MemberId) -> AuthorId {
         let block = self.block();
         let mut author = [0; 16];
         author[..8].copy_from_slice(&block[..8]);
-        author[8..].copy_from_slice(&replica);
+        author[8..].copy_from_slice(&member);
         AuthorId(author)
     }
 

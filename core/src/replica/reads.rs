@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use super::{Config, Key, Kind, Moment, Replica, Scan, Sibling, Siblings, StoredValue, Tip, VersionVector};
 use crate::{
     causality::{FIRST_PLAIN_KEY, distinct},
-    id::{AuthorId, Dot, Peer, ReplicaId, StoreId},
+    id::{AuthorId, Dot, MemberId, Peer, StoreId},
     presence::Presences,
     rows::{Page, Query, ValueSource},
     store::Store,
@@ -34,9 +34,9 @@ impl Replica {
         self.config.store
     }
 
-    /// The id of this device's replica, the same each time it is opened.
-    pub fn replica(&self) -> ReplicaId {
-        self.config.replica
+    /// The member that this device acts for.
+    pub fn member(&self) -> MemberId {
+        self.config.member
     }
 
     /// The settings of the replica.

@@ -79,7 +79,7 @@ impl Replica {
     /// Returns when to open a session because the peer differs: after neither side has changed for
     /// a while, or after [`REPAIR_DELAY_MAX`] if one keeps changing.
     pub(super) fn repair_at(&self, link: &Link) -> Option<Timestamp> {
-        if link.incoming.is_some() || link.wants_session {
+        if link.incoming.is_some() || link.wants_session || !link.is_source() {
             return None;
         }
         // Both have applied the same events. Only an audit can find a difference in the entries.

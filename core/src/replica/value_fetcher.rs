@@ -77,7 +77,7 @@ impl Replica {
 
     /// Whether deferred values are being fetched, or requested from peers.
     pub fn is_fetching(&self) -> bool {
-        self.store.deferred_count() > 0 && !self.links.is_empty() && self.fetcher.failed_rounds == 0
+        self.store.deferred_count() > 0 && self.has_sources() && self.fetcher.failed_rounds == 0
     }
 
     /// Whether an entry is live, but its value is neither in memory nor on the disk, as far as is
@@ -90,7 +90,7 @@ impl Replica {
     pub(super) fn await_values(&mut self, dots: &[Dot], now: Timestamp) {
         let missing = dots.iter().filter(|dot| self.lacks_value(dot)).copied();
         let missing: Vec<Dot> = missing.collect();
-        if missing.is_empty() || self.links.is_empty() {
+        if missing.is_empty() || !self.has_sources() {
             return;
         }
         // Continue with the window after these keys: a reader most likely reads the following ones
@@ -116,6 +116,11 @@ impl Replica {
         }
         self.advance_window();
         self.fetcher.window.clone()
+    }
+
+    /// Whether a peer is connected that answers sessions.
+    pub fn has_sources(&self) -> bool {
+        self.links.values().any(|link| link.is_source())
     }
 
     /// Returns the values that open sessions have requested.
@@ -163,7 +168,7 @@ impl Replica {
         if !is_urgent {
             self.fetcher.urgent.clear();
         }
-        if self.links.is_empty() || self.store.deferred_count() == 0 && !is_urgent {
+        if !self.has_sources() || self.store.deferred_count() == 0 && !is_urgent {
             self.fetcher = ValueFetcher {
                 lost: core::mem::take(&mut self.fetcher.lost),
                 persisted_at: self.fetcher.persisted_at,
@@ -223,7 +228,7 @@ impl Replica {
         let untried = self
             .links
             .iter()
-            .filter(|(peer, link)| !tried.contains(peer) && link.replay.is_none());
+            .filter(|(peer, link)| !tried.contains(peer) && link.replay.is_none() && link.is_source());
         let best = untried.min_by_key(|(peer, link)| {
             (
                 *last_source != Some(**peer),

@@ -102,7 +102,7 @@ impl Replica {
         let writes = match command.kind {
             CommandKind::Transact(writes) => job.list(writes),
             CommandKind::Write(batch) => {
-                let author = *author.get_or_insert_with(|| self.random.author(self.config.replica));
+                let author = *author.get_or_insert_with(|| self.random.author(self.config.member));
                 let writer = Writer {
                     store: &self.store,
                     author,
@@ -126,6 +126,10 @@ impl Replica {
             }
             CommandKind::Join => 1,
         };
+        if writes > 0 {
+            // The command may have waited while the right was lost.
+            self.check_rights()?;
+        }
         if self.commands.author.is_none() && writes > 0 {
             if self.is_out_of_authors() {
                 return Err(CommandError::TooManyAuthors);
@@ -324,8 +328,8 @@ impl Replica {
     /// Returns the dot and the timestamp of the next event. The first call starts the transaction.
     fn next_event(&mut self, job: &mut WriteJob, now: Timestamp) -> (Dot, Hlc) {
         let txn = job.txn.get_or_insert_with(|| {
-            let replica = self.config.replica;
-            let author = *self.commands.author.get_or_insert_with(|| self.random.author(replica));
+            let member = self.config.member;
+            let author = *self.commands.author.get_or_insert_with(|| self.random.author(member));
             let first = self.store.vector().get(&author) + 1;
             let hlc = job.hlc.unwrap_or_else(|| self.clock.stamp(now));
             let next = Dot::new(author, first);

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     causality::{Entry, Key, Value},
-    id::ReplicaId,
+    id::MemberId,
     store::Store,
     time::Timestamp,
 };
@@ -27,7 +27,7 @@ pub struct Row {
     /// The time of the latest entry, by its writer's clock.
     pub updated_at: Timestamp,
     /// The writer of the latest entry.
-    pub updated_by: ReplicaId,
+    pub updated_by: MemberId,
     /// The entries that were read.
     pub version: RowVersion,
 }
@@ -47,7 +47,7 @@ pub struct FieldValue {
     /// The value, in CBOR.
     pub value: Value,
     /// The writer.
-    pub by: ReplicaId,
+    pub by: MemberId,
     /// The time by the writer's clock.
     pub at: Timestamp,
 }
@@ -95,7 +95,7 @@ impl Row {
             conflicts,
             is_deleted: fields.heads.is_empty(),
             updated_at: latest.hlc.timestamp(),
-            updated_by: latest.dot.author.replica(),
+            updated_by: latest.dot.author.member(),
             version: RowVersion::of(entries),
         })
     }
@@ -112,7 +112,7 @@ fn merge_fields(fields: &Fields<'_>, names: &[&str], conflicts: &mut Vec<Conflic
         if values.len() > 1 || fields.heads.is_empty() {
             let values = values.iter().map(|(value, entry)| FieldValue {
                 value: Value::from(&value[..]),
-                by: entry.dot.author.replica(),
+                by: entry.dot.author.member(),
                 at: entry.hlc.timestamp(),
             });
             conflicts.push(Conflict {

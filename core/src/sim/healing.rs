@@ -195,6 +195,7 @@ impl World<'_> {
                 .diff_since(0)
                 .changed
                 .into_iter()
+                .map(|(id, _, value)| (id, value))
                 .collect();
             let missing = expected.iter().find(|(id, value)| known.get(id) != Some(value));
             if let Some((id, _)) = missing {

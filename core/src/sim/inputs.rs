@@ -21,8 +21,8 @@ impl World<'_> {
     pub(super) fn connect(&mut self, a: usize, b: usize) -> Result<(), Failure> {
         if let Some(peer) = self.network.connect(a, b) {
             trace!(self, None, "link {} joins {a} and {b}", peer.0);
-            self.feed(a, Input::PeerUp { peer })?;
-            self.feed(b, Input::PeerUp { peer })?;
+            self.feed(a, Input::writer_up(peer))?;
+            self.feed(b, Input::writer_up(peer))?;
         }
         Ok(())
     }

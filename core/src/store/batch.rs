@@ -37,6 +37,11 @@ pub struct Batch {
     pub request: Option<RequestId>,
     /// By how many milliseconds the clock of a relay is ahead of the own one, if that has changed.
     pub relay_ahead_ms: Option<i64>,
+    /// The new record of the [`Roster`](crate::roster::Roster). Such a batch has nothing else.
+    pub roster: Option<Vec<u8>>,
+    /// Whether the store begins anew, without events. Such a batch only names the `removed`
+    /// entries.
+    pub is_reset: bool,
     /// The size of the store after the step.
     pub totals: Totals,
 }

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     causality::Value,
-    id::{PresenceHost, PresenceId},
+    id::{MemberId, PresenceHost, PresenceId},
 };
 
 /// The longest value of a presence, in bytes: enough for a name, a colour, a cursor and a
@@ -28,6 +28,9 @@ const ENCODED_BYTES_MAX: usize = 2 * size_of::<u64>() + 3 * 10 + PRESENCE_BYTES_
 pub struct Presence {
     /// The random id of the tab.
     pub id: PresenceId,
+    /// The member whose tab it is. It is not encoded: the signature or the link that has brought
+    /// the presence tells it.
+    pub by: MemberId,
     /// The replica that publishes for the tab.
     pub host: PresenceHost,
     /// The version of this presence. Of two with the same id, the one with the greater clock is
@@ -43,6 +46,7 @@ impl Presence {
     pub(super) fn read(reader: &mut Reader<'_>) -> Result<Self, WireError> {
         Ok(Self {
             id: PresenceId(reader.array().map(u64::from_le_bytes)?),
+            by: MemberId::default(),
             host: PresenceHost(reader.array().map(u64::from_le_bytes)?),
             clock: reader.varint()?,
             age: reader.varint()?,

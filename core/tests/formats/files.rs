@@ -22,9 +22,7 @@ fn the_bytes_of_files_and_of_an_expiring_put_never_change() {
         size: 5,
     };
     let mut driver = Driver::new(1);
-    driver.feed(Input::PeerUp {
-        peer: crate::support::PEER,
-    });
+    driver.feed(Input::writer_up(crate::support::PEER));
     rows::write(
         &mut driver,
         [Operation::Expiring(

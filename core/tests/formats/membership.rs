@@ -1,49 +1,84 @@
-//! Golden vectors of everything that is derived from a store secret. It must never change, because
-//! all communication between members relies on it.
+//! Golden vectors of everything that is derived from a member's secret, and of all that members
+//! sign. It must never change, because all communication between members relies on it.
 //!
 //! After a deliberate change, record the vectors again with `GOSSIPSTORE_WRITE_VECTORS=1 cargo test
-//! -p gossipstore-core --test membership`.
+//! -p gossipstore-core --test formats membership`.
 
-use gossipstore_core::membership::{Invitation, Secret, Side};
+use gossipstore_core::{
+    mailbox::{Action, Keyring, PackId, Packs, Request},
+    membership::{Membership, Role, Secret, Side},
+    mutation::Mutated,
+    roster::Roster,
+    time::Timestamp,
+};
 
 use crate::golden::{Vectors, hex, recorded};
 
-/// Returns everything that is derived from one secret. All inputs are constants in this function.
+/// 2025-06-15, in seconds since 1970.
+const TODAY: u64 = 1_750_000_000;
+const NOW: Timestamp = Timestamp(TODAY * 1_000);
+
+/// Returns all values of one story: Ann invites Ben, who joins and is removed.
 fn derived_values() -> Vectors {
-    let mut bytes = [0; 32];
-    (0..).zip(&mut bytes).for_each(|(n, byte)| *byte = n);
-    let secret = Secret::new(bytes);
-    let ann = Side {
-        peer: b"ann",
-        challenge: &[1; 32],
-    };
-    let ben = Side {
-        peer: b"ben",
-        challenge: &[2; 32],
-    };
-    let invitation = Invitation {
-        name: "shopping list".into(),
-        secret: secret.clone(),
+    let secret = Secret::new(core::array::from_fn(|at| at as u8));
+    let membership = Membership {
         relays: ["/dns4/relay.example.org/tcp/443/wss/p2p/12D3KooWExample".into()].into(),
-        expires: Some(1_800_000_000),
+        ..Membership::of_owner(secret.clone())
     };
-    let key = secret.namespace_key();
-    let today = 1_750_000_000;
+    let mut ann = Roster::open(membership.clone(), &[], None, NOW).unwrap();
+    let ticket = ann.invite(ann.default_terms(Role::Writer, NOW), NOW).unwrap();
+    let invitation = ann.invitation_for("shopping list", ticket);
+    let joining = Membership::by_invitation(Secret::new([2; 32]), invitation.clone());
+    let mut ben = Roster::open(joining, &[], Some("Ben".into()), NOW).unwrap();
+    ben.merge(ann.log().operations(), NOW).unwrap();
+    ann.merge(ben.application(), NOW).unwrap();
+    ann.set_role(ben.me(), None, &[[9; 16]], NOW).unwrap();
+
+    let log = ann.log();
+    let packs = Packs::new(&[], &Keyring::default(), log, Mutated::default());
+    let (key_pack, header) = packs
+        .rotate(PackId([3; 16]), &[4; 32], log, TODAY)
+        .step(ann.keys(), log)
+        .unwrap();
+    let discovery = secret.discovery();
+    let request = Request {
+        access: discovery.mailbox_access(b"relay"),
+        store: log.owner(),
+        signer: ann.keys().identity(),
+        time: TODAY,
+        action: Action::List(None, None),
+    };
+    let side = |peer, challenge| Side { peer, challenge };
+    let proof = discovery.prover().prove(side(b"ann", &[1; 32]), side(b"ben", &[2; 32]));
+    let namespace = |time| discovery.namespace_key().namespace_at(time);
     let actual = [
         (
             "secret of an open store",
             hex(Secret::from_name("shopping list").bytes()),
         ),
         ("store", hex(&secret.store().0)),
-        ("name of 2025-06-15", key.namespace_at(today)),
-        ("name of 2025-06-14", key.namespace_at(today - 24 * 60 * 60)),
-        ("proof of ann to ben", hex(&secret.prover().prove(ann, ben))),
-        ("mailbox key", hex(&*secret.mailbox_key())),
-        ("access key at ann", hex(&secret.mailbox_access(b"ann").0)),
-        ("locator", hex(&secret.locator().0)),
+        ("member id of ben", ben.me().to_string()),
+        ("name of 2025-06-15", namespace(TODAY)),
+        ("name of 2025-06-14", namespace(TODAY - 24 * 60 * 60)),
+        ("proof of ann to ben", hex(&proof)),
+        ("locator", hex(&discovery.locator().0)),
         ("invitation", invitation.encode().unwrap()),
+        ("membership as text", membership.to_text()),
+        ("LOG", hex(&ann.greeting())),
+        ("envelope", hex(&ann.seal(&mut [b"message".into()].into()).unwrap())),
+        ("request", hex(&request.encode(&ann.keys().pair.signing))),
+        ("key pack", hex(&key_pack)),
+        ("header of the key pack", hex(&header)),
     ];
-    actual.map(|(name, value)| (name.to_owned(), value)).into()
+    let kinds = ["key of ann", "invite", "key of ben", "join", "name of ben", "change"];
+    assert_eq!(log.operations().len(), kinds.len());
+    let operations = kinds.iter().zip(log.operations());
+    let operations = operations.map(|(kind, operation)| (format!("operation: {kind}"), hex(operation.bytes())));
+    actual
+        .into_iter()
+        .map(|(name, value)| (name.to_owned(), value))
+        .chain(operations)
+        .collect()
 }
 
 #[test]

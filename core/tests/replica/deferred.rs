@@ -205,8 +205,8 @@ fn fetches_the_rest_from_another_peer_if_one_leaves() {
     until_keys(&mut a, &mut b);
     // The replica is linked to both peers. One leaves during the transfer.
     let other = Peer(8);
-    b.feed(Input::PeerUp { peer: other });
-    c.feed(Input::PeerUp { peer: PEER });
+    b.feed(Input::writer_up(other));
+    c.feed(Input::writer_up(PEER));
     for _ in 0..20 {
         let (to_c, to_a) = std::mem::take(&mut b.sent)
             .into_iter()

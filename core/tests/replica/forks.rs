@@ -306,8 +306,8 @@ fn concurrent_audits_with_two_peers_remove_only_entries_that_differ() {
             deps = Tips::from([tip(&next)]);
         }
         for peer in 1..3 {
-            mesh[0].feed(Input::PeerUp { peer: Peer(peer) });
-            mesh[peer as usize].feed(Input::PeerUp { peer: PEER });
+            mesh[0].feed(Input::writer_up(Peer(peer)));
+            mesh[peer as usize].feed(Input::writer_up(PEER));
         }
         for _ in 0..600 {
             while mesh.iter().any(|driver| !driver.sent.is_empty()) {

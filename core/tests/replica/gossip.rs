@@ -250,7 +250,7 @@ fn a_peer_that_floods_the_buffer_evicts_only_its_own_transactions() {
         })
     };
     for peer in [Peer(1), Peer(2)] {
-        b.feed(Input::PeerUp { peer });
+        b.feed(Input::writer_up(peer));
     }
     feed(&mut b, Peer(1), second);
     for n in 0..100 {

@@ -160,7 +160,7 @@ fn ignores_frames_of_other_sessions_and_peers() {
             frame: frame.clone(),
         });
     }
-    b.feed(Input::PeerUp { peer: PEER });
+    b.feed(Input::writer_up(PEER));
     for frame in &frames[1..] {
         receive(&mut b, frame);
     }
@@ -186,7 +186,7 @@ fn refuses_a_frame_above_the_size_limit() {
 /// after it.
 fn awaiting_answer() -> (Driver, Tag, Dot) {
     let mut b = Driver::new(2);
-    b.feed(Input::PeerUp { peer: PEER });
+    b.feed(Input::writer_up(PEER));
     let (_, frame) = b.sent.pop_front().expect("a HELLO");
     let Ok(Frame::Hello(hello)) = Frame::parse(&frame) else {
         panic!("not HELLO")

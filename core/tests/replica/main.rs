@@ -12,6 +12,7 @@ mod forks;
 mod gossip;
 mod hostile;
 mod mailbox;
+mod members;
 mod opening;
 mod plain_writes;
 mod presence;

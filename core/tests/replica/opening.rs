@@ -151,6 +151,8 @@ fn state(replica: &Replica) -> Batch {
     let entries = store.entries(&all).map(Entry::from);
     Batch {
         relay_ahead_ms: None,
+        roster: None,
+        is_reset: false,
         restored: Vec::new(),
         entries: entries.collect(),
         removed: Vec::new(),

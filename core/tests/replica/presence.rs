@@ -5,19 +5,27 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use gossipstore_core::{
-    id::{Peer, PresenceHost, PresenceId},
+    id::{MemberId, Peer, PresenceHost, PresenceId},
     presence::{
         CLOCK_SKEW_MAX, GRACE_PERIOD, PRESENCES_MAX, PresenceDiff, RENEWAL_INTERVAL, THROTTLE_INTERVAL, TIME_TO_LIVE,
     },
-    replica::{Event, Input, Value},
+    replica::{Config, Event, Input, Value},
     wire::{Frame, Gossip, PRESENCE_BYTES_MAX, Presence},
 };
 
-use crate::support::{Driver, PEER, connect, disconnect, gossip, settle};
+use crate::support::{Driver, PEER, config, connect, disconnect, gossip, settle};
 
 const ADA: PresenceId = PresenceId(1);
 const BOB: PresenceId = PresenceId(2);
 const MOMENT: Duration = Duration::from_millis(1);
+
+/// Returns a device of the member that gossip and links have unless a roster names another.
+fn device(seed: u8) -> Driver {
+    Driver::with(Config {
+        member: MemberId::default(),
+        ..config(seed)
+    })
+}
 
 fn publish(driver: &mut Driver, id: PresenceId, value: &str) {
     let value = Some(Value::from(value.as_bytes()));
@@ -32,7 +40,7 @@ fn withdraw(driver: &mut Driver, id: PresenceId) {
 fn present(driver: &Driver) -> BTreeMap<u64, String> {
     let PresenceDiff { present, changed, .. } = driver.replica.presences().diff_since(0);
     assert_eq!(present.len(), changed.len());
-    let read = |(id, value): (PresenceId, Value)| (id.0, String::from_utf8(value.to_vec()).expect("text"));
+    let read = |(id, _, value): (PresenceId, MemberId, Value)| (id.0, String::from_utf8(value.to_vec()).expect("text"));
     changed.into_iter().map(read).collect()
 }
 
@@ -49,7 +57,7 @@ fn notifications(driver: &mut Driver) -> usize {
 
 /// Returns two linked replicas. The first has a tab named Ada.
 fn pair() -> (Driver, Driver) {
-    let (mut a, mut b) = (Driver::new(1), Driver::new(2));
+    let (mut a, mut b) = (device(1), device(2));
     publish(&mut a, ADA, "Ada");
     connect(&mut a, &mut b);
     settle(&mut a, &mut b);
@@ -58,7 +66,7 @@ fn pair() -> (Driver, Driver) {
 }
 
 #[test]
-fn a_new_peer_receives_all_presences_and_later_changes_at_once() {
+fn a_new_peer_receives_the_own_presences_and_later_changes_at_once() {
     let (mut a, mut b) = pair();
     assert_eq!(present(&b), ada_and([]));
     publish(&mut b, BOB, "Bob");
@@ -66,11 +74,11 @@ fn a_new_peer_receives_all_presences_and_later_changes_at_once() {
     assert_eq!(present(&a), ada_and([(2, "Bob")]));
     assert!(a.batches.is_empty() && b.batches.is_empty(), "presences are not stored");
 
-    // A peer that connects later receives all presences from any member.
-    let mut c = Driver::new(3);
+    // A peer that connects later takes no member's word for the presences of others.
+    let mut c = device(3);
     connect(&mut a, &mut c);
     settle(&mut a, &mut c);
-    assert_eq!(present(&c), ada_and([(2, "Bob")]));
+    assert_eq!(present(&c), ada_and([]));
 
     withdraw(&mut b, BOB);
     gossip(&mut b, &mut a);
@@ -86,7 +94,7 @@ fn callers_receive_only_changed_presences() {
     publish(&mut b, BOB, "Bob");
     let diff = b.replica.presences().diff_since(version);
     assert_eq!(diff.present, [ADA, BOB]);
-    assert_eq!(diff.changed, [(BOB, Value::from(&b"Bob"[..]))]);
+    assert_eq!(diff.changed, [(BOB, b.config.member, Value::from(&b"Bob"[..]))]);
     publish(&mut b, BOB, "Bob");
     assert_eq!(notifications(&mut b), 1, "an equal value is no change");
     // A renewal without a change does not notify callers either.
@@ -130,16 +138,14 @@ fn a_presence_expires_without_renewal() {
 }
 
 #[test]
-fn a_forwarded_presence_expires_no_later_than_the_original() {
-    let (_, mut b) = pair();
-    b.advance_time(TIME_TO_LIVE - Duration::from_secs(1));
-    let mut c = Driver::new(3);
-    c.now = b.now;
-    connect(&mut b, &mut c);
-    settle(&mut b, &mut c);
-    assert_eq!(present(&c), ada_and([]));
-    c.advance_time(Duration::from_secs(1));
-    assert_eq!(present(&c), BTreeMap::new());
+fn no_member_changes_the_presence_of_another() {
+    let (a, mut b) = pair();
+    let forged = Presence {
+        by: MemberId([7; 8]),
+        ..presence(1, a.now.0 + 1_000, Some("Eve"))
+    };
+    feed_presences(&mut b, [forged]);
+    assert_eq!(present(&b), ada_and([]));
 }
 
 #[test]
@@ -159,7 +165,7 @@ fn peer_leaves(from: &mut Driver) {
 #[test]
 fn the_only_tab_of_a_host_disappears_at_once_when_the_host_closes() {
     let (mut a, mut b) = pair();
-    let mut c = Driver::new(3);
+    let mut c = device(3);
     connect(&mut a, &mut c);
     settle(&mut a, &mut c);
     peer_leaves(&mut b);
@@ -170,7 +176,7 @@ fn the_only_tab_of_a_host_disappears_at_once_when_the_host_closes() {
     assert_eq!(present(&b), BTreeMap::new());
     // If only the link was closed, the host announces its tab again.
     disconnect(&mut a, &mut c);
-    a.feed(Input::PeerUp { peer: Peer(8) });
+    a.feed(Input::writer_up(Peer(8)));
     gossip(&mut a, &mut b);
     assert_eq!(present(&b), ada_and([]));
 }
@@ -191,7 +197,7 @@ fn other_tabs_of_a_closed_host_get_time_to_fail_over() {
 #[test]
 fn a_host_that_loses_a_link_renews_its_presences_through_other_peers() {
     let (mut a, mut b) = pair();
-    a.feed(Input::PeerUp { peer: Peer(8) });
+    a.feed(Input::writer_up(Peer(8)));
     a.gossip.clear();
     disconnect(&mut a, &mut b);
     gossip(&mut a, &mut b);
@@ -207,7 +213,7 @@ fn a_tab_that_moves_to_another_host_stays_present() {
     gossip(&mut a, &mut b);
     // The leading tab crashes, and the replica of another tab takes over.
     disconnect(&mut a, &mut b);
-    let mut next = Driver::new(3);
+    let mut next = device(3);
     next.now = a.now + Duration::from_secs(1);
     let diff = a.replica.presences().diff_since(0);
     next.feed(Input::RestorePresences {
@@ -222,12 +228,12 @@ fn a_tab_that_moves_to_another_host_stays_present() {
     publish(&mut next, BOB, "Bob");
     b.advance_time(Duration::from_secs(1));
     // Another member has not noticed yet that the first host is gone.
-    let mut c = Driver::new(4);
+    let mut c = device(4);
     c.now = next.now;
     let ada = a.replica.presences().diff_since(0).changed.swap_remove(0);
     let unnoticed = Presence {
         host: a.replica.presences().host(),
-        value: Some(ada.1),
+        value: Some(ada.2),
         ..presence(1, a.now.0, None)
     };
     feed_presences(&mut c, [unnoticed]);
@@ -246,8 +252,8 @@ fn a_tab_that_moves_to_another_host_stays_present() {
 
 #[test]
 fn a_current_presence_replaces_a_recalled_one() {
-    let mut a = Driver::new(1);
-    let presences = vec![(ADA, Value::from(&b"before"[..]))];
+    let mut a = device(1);
+    let presences = vec![(ADA, MemberId::default(), Value::from(&b"before"[..]))];
     a.feed(Input::RestorePresences {
         presences,
         former: None,
@@ -261,6 +267,7 @@ fn a_current_presence_replaces_a_recalled_one() {
 fn presence(id: u64, clock: u64, value: Option<&str>) -> Presence {
     Presence {
         id: PresenceId(id),
+        by: MemberId::default(),
         host: PresenceHost(77),
         clock,
         age: 0,
@@ -275,7 +282,7 @@ fn feed_presences(driver: &mut Driver, presences: impl IntoIterator<Item = Prese
 
 #[test]
 fn ignores_outdated_presences() {
-    let mut a = Driver::new(1);
+    let mut a = device(1);
     feed_presences(&mut a, [presence(5, 3, Some("now")), presence(5, 2, Some("before"))]);
     assert_eq!(present(&a)[&5], "now");
     feed_presences(&mut a, [presence(5, 4, None), presence(5, 3, Some("now"))]);
@@ -365,7 +372,7 @@ fn tabs_stay_present_while_another_link_to_their_host_is_up() {
     // Peer 8 names the host of the first replica, which still has another link. Peer 9 falsely
     // names the local host.
     for (peer, host) in [(Peer(8), theirs), (Peer(9), ours)] {
-        b.feed(Input::PeerUp { peer });
+        b.feed(Input::writer_up(peer));
         let frame = Frame::present(host, []).remove(0);
         b.feed(Input::Received { peer, frame });
         b.feed(Input::PeerDown { peer });
@@ -373,20 +380,20 @@ fn tabs_stay_present_while_another_link_to_their_host_is_up() {
     b.advance_time(GRACE_PERIOD);
     assert_eq!(present(&b), ada_and([(2, "Bob")]));
     // A new peer is told of the local tab as well.
-    let mut c = Driver::new(3);
+    let mut c = device(3);
     c.now = b.now;
-    b.feed(Input::PeerUp { peer: Peer(10) });
+    b.feed(Input::writer_up(Peer(10)));
     let sent = b.sent.drain(..).filter(|(peer, _)| *peer == Peer(10));
     for (_, frame) in sent.collect::<Vec<_>>() {
-        c.feed(Input::PeerUp { peer: PEER });
+        c.feed(Input::writer_up(PEER));
         c.feed(Input::Received { peer: PEER, frame });
     }
-    assert_eq!(present(&c), ada_and([(2, "Bob")]));
+    assert_eq!(present(&c), BTreeMap::from([(2, "Bob".to_owned())]));
 }
 
 #[test]
 fn a_departed_tab_makes_room_for_another() {
-    let mut a = Driver::new(1);
+    let mut a = device(1);
     let many = |clock, value| (0..PRESENCES_MAX as u64).map(move |n| presence(1_000 + n, clock, value));
     feed_presences(&mut a, many(1, Some("here")));
     feed_presences(&mut a, many(2, None).take(1));

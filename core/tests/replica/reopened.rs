@@ -91,7 +91,7 @@ impl Member {
         stored.driver.sent.clear();
         self.peers += 1;
         let peer = Peer(self.peers);
-        stored.driver.feed(Input::PeerUp { peer });
+        stored.driver.feed(Input::writer_up(peer));
         let tag = stored
             .driver
             .sent
@@ -372,7 +372,7 @@ fn outdated(authors: u32) -> StoredReplica {
 fn reads_and_joins_an_overlong_frontier_of_an_older_version() {
     let mut stored = outdated(FRONTIER_MAX as u32 * 20);
     // The frontier is joined before any peer learns of it.
-    stored.driver.feed(Input::PeerUp { peer: Peer(1) });
+    stored.driver.feed(Input::writer_up(Peer(1)));
     stored.driver.advance_time(Duration::ZERO);
     assert_eq!(stored.driver.replica.frontier().len(), 1);
     assert_opens(&mut stored, "a frontier that was joined");

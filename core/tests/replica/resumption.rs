@@ -198,7 +198,7 @@ fn the_stage_is_dropped_after_ten_minutes() {
 #[test]
 fn discards_a_stage_with_more_blocks_than_a_peer_accepts() {
     let (mut a, mut b) = (filled(1, 10), Driver::new(2));
-    b.feed(Input::PeerUp { peer: PEER });
+    b.feed(Input::writer_up(PEER));
     let (_, frame) = b.sent.pop_front().expect("a HELLO");
     let Ok(Frame::Hello(hello)) = Frame::parse(&frame) else {
         panic!("not HELLO")

@@ -209,7 +209,7 @@ fn an_update_is_later_than_a_row_from_the_future_and_leaves_the_clock_alone() {
     write(&mut ben, [set("r", "a", 1)]);
     meet(&mut ann, &mut ben);
     write(&mut ann, [set("r", "b", 1)]);
-    assert_eq!(read(&ann, "r").map(|row| row.updated_by), Some(ann.replica.replica()));
+    assert_eq!(read(&ann, "r").map(|row| row.updated_by), Some(ann.replica.member()));
     write(&mut ann, [insert("other", &object::<&str>([]))]);
     assert_eq!(read(&ann, "other").map(|row| row.updated_at), Some(ann.now));
 }

@@ -103,7 +103,7 @@ fn entries_written_offline_survive_a_gossiped_delete() {
         Gossip::Txn(txn)
     };
     let peer = Peer(99);
-    ann.feed(Input::PeerUp { peer });
+    ann.feed(Input::writer_up(peer));
     ann.feed(Input::Gossiped {
         peer: Some(peer),
         message: delete(1, 2),
@@ -136,7 +136,7 @@ fn a_hello_does_not_name_the_author_of_offline_writes() {
     let (mut ann, _) = disconnected();
     ann.set("offline", "1");
     let author = ann.replica.author().expect("it has written");
-    ann.feed(Input::PeerUp { peer: Peer(99) });
+    ann.feed(Input::writer_up(Peer(99)));
     let names_author = |(_, frame): &(Peer, Vec<u8>)| frame.windows(8).any(|bytes| *bytes == author.0[..8]);
     assert!(!ann.sent.is_empty() && !ann.sent.iter().any(names_author));
 }
@@ -308,7 +308,7 @@ fn a_delete_of_a_missing_key_is_answered_when_the_key_is_missing_on_the_disk() {
 #[test]
 fn a_member_that_ends_sessions_without_reading_gets_few_hellos() {
     let mut ann = Driver::new(1);
-    ann.feed(Input::PeerUp { peer: PEER });
+    ann.feed(Input::writer_up(PEER));
     let last_hello = |ann: &mut Driver| -> Option<Tag> {
         std::mem::take(&mut ann.sent)
             .iter()

@@ -1,6 +1,7 @@
 //! Tests that search for violations: the seeded simulation and the model check.
 
 mod expiry;
+mod members;
 mod model;
 mod mutations;
 mod rows;

@@ -24,18 +24,26 @@ const LIE_SCHEDULES_MAX: u64 = 5_000;
 
 /// Returns a tenth of the schedules, or all of them in `npm run test:long`.
 fn some_of(schedules: u64) -> u64 {
-    let is_long = env::var("GOSSIPSTORE_TESTS").is_ok_and(|form| form == "long");
-    if is_long { schedules } else { schedules / 10 }
+    if is_long() { schedules } else { schedules / 10 }
+}
+
+fn is_long() -> bool {
+    env::var("GOSSIPSTORE_TESTS").is_ok_and(|form| form == "long")
 }
 
 /// Returns the seeds of this run.
 pub(crate) fn seeds() -> Range<u64> {
+    seeds_of(SCHEDULES / 10)
+}
+
+/// Returns the seeds of this run, of which the short form has `short`.
+pub(crate) fn seeds_of(short: u64) -> Range<u64> {
     match env::var("GOSSIPSTORE_SEED") {
         Ok(seed) => {
             let seed = seed.parse().expect("GOSSIPSTORE_SEED must be a number");
             seed..seed + 1
         }
-        Err(_) => 0..some_of(SCHEDULES),
+        Err(_) => 0..if is_long() { SCHEDULES } else { short },
     }
 }
 

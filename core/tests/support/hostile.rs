@@ -18,7 +18,7 @@ pub fn answer_falsely(victim: &mut Driver, end: End) {
 
 /// As [`answer_falsely`], with an END that depends on the vector that the HELLO has announced.
 pub fn answer_with(victim: &mut Driver, end: impl FnOnce(&VersionVector) -> End) {
-    victim.feed(Input::PeerUp { peer: HOSTILE });
+    victim.feed(Input::writer_up(HOSTILE));
     let sent = std::mem::take(&mut victim.sent);
     let tag = sent.iter().find_map(|(peer, frame)| match Frame::parse(frame) {
         Ok(Frame::Hello(hello)) if *peer == HOSTILE => Some(hello.tag),

@@ -38,8 +38,8 @@ pub fn put_with_context(key: &str, value: &str, context: Option<Context>) -> Wri
 
 /// Links two replicas.
 pub fn connect(a: &mut Driver, b: &mut Driver) {
-    a.feed(Input::PeerUp { peer: PEER });
-    b.feed(Input::PeerUp { peer: PEER });
+    a.feed(Input::writer_up(PEER));
+    b.feed(Input::writer_up(PEER));
 }
 
 /// Cuts the link. Frames in flight are lost.

@@ -1,5 +1,5 @@
 // Invitations, and the words for problems with links, relays and storage.
-import { GossipStore } from '@gossipstore/core';
+
 import jsQR from 'jsqr';
 import { type BoardView, expect, test } from '../../board.ts';
 import { invitationToList, newSecret } from '../../invitation.mjs';
@@ -21,7 +21,7 @@ test('the QR code is a link for a week, which works through the mailbox alone', 
   );
   const link = jsQR(pixels, width, height)?.data as string;
   await expect(ada.page.getByLabel('Link', { exact: true })).toHaveValue(link);
-  const { expires } = await GossipStore.readInvitation(link);
+  const expires = await ada.page.evaluate(() => window.gossipstore?.store.members.invitations.at(-1)?.expires);
   expect(Math.round((Number(expires) - Date.now()) / 86_400_000)).toBe(7);
   await expect(ada.whereabouts).toContainText('in the encrypted mailbox');
   await ada.page.goto('about:blank');
@@ -91,8 +91,10 @@ test('a photo becomes a cover, also in a browser that was never online with its 
 
 test('a bad link is explained, and a link cannot choose a relay', async ({ visit }) => {
   const invitation = await invitationToList(newSecret(), ['ws://127.0.0.1:9']);
-  const { page, whereabouts } = await visit({ path: `#join=${invitation}` });
-  await expect(whereabouts).toContainText('mailbox');
+  const { page } = await visit({ path: `#join=${invitation}` });
+  await expect
+    .poll(() => page.evaluate(() => window.gossipstore?.store.status.relays.map(({ state }) => state)))
+    .toEqual(['connected']);
   const home = new URL('/', page.url()).href;
   for (const [fragment, words] of [
     [`#join=${invitation.slice(0, -9)}`, 'This link is incomplete'],

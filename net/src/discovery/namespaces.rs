@@ -121,7 +121,7 @@ mod tests {
 
     fn setup() -> (Namespaces, PeerId) {
         (
-            Namespaces::new(Secret::from_name("names").namespace_key()),
+            Namespaces::new(Secret::from_name("names").discovery().namespace_key()),
             PeerId::random(),
         )
     }

@@ -93,11 +93,15 @@ impl Group {
             let node = &mut self.nodes[index];
             if is_linked && node.links.insert(to) {
                 node.members.on_connected(id, Some(self.relay), self.now);
-                node.gossip.on_linked(&id);
             } else if !is_linked && node.links.remove(&to) {
                 node.members.on_disconnected(&id, self.now, &mut self.rng);
-                node.gossip.on_unlinked(Peer(to as u64), &id);
             }
+            let links = self.nodes[index]
+                .links
+                .iter()
+                .map(|to| (Peer(*to as u64), self.nodes[*to].id));
+            let links = Vec::from_iter(links);
+            self.nodes[index].gossip.set_links(&links);
         }
     }
 

@@ -96,7 +96,7 @@ pub(crate) enum FromHandler {
 pub(crate) enum LinkError {
     /// The other end does not support the protocols, so it is not a member of any store.
     UnsupportedProtocol,
-    /// The other end does not know the store secret, so it is not a member of this store.
+    /// The other end does not know the discovery secret, so it is not a member of this store.
     NotAMember,
     /// The handshake took too long.
     TimedOut,

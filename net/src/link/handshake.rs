@@ -1,5 +1,5 @@
-//! The handshake at the start of a link: both ends prove that they know the store secret before any
-//! data of the store is sent. See section 6 of core/PROTOCOL.md.
+//! The handshake at the start of a link: both ends prove that they know the discovery secret before
+//! any data of the store is sent. See section 6 of core/PROTOCOL.md.
 //!
 //! ```text
 //! on each end's stream: its challenge, its proof once it has the other's challenge, then frames
@@ -41,7 +41,7 @@ pub(crate) enum Step {
     Authenticated(LinkId),
 }
 
-/// The other end does not know the store secret.
+/// The other end does not know the discovery secret.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct NotAMember;
 
@@ -100,7 +100,7 @@ mod tests {
     /// Returns the two ends of a handshake with these secrets.
     fn pair(secrets: [u8; 2]) -> [Handshake; 2] {
         let [ann, ben] = [(); 2].map(|()| PeerId::random());
-        let [of_ann, of_ben] = secrets.map(|secret| Secret::new([secret; 32]).prover());
+        let [of_ann, of_ben] = secrets.map(|secret| Secret::new([secret; 32]).discovery().prover());
         [
             Handshake::new(of_ann, &ann, &ben, [1; 32]),
             Handshake::new(of_ben, &ben, &ann, [2; 32]),

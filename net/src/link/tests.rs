@@ -17,7 +17,7 @@ fn links(store: &str, local: PeerId) -> Links {
     Links::new(
         local,
         KnownRelays::default(),
-        Secret::from_name(store).prover(),
+        Secret::from_name(store).discovery().prover(),
         rng_for(&local),
     )
 }
@@ -93,7 +93,7 @@ async fn until(sides: &mut [Side; 2], description: &str, condition: impl Fn(&[Si
 #[test]
 fn refuses_a_circuit_to_a_relay() {
     let (local, relay) = (PeerId::random(), PeerId::random());
-    let prover = Secret::from_name("links").prover();
+    let prover = Secret::from_name("links").discovery().prover();
     let mut links = Links::new(local, KnownRelays::of(relay), prover, rng_for(&local));
     for (path, is_accepted) in [
         (Some(PeerPath::Direct), true),

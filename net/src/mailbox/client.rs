@@ -8,15 +8,17 @@ use std::{
 use futures::future::{Either, select};
 use futures_timer::Delay;
 use gossipstore_core::{
-    mailbox::{Action, AnswerChecksum, ListFlags, PackId, Packs, Request},
-    membership::{Secret, relay_url},
-    wire::WireError,
+    mailbox::{Action, AnswerChecksum, CLOCK_TOLERANCE, Keyring, PackId, Packs, Request},
+    membership::{DiscoverySecret, Identity, relay_url},
+    roster::{RelayLog, Roster},
+    time::Timestamp,
 };
 use libp2p::PeerId;
 use web_time::Instant;
 
 use super::{HttpClient, HttpError, line::Line, sync_error::SyncError};
 use crate::{
+    error::StoreError,
     replica::SharedReplica,
     status::{RelayState, RelayStatus},
     transport::address::{self, RelayAddress},
@@ -34,6 +36,9 @@ const LOCATE_TIME: Duration = Duration::from_secs(15);
 /// The most relays that are taken from one answer of a cluster.
 const LOCATED_MAX: usize = 4;
 
+/// A relay reports whole seconds, and its answer takes time. A smaller difference is none.
+const CLOCK_NOISE_SECONDS: u64 = 5;
+
 /// The interval at which a visit checks on work of the replica.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -41,16 +46,22 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 #[derive(Clone)]
 pub(super) struct Client {
     pub(super) store: Arc<SharedReplica>,
-    pub(super) secret: Secret,
-    pub(super) http: Arc<dyn HttpClient>,
+    secret: DiscoverySecret,
+    http: Arc<dyn HttpClient>,
     pub(super) relay: Relay,
-    pub(super) line: Arc<Line>,
-    pub(super) visits: Arc<Mutex<Visits>>,
+    line: Arc<Line>,
+    visits: Arc<Mutex<Visits>>,
 }
 
 /// What the visits over one connection have found.
 #[derive(Default)]
 pub(super) struct Visits {
+    pub(super) log: RelayLog,
+    /// Whether the two logs were merged once.
+    pub(super) has_merged_logs: bool,
+    pub(super) keyring: Keyring,
+    /// By how much the relay's clock is ahead.
+    pub(super) ahead_seconds: Option<i64>,
     /// The list after the last step, for the work beside the steps.
     pub(super) packs: Option<Arc<Packs>>,
     /// Whether the mailbox had files at the last list.
@@ -73,37 +84,66 @@ impl Relay {
     pub(super) fn new(status: &RelayStatus) -> Option<Self> {
         let services = status.services.filter(|services| services.has_mailboxes)?;
         let peer = status.peer.filter(|_| status.state == RelayState::Connected)?;
-        let address = status.address.trim();
+        Self::at(&status.address, peer, services.is_in_cluster)
+    }
+
+    pub(super) fn at(address: &str, peer: PeerId, is_in_cluster: bool) -> Option<Self> {
+        let address = address.trim();
         let url = relay_url::from_multiaddress(address).unwrap_or_else(|| address.into());
         // `ws` becomes `http`, and `wss` becomes `https`.
         let url = format!("http{}/mailbox", url.get(2..)?.trim_end_matches('/'));
         Some(Self {
             url,
             peer,
-            is_in_cluster: services.is_in_cluster,
+            is_in_cluster,
         })
     }
 }
 
 impl Client {
-    /// Returns the list. Packs that were damaged in the previous one stay marked.
-    pub(super) async fn list(&self, previous: Option<Packs>) -> Result<Packs, SyncError> {
-        let response = self
-            .request(Action::List(previous.as_ref().map(Packs::digest)), 0)
-            .await?;
-        let (flags, list) = ListFlags::split(&response).map_err(WireError::from)?;
-        self.visits().has_files = flags.has_files;
-        match previous {
-            Some(previous) if flags.is_unchanged => Ok(previous),
-            previous => {
-                let mut packs = Packs::read(self.secret.mailbox_key(), list)?;
-                previous
-                    .iter()
-                    .flat_map(Packs::damaged)
-                    .for_each(|id| packs.mark_damaged(id));
-                Ok(packs)
-            }
+    pub(super) fn new(store: Arc<SharedReplica>, http: Arc<dyn HttpClient>, relay: Relay) -> Self {
+        let secret = store.read_roster(|roster, _| roster.membership().discovery.clone());
+        Self {
+            store,
+            secret,
+            http,
+            relay,
+            line: Arc::default(),
+            visits: Arc::default(),
         }
+    }
+
+    /// Calls `change` with what is known about the relay's log, the roster and the time.
+    pub(super) fn with_relay_log<T>(
+        &self,
+        change: impl FnOnce(&mut RelayLog, &mut Roster, Timestamp) -> T,
+    ) -> Result<T, StoreError> {
+        let log = &mut self.visits().log;
+        self.store.update_roster(|roster, now| change(log, roster, now))
+    }
+
+    /// Returns the member or public link that signs the requests.
+    pub(super) fn signer(&self) -> Identity {
+        self.store.read_roster(|roster, _| roster.requester().0)
+    }
+
+    pub(super) fn is_writer(&self) -> bool {
+        self.store.read_roster(|roster, _| roster.is_writer())
+    }
+
+    /// Takes the relay's time, in seconds since 1970. Returns whether the last request may have had
+    /// a wrong one.
+    pub(super) fn set_time(&self, time: u64) -> bool {
+        let ahead = time
+            .cast_signed()
+            .saturating_sub((self.store.now().0 / 1_000).cast_signed());
+        let ahead = if ahead.unsigned_abs() <= CLOCK_NOISE_SECONDS {
+            0
+        } else {
+            ahead
+        };
+        let before = self.visits().ahead_seconds.replace(ahead);
+        before.unwrap_or(0).abs_diff(ahead) > CLOCK_TOLERANCE / 2
     }
 
     pub(super) fn visits(&self) -> MutexGuard<'_, Visits> {
@@ -145,6 +185,14 @@ impl Client {
     /// Returns the other relays of the cluster that serve this store, each with its identity,
     /// which the handshake verifies.
     pub(super) async fn locate(&self) -> Result<Vec<RelayAddress>, SyncError> {
+        // The relay serves the store in its cluster only if it knows this member as a writer.
+        let has_merged_logs = self.visits().has_merged_logs;
+        if !has_merged_logs
+            && let Err(error) = self.list(None).await
+            && !matches!(error, SyncError::Denied(_))
+        {
+            return Err(error);
+        }
         let response = self.request(Action::Locate(self.secret.locator()), 0).await?;
         let relay = |line| {
             Some(RelayAddress {
@@ -183,8 +231,22 @@ impl Client {
         checksum.verify(answer).ok_or_else(|| HttpError::no_response(foreign))
     }
 
+    /// Encodes and signs a request.
     pub(super) fn encode(&self, action: Action<'_>) -> Vec<u8> {
+        let ahead = self.visits().ahead_seconds.unwrap_or(0);
+        let (signer, key, store, now) = self.store.read_roster(|roster, now| {
+            let (signer, keys) = roster.requester();
+            (signer, keys.signing.clone(), roster.log().owner(), now)
+        });
         let access = self.secret.mailbox_access(&self.relay.peer.to_bytes());
-        Request { access, action }.encode()
+        let time = (now.0 / 1_000).saturating_add_signed(ahead);
+        Request {
+            access,
+            store,
+            signer,
+            time,
+            action,
+        }
+        .encode(&key)
     }
 }

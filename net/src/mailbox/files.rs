@@ -3,20 +3,24 @@
 //! A file is uploaded after the pack with its reference. So a member that has read all packs knows
 //! every file that is needed.
 
-use std::{sync::Arc, time::Duration};
+use std::{pin::pin, sync::Arc, time::Duration};
 
-use futures::future::{join, select};
+use futures::future::{Either, join, select};
 use futures_timer::Delay;
 use gossipstore_core::{
     files::{CONFIRMATION_LIFETIME, FileId, Reference},
     mailbox::{Action, ListDigest, NAMED_FILES_MAX, Packs},
+    membership::PackHash,
     ordered::{OrderedMap, OrderedSet},
     time::Timestamp,
     wire::{WireError, bytes::Reader},
 };
 
 use super::{client::Client, sync_error::SyncError};
-use crate::{replica::files::FileMailbox, storage::Pending};
+use crate::{replica::mailboxes::ConnectedMailbox, storage::Pending};
+
+/// How long a change of a role waits for the events of packs.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The shortest time between two looks at all files.
 const SCAN_PAUSE: Duration = Duration::from_millis(100);
@@ -44,13 +48,29 @@ struct FileCopies {
     outdated: Option<ListDigest>,
 }
 
-impl FileMailbox for Client {
+impl ConnectedMailbox for Client {
     fn read(&self, file: Reference, part: u32) -> Pending<Option<Vec<u8>>> {
         let (client, range) = (self.clone(), file.sealed_range(part));
         Box::pin(async move {
             let (id, offset, length) = (file.id(), range.start, (range.end - range.start) as usize);
             let sealed = client.request(Action::Read { id, offset, length }, length).await;
             file.key.open(part, sealed.ok()?)
+        })
+    }
+
+    fn valid_packs(&self) -> Pending<Option<Vec<PackHash>>> {
+        let client = self.clone();
+        Box::pin(async move {
+            let previous = client.visits().packs.as_deref().cloned();
+            let listed = client.list(previous).await.ok()?;
+            // The member may replace these packs before the relay knows of the change. Then this
+            // device uploads their events again.
+            let reading = pin!(client.read_missing(Some(listed.clone())));
+            let packs = match select(reading, Delay::new(READ_TIMEOUT)).await {
+                Either::Left((Ok(read), _)) => read,
+                _ => listed,
+            };
+            Some(packs.hashes().collect())
         })
     }
 }
@@ -60,7 +80,7 @@ impl Client {
         target_arch = "wasm32",
         allow(clippy::arc_with_non_send_sync, reason = "a tab has one thread")
     )]
-    pub(super) fn into_file_mailbox(self) -> Arc<dyn FileMailbox> {
+    pub(super) fn into_connected(self) -> Arc<dyn ConnectedMailbox> {
         Arc::new(self)
     }
 
@@ -89,14 +109,16 @@ impl Client {
     }
 
     async fn visit_files(&self, copies: &mut FileCopies, packs: &Packs) -> Result<(), SyncError> {
-        let me = self.store.read(|replica| replica.replica());
+        let is_writer = self.is_writer();
         let (asked, all) = self.store.with_files(|files, store, now| {
             let count = copies.named.len();
             copies.named.retain(|id, _| store.refers_to(id));
             copies.is_complete &= copies.named.len() == count;
             copies.own.retain(|id| store.refers_to(id));
             copies.own.extend(files.catalog.unsent().map(|(id, _)| id));
-            let written = store.files().filter(|entry| entry.dot.author.replica() == me);
+            let written = store
+                .files()
+                .filter(|entry| store.own_authors().contains(&entry.dot.author));
             copies.own.extend(written.map(|entry| entry.id));
             let is_older = |id: &FileId, age| copies.named.get(id).is_none_or(|(_, at)| *at + age <= now);
             let unnamed = store
@@ -112,7 +134,7 @@ impl Client {
             let is_whole = |(id, size): &(FileId, u64)| copies.named.get(id).is_some_and(|(stored, _)| stored > size);
             let added_again = files.catalog.unsent().filter(is_whole).map(|(id, _)| id);
             let asked = Vec::from_iter(OrderedSet::from_iter(unnamed.chain(evictable).chain(added_again)));
-            let is_due = !copies.is_complete && copies.outdated != Some(packs.digest());
+            let is_due = is_writer && !copies.is_complete && copies.outdated != Some(packs.digest());
             (asked, is_due.then(|| packs.all_files(store)).flatten())
         });
         match all.filter(|all| all.len() <= NAMED_FILES_MAX) {
@@ -128,7 +150,9 @@ impl Client {
         }
         let mut result = Ok(());
         for file in self.store.with_files(|files, store, now| {
-            let listed = store.files().filter(|entry| packs.vector().covers(&entry.dot));
+            let listed = store
+                .files()
+                .filter(|entry| is_writer && packs.vector().covers(&entry.dot));
             let due = listed.filter(|entry| {
                 copies.named.get(&entry.id).is_some_and(|(stored, at)| {
                     let next = entry.file.first_part_after(*stored);

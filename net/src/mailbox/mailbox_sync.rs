@@ -5,8 +5,14 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use futures::StreamExt as _;
-use gossipstore_core::{id::Dot, membership::Secret, replica::Input, time::Timestamp};
+use futures::{StreamExt as _, stream::FuturesUnordered};
+use gossipstore_core::{
+    id::Dot,
+    membership::{LogDigest, Role, Ticket},
+    replica::Input,
+    roster::Access,
+    time::Timestamp,
+};
 use rand::{SeedableRng as _, rngs::SmallRng};
 
 use super::{
@@ -14,6 +20,7 @@ use super::{
     client::{Client, Relay},
     relay_copy::{Located, RelayCopy},
     schedule::Step,
+    visitor,
 };
 use crate::{
     replica::{
@@ -22,6 +29,7 @@ use crate::{
     },
     runtime::{random::random_bytes, timer::Timer},
     status::{RelayState, RelayStatus},
+    storage::Pending,
     transport::address::{self, RelayAddress},
 };
 
@@ -33,7 +41,6 @@ const REFERRED_MAX: usize = 8;
 
 pub(super) struct MailboxSync {
     store: Arc<SharedReplica>,
-    secret: Secret,
     http: Arc<dyn HttpClient>,
     referrals: Referrals,
     events: Events,
@@ -44,29 +51,56 @@ pub(super) struct MailboxSync {
     /// The relays that clusters have named. All of them keep a copy.
     referred: Vec<RelayAddress>,
     copies: Vec<RelayCopy>,
+    /// For a visitor, the tasks that reach the relays.
+    visitor: Option<FuturesUnordered<Pending<Option<()>>>>,
+    /// The values of `Roster::revocations` and `Roster::is_writer` that the copies know of.
+    revocations: u64,
+    is_writer: bool,
+    /// The invitation with which the copies were connected.
+    ticket: Option<Ticket>,
+    /// The last value of `Roster::set_awaiting_relay`.
+    is_awaiting_relay: bool,
     /// The last own event that the schedules know of.
     last_event: Option<Dot>,
     /// The last value of [`Input::Mailbox`].
     is_reachable: bool,
     is_flush_requested: bool,
-    is_stopped: bool,
+    erasure: Option<Erasure>,
     rng: SmallRng,
     timer: Timer,
     waker: Waker,
 }
 
+/// A deletion of the mailboxes. Nothing is uploaded from its start until there is something new.
+struct Erasure {
+    began_at: Progress,
+    has_ended: bool,
+}
+
+/// The last own event, and the log.
+#[derive(PartialEq, Eq)]
+struct Progress(Option<Dot>, LogDigest);
+
+impl Progress {
+    fn of(store: &SharedReplica) -> Self {
+        store.read_with_roster(|replica, roster, _| Self(replica.last_event(), roster.log().digest(false)))
+    }
+}
+
 impl MailboxSync {
-    pub(super) fn new(
-        store: Arc<SharedReplica>,
-        secret: Secret,
-        http: Arc<dyn HttpClient>,
-        referrals: Referrals,
-    ) -> Self {
+    pub(super) fn new(store: Arc<SharedReplica>, http: Arc<dyn HttpClient>, referrals: Referrals) -> Self {
         let relays = store.relays();
+        let connect =
+            |position| Box::pin(visitor::connect(Arc::clone(&store), Arc::clone(&http), position)) as Pending<_>;
+        let is_visitor = store.read_roster(|roster, _| roster.is_visitor());
         let mut sync = Self {
+            visitor: is_visitor.then(|| (0..relays.len()).map(connect).collect()),
+            ticket: store.read_roster(|roster, _| roster.membership().ticket.clone()),
+            revocations: 0,
+            is_writer: store.read_roster(|roster, _| roster.is_writer()),
+            is_awaiting_relay: false,
             events: store.subscribe(Some(WatchedPrefixes::default())),
             store,
-            secret,
             http,
             referrals,
             configured_count: relays.len(),
@@ -76,7 +110,7 @@ impl MailboxSync {
             last_event: None,
             is_reachable: false,
             is_flush_requested: false,
-            is_stopped: false,
+            erasure: None,
             // Only the lengths of pauses depend on it.
             rng: SmallRng::from_seed(random_bytes().unwrap_or_default()),
             timer: Timer::default(),
@@ -97,19 +131,30 @@ impl MailboxSync {
                 self.copies.clear();
                 return Poll::Ready(());
             }
+            if let Some(tasks) = &mut self.visitor {
+                while let Poll::Ready(Some(_)) = tasks.poll_next_unpin(cx) {}
+            }
             let now = self.store.now();
             let relays = self.store.relays();
             if relays != self.relays {
                 self.relays = relays;
                 self.choose_relays(now);
             }
-            if self.is_stopped {
+            let progress = || Progress::of(&self.store);
+            let is_over = |erasure: &mut Erasure| erasure.has_ended && erasure.began_at != progress();
+            if self.erasure.take_if(is_over).is_some() {
+                self.report();
+            }
+            self.await_logs(now);
+            if self.erasure.is_some() {
                 return Poll::Pending;
             }
+            self.follow_roster(now);
             self.schedule_uploads(now);
             if self.poll_steps(cx, now).is_ready() {
                 continue;
             }
+            self.await_logs(now);
             self.timer
                 .set(self.copies.iter().filter_map(RelayCopy::poll_timeout).min(), now);
             if self.timer.poll(cx).is_pending() {
@@ -134,8 +179,11 @@ impl MailboxSync {
     }
 
     /// Ends all uploads. Returns the access to each mailbox.
-    pub(super) fn stop(&mut self) -> Vec<Result<Client, HttpError>> {
-        self.is_stopped = true;
+    pub(super) fn begin_erasure(&mut self) -> Vec<Result<Client, HttpError>> {
+        self.erasure = Some(Erasure {
+            began_at: Progress::of(&self.store),
+            has_ended: false,
+        });
         let stop = |copy: &mut RelayCopy| {
             copy.reconnect(copy.client.clone(), self.store.now());
             let unreachable = || HttpError::no_response(format!("the relay {} is not connected", copy.relay));
@@ -144,6 +192,12 @@ impl MailboxSync {
         let clients = self.copies.iter_mut().map(stop).collect();
         self.report();
         clients
+    }
+
+    /// Lets the next own write or change of the log be uploaded again.
+    pub(super) fn end_erasure(&mut self) {
+        self.erasure.iter_mut().for_each(|erasure| erasure.has_ended = true);
+        self.waker.wake_by_ref();
     }
 
     /// Updates the list of copies after the relays have changed.
@@ -170,18 +224,14 @@ impl MailboxSync {
                 continue;
             }
             let known = before.iter().position(|copy| copy.relay == *address);
-            let mut copy = known.map_or_else(|| RelayCopy::new(address.clone()), |index| before.swap_remove(index));
+            let mut copy = known.map_or_else(
+                || RelayCopy::new(address.clone(), self.visitor.is_some()),
+                |index| before.swap_remove(index),
+            );
             let relay = status.and_then(Relay::new);
             if relay.as_ref() != copy.client.as_ref().map(|client| &client.relay) {
                 has_lost_relay |= relay.is_none();
-                let client = relay.map(|relay| Client {
-                    store: Arc::clone(&self.store),
-                    secret: self.secret.clone(),
-                    http: Arc::clone(&self.http),
-                    relay,
-                    line: Arc::default(),
-                    visits: Arc::default(),
-                });
+                let client = relay.map(|relay| Client::new(Arc::clone(&self.store), Arc::clone(&self.http), relay));
                 copy.reconnect(client, now);
             }
             self.copies.push(copy);
@@ -194,7 +244,7 @@ impl MailboxSync {
         }
         let clients = self.copies.iter().filter_map(|copy| copy.client.clone());
         self.store
-            .set_file_mailboxes(clients.map(Client::into_file_mailbox).collect());
+            .set_connected_mailboxes(clients.map(Client::into_connected).collect());
         self.report();
     }
 
@@ -224,10 +274,61 @@ impl MailboxSync {
         self.choose_relays(now);
     }
 
+    /// Lets new links wait while a relay may be about to report a removal.
+    fn await_logs(&mut self, now: Timestamp) {
+        let awaited = self
+            .copies
+            .iter_mut()
+            .map(|copy| copy.is_awaited(now))
+            .filter(|is_awaited| *is_awaited)
+            .count();
+        let is_awaiting = awaited > 0 && self.erasure.is_none();
+        if std::mem::replace(&mut self.is_awaiting_relay, is_awaiting) != is_awaiting {
+            // This fails only if the store is closed.
+            let _ = self
+                .store
+                .update_roster(|roster, now| roster.set_awaiting_relay(is_awaiting, now));
+        }
+    }
+
+    /// Tells each copy about changes of the log and of the own role.
+    fn follow_roster(&mut self, now: Timestamp) {
+        let (log, revocations, access) = self
+            .store
+            .read_roster(|roster, _| (roster.log().digest(true), roster.revocations(), roster.access()));
+        let is_writer = matches!(access, Access::Granted(role) if role >= Role::Writer);
+        let has_revocation = std::mem::replace(&mut self.revocations, revocations) != revocations;
+        let is_new_writer = !std::mem::replace(&mut self.is_writer, is_writer) && is_writer;
+        let polls_often = (self.visitor.is_some() || matches!(access, Access::Joining | Access::Granted(Role::Reader)))
+            && !self.store.has_writers();
+        if self.store.read_roster(|roster, _| {
+            std::mem::replace(&mut self.ticket, roster.membership().ticket.clone()) != self.ticket
+        }) {
+            // Key packs and refusals of earlier visits were for another invitation.
+            self.copies.clear();
+            self.choose_relays(now);
+        }
+        for copy in &mut self.copies {
+            if has_revocation {
+                copy.on_revocation(now);
+            }
+            if is_new_writer {
+                copy.schedule.request(Step::Locate, now);
+            }
+            if polls_often {
+                copy.schedule.poll_often();
+            }
+            copy.offer_log(log, now);
+        }
+    }
+
     /// Tells each schedule about the events that its mailbox lacks.
     fn schedule_uploads(&mut self, now: Timestamp) {
         let is_flush_requested = std::mem::take(&mut self.is_flush_requested);
-        let is_alone = !self.store.has_peers();
+        if !self.is_writer {
+            return;
+        }
+        let is_alone = !self.store.has_writers();
         self.store.read(|replica| {
             let has_written = std::mem::replace(&mut self.last_event, replica.last_event()) != self.last_event;
             for RelayCopy { stored, schedule, .. } in &mut self.copies {
@@ -272,7 +373,7 @@ impl MailboxSync {
             // This fails only if the store is closed.
             let _ = self.store.try_feed(Input::Mailbox { is_reachable });
         }
-        let copies = self.copies.iter().filter(|_| !self.is_stopped);
+        let copies = self.copies.iter().filter(|_| self.erasure.is_none());
         let error = |copy: &RelayCopy| find(&self.relays, &copy.relay)?.error.as_ref();
         self.store
             .set_mailbox_status(copies.map(|copy| copy.report(error(copy))).collect());

@@ -3,13 +3,15 @@
 //!
 //! The relays store the copies as *packs* and cannot read them. `gossipstore_core::mailbox` decides
 //! which packs to read and to upload. Here, `mailbox_sync` chooses the relays, and has a
-//! `relay_copy` for each. Its `schedule` chooses the times, and its `client` does the `reading` and
-//! `uploading`. Merges and `files` run beside these steps, so that no small write waits for them.
+//! `relay_copy` for each. Its `schedule` chooses the times, and its `client` does the `listing`,
+//! `reading` and `uploading`. Merges and `files` run beside these steps, so that no small write
+//! waits for them.
 
 mod client;
 mod files;
 mod http_client;
 mod line;
+mod listing;
 mod mailbox_sync;
 #[cfg(not(target_arch = "wasm32"))]
 mod native_http_client;
@@ -20,6 +22,7 @@ mod schedule;
 mod spool;
 mod sync_error;
 mod uploading;
+mod visitor;
 
 use std::{
     fmt,
@@ -28,7 +31,7 @@ use std::{
 };
 
 use futures::StreamExt as _;
-use gossipstore_core::{membership::Secret, ordered::OrderedSet, replica::Input};
+use gossipstore_core::{membership::Role, ordered::OrderedSet, replica::Input};
 
 use self::mailbox_sync::MailboxSync;
 #[cfg(not(target_arch = "wasm32"))]
@@ -52,6 +55,8 @@ pub struct Mailboxes {
 /// Why the copies were not all deleted.
 #[derive(Clone, Debug)]
 pub enum EraseError {
+    /// This member is no admin. Nothing was deleted.
+    NotAnAdmin,
     /// A relay has not answered. The other copies are deleted.
     Unreachable(HttpError),
     /// The mailboxes may have the only copies of files. Nothing was deleted.
@@ -72,8 +77,8 @@ impl Mailboxes {
         target_arch = "wasm32",
         allow(clippy::arc_with_non_send_sync, reason = "a tab has one thread")
     )]
-    pub(crate) fn new(store: Arc<SharedReplica>, secret: Secret, http: impl HttpClient, referrals: Referrals) -> Self {
-        let sync = MailboxSync::new(Arc::clone(&store), secret, Arc::new(http), referrals);
+    pub(crate) fn new(store: Arc<SharedReplica>, http: impl HttpClient, referrals: Referrals) -> Self {
+        let sync = MailboxSync::new(Arc::clone(&store), Arc::new(http), referrals);
         Self {
             store,
             sync: Arc::new(Mutex::new(sync)),
@@ -110,13 +115,17 @@ impl Mailboxes {
         self.lock().last_requests()
     }
 
-    /// Deletes the copies, and uploads no new ones until the store is opened again. Other members
-    /// upload theirs when they notice. [`Self::run`] must be running.
+    /// Deletes the copies, and uploads no new ones until the next own write, change of members or
+    /// opening. Other members upload theirs when they notice. [`Self::run`] must be running.
     ///
     /// # Errors
-    /// Fails if a relay cannot be reached. The other copies are deleted; call it again later.
-    /// Unless `discards_files`, it deletes nothing while this device lacks a file.
+    /// Fails if this member is no admin, or if a relay cannot be reached. The other copies are
+    /// deleted; call it again later. Unless `discards_files`, it deletes nothing while this device
+    /// lacks a file.
     pub async fn erase(&self, discards_files: bool) -> Result<(), EraseError> {
+        if self.store.read_roster(|roster, _| roster.role()) != Some(Role::Admin) {
+            return Err(EraseError::NotAnAdmin);
+        }
         // An upload in progress would bring a copy back.
         self.flush().await;
         let files = self.store.with_files(|files, store, _| {
@@ -128,7 +137,7 @@ impl Mailboxes {
         if files > 0 && !discards_files {
             return Err(EraseError::FilesMissing { files });
         }
-        let clients = self.lock().stop();
+        let clients = self.lock().begin_erasure();
         let mut outcome = Ok(());
         for client in clients {
             let erased = match client {
@@ -138,7 +147,8 @@ impl Mailboxes {
             outcome = outcome.and(erased);
         }
         // This fails only if the store is closed.
-        let _ = self.store.try_feed(Input::MailboxErased);
+        let _ = self.store.try_feed(Input::CopiesLost);
+        self.lock().end_erasure();
         outcome.map_err(EraseError::Unreachable)
     }
 

@@ -59,6 +59,10 @@ impl Client {
             self.visits().searched.push(pack.id);
         }
         packs.drop_bytes();
+        if packs.is_complete() && !self.is_writer() {
+            let vector = Arc::new(packs.vector().clone());
+            self.store.try_feed(Input::MailboxRead { vector })?;
+        }
         self.visits()
             .searched
             .retain(|id| packs.ids().any(|listed| listed == *id));
@@ -98,7 +102,7 @@ impl Client {
     }
 
     fn is_fetching_from_member(&self) -> bool {
-        self.store.has_peers() && self.store.read(Replica::is_fetching)
+        self.store.has_writers() && self.store.read(Replica::is_fetching)
     }
 
     async fn pass(&self, packs: &Packs, pack: &Pack, mut pass: Pass<'_>) -> Result<(), SyncError> {

@@ -11,12 +11,14 @@ use gossipstore_core::{
     causality::VersionVector,
     id::Digest,
     mailbox::{Defect, Packs},
+    membership::LogDigest,
     replica::Input,
     time::Timestamp,
 };
 use rand::rngs::SmallRng;
 
 use super::{
+    HttpError,
     client::Client,
     schedule::{Schedule, Step},
     sync_error::SyncError,
@@ -34,6 +36,9 @@ const LAST_REQUEST_DELAY: Duration = Duration::from_millis(500);
 /// WebSockets of a page that is being left before it tells the page.
 const DISCONNECT_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
+/// How long new links wait for the log of a relay, which may have a removal.
+const LOG_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// The relays that a cluster has named.
 pub(super) type Located = Vec<RelayAddress>;
 
@@ -41,6 +46,7 @@ pub(super) type Located = Vec<RelayAddress>;
 pub(super) struct RelayCopy {
     /// The relay's address, as the status shows it.
     pub(super) relay: String,
+    is_visitor: bool,
     /// `None` while the relay is not connected.
     pub(super) client: Option<Client>,
     pub(super) schedule: Schedule,
@@ -57,6 +63,10 @@ pub(super) struct RelayCopy {
     last_connection: Option<((Client, Packs), Timestamp)>,
     /// The events in the last list. Kept while the relay is not connected.
     pub(super) stored: Option<Arc<VersionVector>>,
+    /// The last own log that a visit has dealt with completely.
+    log: Option<LogDigest>,
+    /// Until when links wait for the relay's log.
+    awaited_until: Option<Timestamp>,
     /// The state of the replica at the last [`Self::last_request`].
     last_sent: Option<Digest>,
     error: Option<String>,
@@ -68,9 +78,10 @@ enum Outcome {
 }
 
 impl RelayCopy {
-    pub(super) fn new(relay: String) -> Self {
+    pub(super) fn new(relay: String, is_visitor: bool) -> Self {
         Self {
             relay,
+            is_visitor,
             ..Self::default()
         }
     }
@@ -82,20 +93,51 @@ impl RelayCopy {
             last_connection: lost.map(|lost| (lost, now + DISCONNECT_GRACE_PERIOD)),
             last_sent: self.last_sent.filter(|_| client.is_none()),
             stored: self.stored.take().filter(|_| client.is_none()),
+            log: self.log.filter(|_| client.is_none()),
+            awaited_until: client.as_ref().map(|_| now + LOG_TIMEOUT),
             client,
-            ..Self::new(std::mem::take(&mut self.relay))
+            ..Self::new(std::mem::take(&mut self.relay), self.is_visitor)
         };
     }
 
     /// Returns whether the mailbox works.
     pub(super) fn accepts_uploads(&self) -> bool {
-        self.packs.is_some()
+        self.packs.is_some() && self.client.as_ref().is_some_and(Client::is_writer)
+    }
+
+    /// Returns whether new links still wait for the log of this relay.
+    pub(super) fn is_awaited(&mut self, now: Timestamp) -> bool {
+        let has_answered = self.error.is_some()
+            || self
+                .client
+                .as_ref()
+                .is_none_or(|client| client.visits().has_merged_logs);
+        self.awaited_until.take_if(|until| has_answered || *until <= now);
+        self.awaited_until.is_some()
+    }
+
+    /// Brings the relay this log at once, unless it has got it.
+    pub(super) fn offer_log(&mut self, log: LogDigest, now: Timestamp) {
+        if self.log != Some(log) && self.step.is_none() {
+            self.schedule.request(Step::Upload, now);
+        }
+    }
+
+    /// Ends all work, because somebody has lost a right: a pack that is being read may be invalid
+    /// now.
+    pub(super) fn on_revocation(&mut self, now: Timestamp) {
+        if let Some((step, _)) = self.step.take() {
+            self.schedule.request(step, now);
+        }
+        self.is_merged &= self.merge.take().is_none();
+        self.schedule.request(Step::Read, now);
     }
 
     /// Returns when [`Self::start_step`] has to be called next.
     pub(super) fn poll_timeout(&self) -> Option<Timestamp> {
         let next = (self.client.is_some() && self.step.is_none()).then(|| self.schedule.poll_timeout());
-        next.or(self.last_connection.as_ref().map(|(_, until)| *until))
+        let next = next.or(self.last_connection.as_ref().map(|(_, until)| *until));
+        next.into_iter().chain(self.awaited_until).min()
     }
 
     /// Begins the next step, if one is due.
@@ -157,6 +199,11 @@ impl RelayCopy {
                     .packs
                     .as_ref()
                     .is_none_or(|before| before.digest() != packs.digest());
+                if step == Step::Upload {
+                    self.log = self
+                        .own_log()
+                        .filter(|_| self.client.as_ref().is_some_and(|client| client.has_log_of(&packs)));
+                }
                 self.set_packs(packs);
                 if step == Step::Upload {
                     self.schedule.on_succeeded();
@@ -168,15 +215,38 @@ impl RelayCopy {
             // The relay's own mailbox works without its cluster.
             Err(_) if step == Step::Locate => self.schedule.request(step, now + LOCATE_RETRY_DELAY),
             Err(SyncError::Postponed) => self.schedule.on_postponed(now),
-            Err(error) if error.is_conflict() && self.schedule.on_conflict(now) => {}
+            Err(error @ SyncError::Denied(_)) => {
+                self.error = Some(error.to_string());
+                self.log = self.own_log();
+                self.packs = None;
+                self.stored = None;
+                self.schedule.on_denied();
+            }
+            Err(error) if (error.is_conflict() || error.is_forbidden()) && self.schedule.on_conflict(now) => {}
             Err(error) => {
                 tracing::info!(relay = self.relay, %error, "the copy at a relay was not updated");
                 self.error = Some(error.to_string());
                 self.packs = None;
                 self.schedule.on_failed(now, rng);
+                // A visitor has no connection whose end would show that the relay is gone.
+                if let (Some(client), SyncError::HttpClient(HttpError { status: None, reason })) =
+                    (&self.client, &error)
+                    && self.is_visitor
+                {
+                    client.store.update_relay(&self.relay, |relay| relay.fail(reason));
+                }
             }
         }
         Poll::Ready(Vec::new())
+    }
+
+    fn own_log(&self) -> Option<LogDigest> {
+        Some(
+            self.client
+                .as_ref()?
+                .store
+                .read_roster(|roster, _| roster.log().digest(true)),
+        )
     }
 
     fn set_packs(&mut self, packs: Packs) {
@@ -188,7 +258,9 @@ impl RelayCopy {
     }
 
     fn start_merge(&mut self) {
-        if let (Some(client), Some(packs), None, false) = (&self.client, &self.packs, &self.merge, self.is_merged) {
+        if let (Some(client), Some(packs), None, false) = (&self.client, &self.packs, &self.merge, self.is_merged)
+            && client.is_writer()
+        {
             let (client, packs) = (client.clone(), packs.clone());
             self.is_merged = true;
             self.merge = Some(Box::pin(async move { client.merge(&packs).await }));
@@ -226,12 +298,11 @@ impl RelayCopy {
             .as_ref()
             .map(|((client, packs), _)| (client, packs));
         let (client, packs) = self.client.as_ref().zip(self.packs.as_ref()).or(last_connection)?;
-        let (request, digest) = client.store.read(|replica| {
-            if packs.vector().dominates(replica.vector()) || self.last_sent == Some(replica.digest()) {
-                return None;
-            }
-            Some((client.last_request(packs, replica)?, replica.digest()))
-        })?;
+        let unsent = client
+            .store
+            .read(|replica| (!packs.vector().dominates(replica.vector())).then(|| replica.digest()));
+        let digest = unsent.filter(|digest| self.last_sent != Some(*digest))?;
+        let request = client.last_request(packs)?;
         self.last_sent = Some(digest);
         // The page may only be hidden, and go on.
         self.schedule.request(Step::Read, now + LAST_REQUEST_DELAY);
@@ -243,6 +314,7 @@ impl RelayCopy {
         MailboxReport {
             relay: self.relay.clone(),
             stored: self.stored.clone(),
+            log: self.log,
             error: if self.client.is_some() {
                 self.error.clone()
             } else {
@@ -258,6 +330,7 @@ fn explain(defect: Defect) -> &'static str {
             "a part of it cannot be read, so data may be missing here; the next member who has the data repairs it, \
              or `eraseMailbox` gives that part up"
         }
+        Defect::Locked => "its key was not given to this member yet; that happens when a writer is online",
         Defect::NewerVersion => "a newer version has written to it; update the app, or call `eraseMailbox`",
     }
 }

@@ -21,6 +21,10 @@ const REMOTE_UPLOAD_DELAY: Duration = Duration::from_secs(15);
 const READ_INTERVAL: Duration = Duration::from_secs(60);
 const LOCATE_INTERVAL: Duration = Duration::from_secs(10 * 60);
 
+/// How often a reader asks for new packs while no writer is linked, and a newcomer whether it is
+/// let in.
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
+
 /// The pause after a failed step.
 const BACKOFF: Backoff = Backoff {
     base: Duration::from_secs(2),
@@ -44,6 +48,8 @@ pub(super) struct Schedule {
     locate_at: Timestamp,
     read_at: Timestamp,
     upload_at: Option<Timestamp>,
+    /// When the last read began.
+    last_read_at: Timestamp,
     /// When the first own write was made that is not uploaded.
     unsaved_since: Option<Timestamp>,
     /// The end of the pause after a failure.
@@ -61,6 +67,7 @@ impl Schedule {
             self.locate_at = now + LOCATE_INTERVAL;
             Some(Step::Locate)
         } else if self.read_at <= now {
+            self.last_read_at = now;
             self.read_at = now + READ_INTERVAL;
             self.upload_at = Some(now);
             Some(Step::Read)
@@ -91,6 +98,17 @@ impl Schedule {
             jitter(REMOTE_UPLOAD_DELAY, 1.0 / 3.0, rng)
         };
         self.request(Step::Read, now + delay);
+    }
+
+    /// Reads more often, because nobody else brings new writes.
+    pub(super) fn poll_often(&mut self) {
+        self.request(Step::Read, self.last_read_at + POLL_INTERVAL);
+    }
+
+    /// Handles a relay that does not know this member. There is nothing to upload then.
+    pub(super) fn on_denied(&mut self) {
+        self.upload_at = None;
+        self.on_succeeded();
     }
 
     /// Makes a step due by a time.

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use gossipstore_core::{mailbox::STATUS_OUTDATED, wire::WireError};
+use gossipstore_core::{mailbox::STATUS_OUTDATED, membership::LogError, roster::Access, wire::WireError};
 
 use super::HttpError;
 use crate::{error::StoreError, storage::StorageError};
@@ -12,6 +12,14 @@ pub(super) enum SyncError {
     HttpClient(HttpError),
     /// The relay has sent something else than a list or a pack.
     Invalid(WireError),
+    /// The relay does not know this device as a member.
+    Denied(Access),
+    /// The relay's membership log cannot be merged.
+    Log(LogError),
+    /// The two logs differ in another way after each exchange.
+    LogUnsettled,
+    /// The log has changed since the list was read.
+    LogChanged,
     /// The answer cannot be the requested part of a pack.
     WrongLength,
     /// No linked member has some values that the next pack needs.
@@ -38,7 +46,14 @@ pub(super) enum SyncError {
 impl SyncError {
     /// Returns whether another member has changed the list of packs in the meantime.
     pub(super) fn is_conflict(&self) -> bool {
-        matches!(self, Self::HttpClient(error) if error.status == Some(STATUS_OUTDATED))
+        matches!(self, Self::LogChanged)
+            || matches!(self, Self::HttpClient(error) if error.status == Some(STATUS_OUTDATED))
+    }
+
+    /// Returns whether the relay has refused the signer. It may know a newer log, or have lost its
+    /// own.
+    pub(super) fn is_forbidden(&self) -> bool {
+        matches!(self, Self::HttpClient(error) if error.status == Some(403))
     }
 
     /// Returns whether the mailbox or its relay has no room: the status "Insufficient Storage".
@@ -53,6 +68,16 @@ impl fmt::Display for SyncError {
             Self::HttpClient(_) if self.is_conflict() => f.write_str("the list of packs keeps changing"),
             Self::HttpClient(error) => error.fmt(f),
             Self::Invalid(error) => write!(f, "the relay has sent invalid data: {error}"),
+            Self::Denied(Access::Joining) => {
+                f.write_str("the relay does not know the invitation yet; the admin who made it has to be online once")
+            }
+            Self::Denied(Access::Refused(_)) => f.write_str("the invitation has ended; ask an admin for a new one"),
+            Self::Denied(Access::Removed) => f.write_str("this member was removed; ask an admin for a new invitation"),
+            Self::Denied(Access::Granted(_)) => {
+                f.write_str("the relay does not know this member or link; an admin has to be online once")
+            }
+            Self::Log(error) => error.fmt(f),
+            Self::LogUnsettled | Self::LogChanged => f.write_str("the membership log keeps changing"),
             Self::WrongLength => f.write_str("the answer has the wrong length"),
             Self::ValuesMissing => f.write_str("some values have yet to arrive from another member"),
             Self::Refused | Self::Incomplete => f.write_str("the copy cannot be merged"),
@@ -77,6 +102,12 @@ impl From<HttpError> for SyncError {
 impl From<WireError> for SyncError {
     fn from(error: WireError) -> Self {
         Self::Invalid(error)
+    }
+}
+
+impl From<LogError> for SyncError {
+    fn from(error: LogError) -> Self {
+        Self::Log(error)
     }
 }
 

@@ -5,8 +5,10 @@ use gossipstore_core::{
     budget::Budget,
     causality::VersionVector,
     files::CHUNK_BYTES,
-    mailbox::{Action, Listing, PART_BYTES_MAX, PackId, Packs, Part, Recorder, Spooled, Upload},
+    mailbox::{Action, Listing, PART_BYTES_MAX, PackId, Packs, Part, Recorder, Sealed, Spooled, Upload},
     replica::Replica,
+    roster::Roster,
+    time::Timestamp,
     wire::{WireError, bytes::Reader},
 };
 
@@ -29,13 +31,12 @@ const REPEATED_BYTES_MAX: u64 = 8 * 1024;
 /// A pack that the mailbox has listed.
 pub(super) struct Uploaded {
     upload: Upload,
-    vector: VersionVector,
-    length: u64,
+    sealed: Sealed,
 }
 
 impl Uploaded {
     pub(super) fn add_to(self, packs: &mut Packs) {
-        packs.on_uploaded(self.upload, self.vector, self.length);
+        packs.on_uploaded(self.upload, self.sealed);
     }
 }
 
@@ -49,12 +50,22 @@ struct Mode {
 }
 
 impl Client {
-    /// Uploads the events that the mailbox lacks. Returns the new list.
+    /// Uploads the operations of the log, the key and the events that the mailbox lacks. Returns
+    /// the new list.
     pub(super) async fn upload_missing(&self, mut packs: Packs) -> Result<Packs, SyncError> {
+        if !self.has_log_of(&packs) {
+            packs = self.read_missing(Some(packs)).await?;
+        }
+        if !self.is_writer() {
+            return Ok(packs);
+        }
+        self.rotate(&mut packs).await?;
         if let Some(uploaded) = self.resume(&packs, false).await? {
             uploaded.add_to(&mut packs);
         }
-        let mut has_all_values = self.store.read(|replica| replica.store().deferred_count() == 0);
+        // A pack may only seem invalid, if the relay has operations that are missing here.
+        let is_covered = self.with_relay_log(|log, roster, _| log.is_covered(roster))?;
+        let mut has_all_values = is_covered && self.store.read(|replica| replica.store().deferred_count() == 0);
         let (mut mode, mut is_full) = (
             Mode {
                 is_merge: false,
@@ -88,6 +99,44 @@ impl Client {
         }
     }
 
+    /// Returns whether the relay has all of the own log that it accepts, and the list is evaluated
+    /// by that log.
+    pub(super) fn has_log_of(&self, packs: &Packs) -> bool {
+        let log = &self.visits().log;
+        self.store
+            .read_roster(|roster, _| packs.is_of(roster.log()) && !log.needs_exchange(roster))
+    }
+
+    /// Uploads a key pack, unless the mailbox has a current one.
+    async fn rotate(&self, packs: &mut Packs) -> Result<(), SyncError> {
+        let (log, seconds) = self
+            .store
+            .read_roster(|roster, now| (roster.log().clone(), roster.seconds(now)));
+        if !packs.is_of(&log) {
+            return Err(SyncError::LogChanged);
+        } else if packs.choose_key(&log, seconds) {
+            return Ok(());
+        }
+        let keys = self.store.read_roster(|roster, _| roster.keys().clone());
+        let seed = random_bytes().map_err(|_| SyncError::NoRandomness)?;
+        let (mut rotation, mut yield_now) = (packs.rotate(pack_id()?, &seed, &log, seconds), YieldNow::default());
+        let (bytes, header) = loop {
+            match rotation.step(&keys, &log) {
+                Some(complete) => break complete,
+                None => yield_now.wait().await,
+            }
+        };
+        let listing = Listing {
+            parent: None,
+            replaces: rotation.replaces.clone(),
+            summary: &header,
+        };
+        self.put(rotation.id(), 0, &bytes, Some(listing)).await?;
+        packs.on_rotated(rotation, &mut self.visits().keyring);
+        packs.choose_key(&log, seconds);
+        Ok(())
+    }
+
     /// Uploads a pack that takes the place of others, if one is waiting or due.
     pub(super) async fn merge(&self, packs: &Packs) -> Result<Option<Uploaded>, SyncError> {
         if let Some(uploaded) = self.resume(packs, true).await? {
@@ -110,18 +159,20 @@ impl Client {
     }
 
     async fn upload(&self, packs: &Packs, upload: Upload, mode: Mode) -> Result<Uploaded, SyncError> {
-        let mut recorder = self.store.read(|replica| packs.record(&upload, replica.store()));
+        let mut recorder = self.store.read(|replica| upload.record(replica.store()));
         let mut spool = self.new_spool().filter(|_| mode.may_spool);
         let mut yield_now = YieldNow::default();
         let mut length = 0;
         let vector = loop {
-            let step = |replica: &Replica| match replica.store() {
+            let step = |replica: &Replica, roster: &Roster, now| match replica.store() {
+                // Nothing that was written after a removal is encrypted with an earlier key.
+                _ if !packs.has_current_key(roster.log(), roster.seconds(now)) => Err(SyncError::LogChanged),
                 store if mode.is_merge && store.deferred_count() > 0 => Err(SyncError::Postponed),
                 store if packs.would_lack_values(store) && replica.is_fetching() => Err(SyncError::Postponed),
                 store if packs.would_lack_values(store) => Err(SyncError::ValuesMissing),
                 store => Ok(recorder.step(store, &mut Budget::of(EVENTS_PER_STEP))),
             };
-            let vector = self.store.read(step)?;
+            let vector = self.store.read_with_roster(step)?;
             let missing = recorder.take_loads();
             if !missing.is_empty() {
                 let loaded = self.store.load(missing).await.map_err(SyncError::Storage)?.into_iter();
@@ -135,7 +186,7 @@ impl Client {
                 let bytes = recorder.take();
                 match &mut spool {
                     Some(spool) => spool.write(&bytes).await.map_err(|_| SyncError::Spool)?,
-                    None => self.put(&upload, length, &bytes, None).await?,
+                    None => self.put(upload.id, length, &bytes, None).await?,
                 }
                 length += bytes.len() as u64;
             }
@@ -144,16 +195,15 @@ impl Client {
                 None => yield_now.wait().await,
             }
         };
-        let summary = packs.summary(&upload, &vector).ok_or(SyncError::TooManyAuthors)?;
+        let sealed = self
+            .store
+            .read_roster(|roster, _| upload.seal(&recorder, vector, roster.keys(), roster.log().owner()));
+        let sealed = sealed.ok_or(SyncError::TooManyAuthors)?;
         self.wait_until_ungated().await?;
         let bytes = recorder.take();
-        let uploaded = Uploaded {
-            upload,
-            vector,
-            length: length + bytes.len() as u64,
-        };
+        let uploaded = Uploaded { upload, sealed };
         let Some(mut spool) = spool.filter(|_| length > 0) else {
-            return self.finish(packs, uploaded, mode.is_merge, &bytes, &summary).await;
+            return self.finish(packs, uploaded, mode.is_merge, &bytes).await;
         };
         spool.write(&bytes).await.map_err(|_| SyncError::Spool)?;
         let spooled = Spooled {
@@ -162,7 +212,7 @@ impl Client {
             is_merge: mode.is_merge,
             id: uploaded.upload.id,
             parent: uploaded.upload.parent,
-            summary,
+            header: uploaded.sealed.header.clone(),
         };
         self.save_spooled(&spooled).await?;
         spool.keep();
@@ -174,14 +224,11 @@ impl Client {
         let Some(spooled) = self.spooled(is_merge) else {
             return Ok(None);
         };
-        let Some((upload, vector)) = packs.resume(&spooled) else {
+        let Some((upload, sealed)) = packs.resume(&spooled) else {
             return self.remove_spooled(&spooled).await.map(|()| None);
         };
-        let length = spooled.file.size;
-        match self
-            .send_spooled(packs, &spooled, Uploaded { upload, vector, length })
-            .await
-        {
+
+        match self.send_spooled(packs, &spooled, Uploaded { upload, sealed }).await {
             Err(SyncError::Spool) => Ok(None),
             uploaded => uploaded.map(Some),
         }
@@ -202,16 +249,15 @@ impl Client {
                 )
                 .await?;
             let mut offset = Reader::new(&answer).varint().map_err(WireError::from)?;
-            while offset < uploaded.length {
+            while offset < spooled.file.size {
                 let chunk = self
                     .read_spool(&spooled.file, (offset / CHUNK_BYTES as u64) as u32)
                     .await?;
                 let bytes = &chunk[(offset % CHUNK_BYTES as u64) as usize..];
-                self.put(&uploaded.upload, offset, bytes, None).await?;
+                self.put(id, offset, bytes, None).await?;
                 offset += bytes.len() as u64;
             }
-            self.finish(packs, uploaded, spooled.is_merge, &[], &spooled.summary)
-                .await
+            self.finish(packs, uploaded, spooled.is_merge, &[]).await
         };
         let sent = sent.await;
         // The relay deletes an upload that it has no room for.
@@ -232,7 +278,6 @@ impl Client {
         mut uploaded: Uploaded,
         is_merge: bool,
         bytes: &[u8],
-        summary: &[u8],
     ) -> Result<Uploaded, SyncError> {
         if is_merge {
             // Packs may have been added during the upload.
@@ -240,10 +285,12 @@ impl Client {
             latest
                 .as_deref()
                 .unwrap_or(packs)
-                .update_replaced(&mut uploaded.upload, &uploaded.vector);
+                .update_replaced(&mut uploaded.upload, &uploaded.sealed.vector);
         }
-        let offset = uploaded.length - bytes.len() as u64;
-        self.put(&uploaded.upload, offset, bytes, Some(summary)).await?;
+        let Uploaded { upload, sealed } = &uploaded;
+        let offset = sealed.bytes.length - bytes.len() as u64;
+        self.put(upload.id, offset, bytes, Some(listing(upload, &sealed.header)))
+            .await?;
         Ok(uploaded)
     }
 
@@ -264,38 +311,58 @@ impl Client {
         Ok(())
     }
 
-    /// Uploads the next bytes of a pack. With its summary, the pack is complete.
-    async fn put(&self, upload: &Upload, offset: u64, bytes: &[u8], summary: Option<&[u8]>) -> Result<(), SyncError> {
+    /// Uploads the next bytes of a pack. With its listing, the pack is complete.
+    async fn put(&self, id: PackId, offset: u64, bytes: &[u8], listing: Option<Listing<'_>>) -> Result<(), SyncError> {
         let action = |at, bytes, is_last| {
             Action::Put(Part {
-                id: upload.id,
+                id,
                 offset: offset + at,
-                listing: summary.filter(|_| is_last).map(|summary| listing(upload, summary)),
+                listing: listing.clone().filter(|_| is_last),
                 bytes,
             })
         };
-        self.send(bytes, summary.map_or(0, <[u8]>::len), &action).await
+        self.send(
+            bytes,
+            listing.as_ref().map_or(0, |listing| listing.summary.len()),
+            &action,
+        )
+        .await
     }
 
     /// Returns the request that uploads all missing events, if they fit one.
-    pub(super) fn last_request(&self, packs: &Packs, replica: &Replica) -> Option<Vec<u8>> {
-        // A withheld write is of another tab, which takes over, and uploads everything.
-        if replica.is_output_gated() || packs.would_lack_values(replica.store()) {
-            return None;
-        }
+    pub(super) fn last_request(&self, packs: &Packs) -> Option<Vec<u8>> {
         [REPEATED_BYTES_MAX, 0].into_iter().find_map(|repeated_max| {
-            let upload = packs.plan_last(pack_id().ok()?, replica.vector(), repeated_max);
-            let mut recorder = packs.record(&upload, replica.store());
-            let summary = packs.summary(&upload, &record_at_once(&mut recorder, replica)?)?;
+            let (upload, sealed, bytes) = self
+                .store
+                .read_with_roster(|replica, roster, now| record_last(packs, repeated_max, replica, roster, now))?;
             let request = self.encode(Action::Put(Part {
                 id: upload.id,
                 offset: 0,
-                listing: Some(listing(&upload, &summary)),
-                bytes: &recorder.take(),
+                listing: Some(listing(&upload, &sealed.header)),
+                bytes: &bytes,
             }));
             (request.len() <= LAST_REQUEST_BYTES_MAX).then_some(request)
         })
     }
+}
+
+fn record_last(
+    packs: &Packs,
+    repeated_max: u64,
+    replica: &Replica,
+    roster: &Roster,
+    now: Timestamp,
+) -> Option<(Upload, Sealed, Vec<u8>)> {
+    let has_key = roster.is_writer() && packs.has_current_key(roster.log(), roster.seconds(now));
+    // A withheld write is of another tab, which takes over, and uploads everything.
+    if !has_key || replica.is_output_gated() || packs.would_lack_values(replica.store()) {
+        return None;
+    }
+    let upload = packs.plan_last(pack_id().ok()?, replica.vector(), repeated_max)?;
+    let mut recorder = upload.record(replica.store());
+    let vector = record_at_once(&mut recorder, replica)?;
+    let sealed = upload.seal(&recorder, vector, roster.keys(), roster.log().owner())?;
+    Some((upload, sealed, recorder.take()))
 }
 
 /// Records a pack in one step. Returns `None` if it gets too long, or if a value is not in memory.

@@ -1,6 +1,6 @@
 //! Actions that the state machines of relays, discovery and liveness request.
 
-use gossipstore_core::{id::Peer, time::Timestamp, wire::Gossip};
+use gossipstore_core::{id::Peer, roster::Envelope, time::Timestamp};
 use libp2p::{
     PeerId,
     swarm::{
@@ -222,18 +222,15 @@ impl Node {
         }
     }
 
-    /// Sends a gossip message to a peer, if it is still linked.
-    pub(super) fn gossip_to(&mut self, peer: Peer, bytes: Vec<u8>, now: Timestamp) {
-        if let Some(member) = self.peers.member(peer) {
-            self.replica
-                .on_gossip(peer, MessageDirection::Sent, payload_of(&bytes), bytes.len());
+    /// Sends an envelope to a peer, if it is still admitted.
+    pub(super) fn gossip_to(&mut self, peer: Peer, bytes: Vec<u8>, has_presences: bool, now: Timestamp) {
+        if let Some(member) = self.peers.member(peer)
+            && self.replica.count_gossip(peer, MessageDirection::Sent, payload_of(&bytes), bytes.len())
+            && let Some(connection) = self.swarm.behaviour_mut().links.gossip(member, bytes)
             // Presences get no answer.
-            let expects_reply = !Gossip::is_presence(payload_of(&bytes));
-            if let Some(connection) = self.swarm.behaviour_mut().links.gossip(member, bytes)
-                && expects_reply
-            {
-                self.liveness.on_sent(connection, now);
-            }
+            && !has_presences
+        {
+            self.liveness.on_sent(connection, now);
         }
     }
 
@@ -241,14 +238,18 @@ impl Node {
     /// [`BROADCASTS_PER_TURN`] messages.
     pub(super) fn flush_outgoing(&mut self, now: Timestamp) {
         self.loads.start(self.replica.take_loads());
+        self.replica.seal_due(now);
         let mut broadcasts = 0;
         while let Some(outgoing) = self.replica.next_outgoing() {
             match outgoing {
                 Outgoing::Send { peer, frame } => self.send_to(peer, frame),
-                Outgoing::Broadcast { message } => {
-                    let bytes = self.gossip.publish(&message);
-                    for peer in self.peers.iter().map(|(peer, ..)| peer).collect::<Vec<_>>() {
-                        self.gossip_to(peer, bytes.clone(), now);
+                Outgoing::Broadcast { envelope } => {
+                    let links = self.replica.network_peers();
+                    self.gossip.set_links(&links);
+                    let has_presences = Envelope::parse(&envelope).is_ok_and(|envelope| envelope.has_presences());
+                    let bytes = self.gossip.publish(&envelope);
+                    for (peer, _) in links {
+                        self.gossip_to(peer, bytes.clone(), has_presences, now);
                     }
                     broadcasts += 1;
                     if broadcasts == BROADCASTS_PER_TURN.get() {

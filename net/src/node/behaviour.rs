@@ -2,7 +2,7 @@
 
 use std::io;
 
-use gossipstore_core::membership::Secret;
+use gossipstore_core::membership::DiscoverySecret;
 use libp2p::{identity::Keypair, relay, swarm::NetworkBehaviour};
 use rand::{SeedableRng as _, rngs::StdRng};
 
@@ -26,7 +26,7 @@ pub(crate) struct Behaviour {
 impl Behaviour {
     pub(crate) fn new(
         keypair: &Keypair,
-        secret: &Secret,
+        secret: &DiscoverySecret,
         rng: &mut StdRng,
         relays: KnownRelays,
         relay: relay::client::Behaviour,

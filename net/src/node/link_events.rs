@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use gossipstore_core::{
     id::Peer,
-    replica::{Input, Replica},
+    replica::Input,
+    roster::{Envelope, EnvelopeError},
     time::Timestamp,
-    wire::{Frame, Gossip},
+    wire::{Frame, WireError},
 };
 use libp2p::PeerId;
 use web_time::Instant;
@@ -69,8 +70,7 @@ impl Node {
                     && relay.is_none_or(|relay| self.relays.is_reserved(&relay) && self.swarm.is_connected(&relay));
                 tracing::info!(%member, has_left, "lost the link to a member");
                 self.peers.remove(peer);
-                self.gossip.on_unlinked(peer, &member);
-                self.replica.peer_down(peer, has_left);
+                self.replica.remove_link(peer, has_left);
             }
         }
     }
@@ -97,15 +97,20 @@ impl Node {
         }
     }
 
-    /// Makes a member a peer of the replica. Earlier writes are then part of the session that
-    /// `PeerUp` opens, later ones are gossiped to it, and none falls in between.
+    /// Opens a link. The roster makes it a peer of the replica once both ends know each other as
+    /// members.
     fn add_peer(&mut self, member: PeerId, route: Route, now: Timestamp) -> Peer {
         let peer = self.peer_numbers.get_or_assign(&member);
         self.peers.add(peer, member, route, now);
-        self.gossip.on_linked(&member);
         self.replica
-            .peer_up(peer, LinkedPeer::new(member, self.path_report(&member, &route)));
-        self.send_to(peer, identity::encode(self.replica.read(Replica::replica)));
+            .add_link(peer, LinkedPeer::new(member, self.path_report(&member, &route)));
+        let local = self.swarm.local_peer_id();
+        for frame in self
+            .replica
+            .read_roster(|roster, _| [identity::encode(roster, local), roster.greeting()])
+        {
+            self.send_to(peer, frame);
+        }
         peer
     }
 
@@ -115,8 +120,8 @@ impl Node {
             .update_peer(peer, |linked| linked.bytes_in += frame.len() as u64);
         if is_introduction(&frame) {
             self.on_introduction(peer, &frame, now);
-        } else if let Some(replica) = identity::decode(&frame) {
-            self.replica.set_peer_replica(peer, replica);
+        } else if identity::is_identity(&frame) {
+            self.on_identity(peer, &frame);
         } else if Frame::is_presence(&frame) && !self.peers.try_charge_presence(peer, frame.len(), now) {
             self.replica.count_refusals(|refused| refused.rate_limited += 1);
         } else {
@@ -125,50 +130,87 @@ impl Node {
         Cost::default()
     }
 
-    /// Handles a gossip message, and forwards it if it is new and valid.
-    fn on_gossip(&mut self, peer: Peer, bytes: &[u8], now: Timestamp) {
-        let length = bytes.len();
-        let message = payload_of(bytes);
-        self.replica
-            .on_gossip(peer, MessageDirection::Received, message, length);
-        // A message that is refused here is not remembered, so another member can deliver it.
-        if !self.peers.try_charge_gossip(peer, length, now)
-            || Gossip::is_presence(message) && !self.peers.try_charge_presence(peer, length, now)
-        {
-            self.replica.count_refusals(|refused| refused.rate_limited += 1);
-            return;
+    fn on_identity(&mut self, peer: Peer, frame: &[u8]) {
+        let store = self.replica.read_roster(|roster, _| roster.log().owner());
+        let credential = self
+            .peers
+            .member(peer)
+            .and_then(|member| identity::verify(frame, store, &member));
+        if !credential.is_some_and(|credential| self.replica.identify(peer, credential)) {
+            self.replica.count_refusals(|refused| refused.unauthenticated += 1);
+            self.record_violation(peer);
         }
-        if !self.gossip.mark_seen(peer, message) {
-            return;
+    }
+
+    /// Handles an envelope, and forwards it if it is new and valid.
+    fn on_gossip(&mut self, peer: Peer, bytes: &[u8], now: Timestamp) {
+        let (length, payload) = (bytes.len(), payload_of(bytes));
+        self.replica
+            .count_gossip(peer, MessageDirection::Received, payload, length);
+        // An envelope that is dropped here is not remembered, so another member can deliver it.
+        if !self.peers.try_charge_gossip(peer, length, now) {
+            return self.replica.count_refusals(|refused| refused.rate_limited += 1);
         }
         let start = Instant::now();
-        let message = match Gossip::decode(message) {
-            Ok(message) => message,
-            Err(error) => {
-                self.replica.count_invalid_gossip(peer, error);
-                self.record_violation(peer);
-                return;
-            }
+        let envelope = match Envelope::parse(payload) {
+            Ok(envelope) => envelope,
+            Err(error) => return self.on_invalid_gossip(peer, error),
         };
-        let others = self
-            .peers
-            .iter()
-            .map(|(other, ..)| other)
-            .filter(|other| *other != peer);
-        for other in self.gossip.forward_targets(bytes, others, &mut self.rng) {
-            self.gossip_to(other, bytes.to_vec(), now);
+        let has_presences = envelope.has_presences();
+        if has_presences
+            && !envelope
+                .messages
+                .iter()
+                .all(|message| self.peers.try_charge_presence(peer, message.len(), now))
+        {
+            return self.replica.count_refusals(|refused| refused.rate_limited += 1);
         }
-        self.replica.forward_to_locals(payload_of(bytes));
-        let bytes = message.memory_bytes().saturating_sub(length);
-        self.feed_from(
-            peer,
-            Input::Gossiped {
-                peer: Some(peer),
-                message,
-            },
-        );
-        let work = start.elapsed();
-        self.peers.charge_gossip_cost(peer, Cost { bytes, work }, now);
+        if !self.replica.is_in_turn(peer, &envelope) || !self.gossip.mark_seen(peer, payload) {
+            return;
+        }
+        let links = self.replica.network_peers();
+        self.gossip.set_links(&links);
+        let others = links.iter().map(|(other, _)| *other).filter(|other| *other != peer);
+        let targets = self.gossip.forward_targets(bytes, others, &mut self.rng);
+        let mut memory = 0;
+        match self
+            .replica
+            .open_envelope(peer, &envelope, payload, !targets.is_empty())
+        {
+            Ok((messages, stamped)) => {
+                for other in targets {
+                    self.gossip_to(
+                        other,
+                        [&bytes[..length - payload.len()], &stamped].concat(),
+                        has_presences,
+                        now,
+                    );
+                }
+                for message in messages {
+                    memory += message.memory_bytes();
+                    self.feed_from(
+                        peer,
+                        Input::Gossiped {
+                            peer: Some(peer),
+                            message,
+                        },
+                    );
+                }
+            }
+            // The peer may know another log.
+            Err(EnvelopeError::Unauthorized) => self.replica.count_refusals(|refused| refused.messages += 1),
+            Err(EnvelopeError::Invalid(error)) => self.on_invalid_gossip(peer, error),
+        }
+        let cost = Cost {
+            bytes: memory.saturating_sub(length),
+            work: start.elapsed(),
+        };
+        self.peers.charge_gossip_cost(peer, cost, now);
+    }
+
+    fn on_invalid_gossip(&mut self, peer: Peer, error: WireError) {
+        self.replica.count_invalid_gossip(peer, error);
+        self.record_violation(peer);
     }
 
     /// Tells the directly linked members which others can be reached through this node.

@@ -9,7 +9,10 @@ mod swarm_events;
 
 use std::{future::poll_fn, num::NonZeroUsize, pin::pin, sync::Arc, task::Poll, time::Duration};
 
-use futures::{StreamExt as _, future::select};
+use futures::{
+    StreamExt as _,
+    future::{join, select},
+};
 use gossipstore_core::{
     files::Catalog,
     id::Peer,
@@ -92,15 +95,23 @@ pub(crate) fn start(
 ) -> Result<(Node, Handle), OpenError> {
     let (mut writer, catalog) = stored.unzip();
     let initial_relay_status = options.initial_relay_status();
-    let (invitation, addresses) = (options.invitation, options.relays);
-    let secret = &invitation.secret;
-    tracing::info!(name = invitation.name, id = %secret.store(), keys = replica.len(), "opened a store");
+    let secret = &options.roster.membership().discovery.clone();
+    // A visitor has no links, so that a public link costs a relay only requests to its mailbox.
+    let is_visitor = options.roster.is_visitor();
+    let addresses = if is_visitor { Vec::new() } else { options.relays };
+    tracing::info!(name = options.name, id = %replica.id(), keys = replica.len(), "opened a store");
     let mut rng = StdRng::from_seed(random_bytes().map_err(|error| system_error(&error))?);
     let known_relays = KnownRelays::new(&addresses);
     let mut swarm = swarm::build(secret, &mut rng, known_relays.clone()).map_err(|error| system_error(&error))?;
     let unsupported_reason = direct::listen(&mut swarm).err();
     let storage = writer.as_mut().map(|writer| StorageAccess::new(writer.storage()));
-    let replica = Arc::new(SharedReplica::new(replica, clock, storage, initial_relay_status));
+    let replica = Arc::new(SharedReplica::new(
+        replica,
+        options.roster,
+        clock,
+        storage,
+        initial_relay_status,
+    ));
     replica.with_files(|files, _, _| {
         files.catalog = catalog.unwrap_or_default();
         files.limit = options.files;
@@ -109,7 +120,10 @@ pub(crate) fn start(
         replica.set_disconnected(true);
     }
     let now = replica.now();
+    let handle = Handle::new(Arc::clone(&replica), options.name);
     let node = Node {
+        membership_task: handle.members(),
+        is_visitor,
         namespaces: Namespaces::new(secret.namespace_key()),
         registrations: Registrations::default(),
         members: Members::new(*swarm.local_peer_id()),
@@ -135,13 +149,17 @@ pub(crate) fn start(
         discovery_dirty: true,
         work_source: None,
     };
-    Ok((node, Handle::new(replica, invitation)))
+    Ok((node, handle))
 }
 
 /// The future that exchanges a store's data with other members. Dropping it disconnects without
 /// unregistering from the relays, and closes the store.
 pub struct Node {
     replica: Arc<SharedReplica>,
+    membership_task: crate::Members,
+    /// Whether it uses no relay but for its mailbox. The task for mailboxes then reports the status
+    /// of the relays.
+    is_visitor: bool,
     swarm: WakeGate<Swarm<Behaviour>>,
     namespaces: Namespaces,
     relays: Relays,
@@ -202,7 +220,8 @@ impl Node {
     /// Runs the node until the store is closed.
     pub async fn run(self) {
         let files = Files::new(Arc::clone(&self.replica));
-        select(pin!(self.run_loop()), pin!(files.maintain())).await;
+        let tasks = join(files.maintain(), self.membership_task.clone().maintain());
+        select(pin!(self.run_loop()), pin!(tasks)).await;
     }
 
     async fn run_loop(mut self) {
@@ -271,6 +290,11 @@ impl Node {
             self.continue_work(now);
         }
         self.process_violations();
+        for member in self.replica.take_overdue_links(now) {
+            tracing::debug!(%member, "closing a link whose ends do not know each other as members");
+            // An error means that the peer is already disconnected.
+            let _ = self.swarm.disconnect_peer_id(member);
+        }
         if self.replica.take_network_change() {
             self.discovery_dirty = true;
             self.set_disconnected(self.replica.is_disconnected(), now);
@@ -326,6 +350,7 @@ impl Node {
         let deadlines = [
             self.replica.arm_timeout().filter(|_| !has_work_left),
             self.discovery_timeout(),
+            self.replica.roster_timeout(),
             self.liveness.poll_timeout(),
             self.writer.as_ref().and_then(StorageWriter::poll_timeout),
         ];
@@ -421,7 +446,9 @@ impl Node {
                 .peer
                 .is_some_and(|peer| self.liveness.unresponsive(&peer).is_some());
         }
-        self.replica.set_relay_status(relays);
+        if !self.is_visitor {
+            self.replica.set_relay_status(relays);
+        }
         self.replica
             .count_refusals(|refused| refused.members = self.members.unreachable_count());
         for (peer, member, route) in self.peers.iter() {

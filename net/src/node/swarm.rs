@@ -2,7 +2,7 @@
 
 use std::{io, time::Duration};
 
-use gossipstore_core::membership::Secret;
+use gossipstore_core::membership::DiscoverySecret;
 use libp2p::{
     Swarm, Transport as _,
     core::{ConnectedPoint, muxing::StreamMuxerBox, upgrade::Version},
@@ -25,7 +25,7 @@ use crate::{
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Builds the swarm of a node. It does not listen or dial yet.
-pub(crate) fn build(secret: &Secret, rng: &mut StdRng, relays: KnownRelays) -> io::Result<Swarm<Behaviour>> {
+pub(crate) fn build(secret: &DiscoverySecret, rng: &mut StdRng, relays: KnownRelays) -> io::Result<Swarm<Behaviour>> {
     // Each opening gets a new identity. Nobody can track a person from one opening to the next, and
     // two copies of a browser profile do not share an identity.
     let keypair = Keypair::generate_ed25519();

@@ -35,6 +35,8 @@ pub enum NodeEvent {
     /// A tab has become present, has left, or has changed its presence value; see
     /// [`crate::Handle::presences`].
     PresenceChanged,
+    /// The result of [`Members::list`](crate::Members::list) may have changed.
+    MembersChanged,
     /// A session has received events.
     Progress {
         /// The peer id of the member that sends them.
@@ -202,6 +204,7 @@ struct Queue {
     progress: OrderedMap<String, (u64, u64)>,
     status_changed: bool,
     presence_changed: bool,
+    members_changed: bool,
     has_ended: bool,
     waker: Option<Waker>,
 }
@@ -225,6 +228,7 @@ impl Queue {
             }
             NodeEvent::StatusChanged => self.status_changed = true,
             NodeEvent::PresenceChanged => self.presence_changed = true,
+            NodeEvent::MembersChanged => self.members_changed = true,
             NodeEvent::Progress { peer, done, expected } => {
                 self.progress.insert(peer.clone(), (*done, *expected));
             }
@@ -285,6 +289,10 @@ impl Queue {
     }
 
     fn pop(&mut self) -> Option<NodeEvent> {
+        // First, so that a subscriber knows the authors of the changes.
+        if std::mem::take(&mut self.members_changed) {
+            return Some(NodeEvent::MembersChanged);
+        }
         if let Some((revision, changes)) = self.pop_changes() {
             return Some(NodeEvent::Changed { revision, changes });
         }

@@ -101,7 +101,7 @@ impl ImportPeer {
         let mut yield_now = YieldNow::default();
         let mut timer = Timer::default();
         let mut progressed_at = store.now();
-        self.feed(Input::PeerUp { peer: self.peer }, progressed_at);
+        self.feed(Input::writer_up(self.peer), progressed_at);
         // The import is complete once the store has applied every event of the file.
         while !store.read(|replica| replica.vector().dominates(self.replica.vector())) {
             let now = store.now();

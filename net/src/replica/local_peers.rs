@@ -11,21 +11,21 @@ use std::{
 
 use futures::future::select;
 use gossipstore_core::{
-    id::{Peer, ReplicaId},
-    replica::{CommandError, Input, Replica},
-    wire::Gossip,
+    id::Peer,
+    membership::Credential,
+    replica::{CommandError, Input, StorageFailure},
+    roster::{Envelope, LogFrame},
 };
 use libp2p::PeerId;
 
-use super::{LinkedPeer, Outgoing, PathReport, Phase, SharedReplica, State, trace::MessageDirection};
+use super::{LinkedPeer, PathReport, Phase, SharedReplica, State, trace::MessageDirection};
 use crate::{error::StoreError, replica::events::NodeEvent, runtime::yield_now::YieldNow};
 
 /// What waits for a replica in this process.
 #[derive(Debug, Default)]
 pub(super) struct LocalPeer {
     pub(super) frames: VecDeque<Vec<u8>>,
-    /// Gossip messages. `None` for a replica that is imported, which needs none.
-    messages: Option<VecDeque<Vec<u8>>>,
+    envelopes: VecDeque<Vec<u8>>,
     waker: Option<Waker>,
     /// The name under which the progress of an import is reported, if it is.
     pub(super) name: Option<String>,
@@ -37,19 +37,14 @@ impl LocalPeer {
         self.wake();
     }
 
-    /// Returns whether the replica takes gossip.
-    fn send_gossip(&mut self, message: &[u8]) -> bool {
-        let Some(messages) = &mut self.messages else {
-            return false;
-        };
-        messages.push_back(message.into());
+    fn send_gossip(&mut self, envelope: &[u8]) {
+        self.envelopes.push_back(envelope.into());
         self.wake();
-        true
     }
 
     /// Takes the next gossip message or else frame, and says whether it was the last frame.
     pub(super) fn pop(&mut self) -> Option<(Vec<u8>, bool)> {
-        match self.messages.as_mut().and_then(VecDeque::pop_front) {
+        match self.envelopes.pop_front() {
             Some(message) => Some((message, false)),
             None => Some((self.frames.pop_front()?, self.frames.is_empty())),
         }
@@ -76,27 +71,23 @@ impl State {
         Ok(peer)
     }
 
-    /// Passes a message to the replicas of this process, except the one that it came from. Returns
-    /// whether there are any, and it is new to them.
-    pub(super) fn gossip_to_locals(&mut self, from: Option<Peer>, message: &[u8]) -> bool {
-        let is_new = !self.locals.is_empty() && self.seen_by_locals.insert(message);
-        let others = self
-            .locals
-            .iter_mut()
-            .filter(|(peer, _)| is_new && Some(**peer) != from);
-        let sent_to: Vec<Peer> = others
-            .filter_map(|(peer, local)| local.send_gossip(message).then_some(*peer))
-            .collect();
-        for peer in sent_to {
-            self.trace(peer, MessageDirection::Sent, message);
-        }
-        is_new
+    pub(super) fn has_local_members(&self) -> bool {
+        self.locals.keys().any(|peer| self.peers.contains_key(peer))
     }
 
-    pub(super) fn gossip_to_network(&mut self, message: Vec<u8>) {
-        if self.peers.keys().any(|peer| !self.locals.contains_key(peer)) {
-            self.outgoing.push(Outgoing::Broadcast { message });
+    /// Passes an envelope to the members in this process, except the one that it came from. Returns
+    /// whether there are any, and it is new to them.
+    pub(super) fn gossip_to_locals(&mut self, from: Option<Peer>, envelope: &[u8]) -> bool {
+        let is_new = self.has_local_members() && self.seen_by_locals.insert(Envelope::invariant(envelope));
+        let is_target = |peer: &Peer| is_new && Some(*peer) != from && self.peers.contains_key(peer);
+        for peer in self.locals.keys().copied().filter(is_target).collect::<Vec<_>>() {
+            self.locals
+                .get_mut(&peer)
+                .into_iter()
+                .for_each(|local| local.send_gossip(envelope));
+            self.trace(peer, MessageDirection::Sent, envelope);
         }
+        is_new
     }
 }
 
@@ -150,12 +141,21 @@ impl SharedReplica {
     /// Fails if the store is closed or the storage is failing, so that visible writes will not
     /// become durable soon.
     pub(crate) fn check_storage(&self) -> Result<(), StoreError> {
-        let state = self.lock();
-        match &state.storage_problem {
-            _ if state.phase != Phase::Open => Err(StoreError::Closed),
-            Some(failure) => Err(CommandError::NotDurable(failure.clone()).into()),
-            None => Ok(()),
+        if self.is_closing() {
+            return Err(StoreError::Closed);
         }
+        self.lock()
+            .storage_problem
+            .clone()
+            .map_or(Ok(()), |failure| Err(CommandError::NotDurable(failure).into()))
+    }
+
+    /// Fails if there is a storage, and it is failing. A store that has lost its storage goes on in
+    /// memory.
+    pub(crate) fn check_disk(&self, error: fn(StorageFailure) -> CommandError) -> Result<(), StoreError> {
+        let state = self.lock();
+        let failure = state.storage_problem.clone().filter(|_| state.storage.is_some());
+        failure.map_or(Ok(()), |failure| Err(error(failure).into()))
     }
 }
 
@@ -172,11 +172,21 @@ pub struct LocalConnection {
 impl LocalConnection {
     pub(crate) fn new(stores: [Arc<SharedReplica>; 2]) -> Result<Self, StoreError> {
         let [one, other] = &stores;
-        let to_other = one.add_member(None, other.read(Replica::replica))?;
+        let to_other = one.add_member(None, other.credential())?;
         let to_one = other
-            .add_member(None, one.read(Replica::replica))
+            .add_member(None, one.credential())
             .inspect_err(|_| one.remove_member(to_other, false))?;
         let peers = [to_other, to_one];
+        // Members are linked when this returns.
+        let pass = |from: usize| {
+            let (source, target, peer) = (&stores[from], &stores[1 - from], peers[1 - from]);
+            let frames = std::iter::from_fn(|| source.take_log_frame(peers[from]));
+            frames
+                .map(|frame| target.receive(peer, Input::Received { peer, frame }))
+                .count()
+        };
+        while pass(0) + pass(1) > 0 {}
+
         let stores = stores.each_ref().map(Arc::downgrade);
         Ok(Self { stores, peers })
     }
@@ -225,43 +235,47 @@ impl LocalConnection {
 type FramesAndMessages = (VecDeque<Vec<u8>>, VecDeque<Vec<u8>>);
 
 impl SharedReplica {
-    /// Passes a valid message from the network to the replicas of this process.
-    pub(crate) fn forward_to_locals(&self, message: &[u8]) {
-        self.lock().gossip_to_locals(None, message);
-    }
-
-    /// Takes a message from a replica in this process, and forwards it if it is new.
-    pub(super) fn receive_gossip(&self, sender: Peer, bytes: Vec<u8>) {
-        // A replica only sends messages that can be decoded.
-        let Ok(message) = Gossip::decode(&bytes) else { return };
-        {
-            let mut state = self.lock();
-            if !state.locals.contains_key(&sender) {
-                return;
-            }
-            state.trace(sender, MessageDirection::Received, &bytes);
-            if !state.gossip_to_locals(Some(sender), &bytes) {
-                return;
-            }
-            state.gossip_to_network(bytes);
+    /// Takes an envelope from a replica in this process, and forwards it if it is new and valid.
+    pub(super) fn receive_gossip(&self, sender: Peer, mut bytes: Vec<u8>) {
+        let mut state = self.lock();
+        let Some(envelope) = Envelope::parse(&bytes)
+            .ok()
+            .filter(|envelope| state.roster.is_in_turn(sender, envelope))
+        else {
+            return;
+        };
+        state.count_gossip(sender, MessageDirection::Received, &bytes, bytes.len());
+        if state.seen_by_locals.contains(Envelope::invariant(&bytes)) {
+            return;
         }
-        let peer = Some(sender);
-        self.receive(sender, Input::Gossiped { peer, message });
+        let Ok(messages) = state.roster.open_envelope(sender, &envelope, state.peers.len() > 1) else {
+            return;
+        };
+        state.roster.stamp(&mut bytes);
+        state.gossip_to_locals(Some(sender), &bytes);
+        state.gossip_to_network(bytes);
+        for message in messages {
+            state.feed(Input::Gossiped {
+                peer: Some(sender),
+                message,
+            });
+        }
+        state.subscribers.notify(&NodeEvent::StatusChanged);
+        drop(state);
+        self.node.wake();
     }
 
-    pub(super) fn add_member(&self, peer: Option<Peer>, replica: ReplicaId) -> Result<Peer, StoreError> {
-        let peer = self.lock().add_local(
-            peer,
-            LocalPeer {
-                messages: Some(VecDeque::new()),
-                ..LocalPeer::default()
-            },
-        )?;
+    pub(super) fn credential(&self) -> Credential {
+        self.read_roster(|roster, _| roster.keys().credential())
+    }
+
+    pub(super) fn add_member(&self, peer: Option<Peer>, credential: Credential) -> Result<Peer, StoreError> {
+        let peer = self.lock().add_local(peer, LocalPeer::default())?;
         // Not random, so that a simulation repeats itself.
-        let id = PeerId::from_bytes(&[&[0, 8], &replica.0[..]].concat()).expect("this is an identity multihash");
-        let mut linked = LinkedPeer::new(id, PathReport::LOCAL);
-        linked.replica = Some(replica);
-        self.peer_up(peer, linked);
+        let id = [&[0, 16], &credential.identity.0[..8], &peer.0.to_le_bytes()].concat();
+        let id = PeerId::from_bytes(&id).expect("this is an identity multihash");
+        self.add_link(peer, LinkedPeer::new(id, PathReport::LOCAL));
+        self.identify(peer, credential);
         self.node.wake();
         Ok(peer)
     }
@@ -272,8 +286,15 @@ impl SharedReplica {
             return;
         };
         local.wake();
-        self.peer_down(peer, has_left);
+        self.remove_link(peer, has_left);
         self.node.wake();
+    }
+
+    /// Takes the next frame for a replica in this process, if it is about the membership log.
+    fn take_log_frame(&self, peer: Peer) -> Option<Vec<u8>> {
+        let mut state = self.lock();
+        let frames = &mut state.locals.get_mut(&peer)?.frames;
+        LogFrame::kind_name(frames.front()?).and_then(|_| frames.pop_front())
     }
 
     /// Takes the frames and messages for a replica in this process, as soon as there are some.
@@ -281,11 +302,15 @@ impl SharedReplica {
     fn poll_local(&self, peer: Peer, cx: &mut Context<'_>) -> Poll<Option<FramesAndMessages>> {
         let mut state = self.lock();
         let phase = state.phase;
+        if state.outgoing.has_unsealed() {
+            state.seal();
+            self.node.wake();
+        }
         // A store that is being closed still sends its last writes.
         let Some(local) = state.locals.get_mut(&peer).filter(|_| phase != Phase::Superseded) else {
             return Poll::Ready(None);
         };
-        let messages = local.messages.as_mut().map(std::mem::take).unwrap_or_default();
+        let messages = std::mem::take(&mut local.envelopes);
         if local.frames.is_empty() && messages.is_empty() {
             if phase != Phase::Open {
                 return Poll::Ready(None);
@@ -295,7 +320,7 @@ impl SharedReplica {
         }
         let frames = std::mem::take(&mut local.frames);
         let bytes: usize = frames.iter().chain(&messages).map(Vec::len).sum();
-        if let Some(linked) = state.peers.get_mut(&peer) {
+        if let Some(linked) = state.link_mut(peer) {
             linked.bytes_out += bytes as u64;
         }
         Poll::Ready(Some((frames, messages)))
@@ -306,11 +331,11 @@ impl SharedReplica {
     pub(super) fn receive(&self, peer: Peer, input: Input) {
         let bytes = match &input {
             Input::Received { frame, .. } => frame.len(),
-            Input::Gossiped { message, .. } => message.memory_bytes(),
+
             _ => 0,
         };
         let mut state = self.lock();
-        let Some(linked) = state.peers.get_mut(&peer) else {
+        let Some(linked) = state.link_mut(peer) else {
             return;
         };
         linked.bytes_in += bytes as u64;

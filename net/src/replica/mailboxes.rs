@@ -2,13 +2,28 @@
 
 use std::sync::Arc;
 
-use gossipstore_core::{causality::VersionVector, id::AuthorId};
+use gossipstore_core::{
+    causality::VersionVector,
+    files::Reference,
+    id::AuthorId,
+    membership::{LogDigest, PackHash},
+};
 
 use super::{Phase, SharedReplica, State, events::NodeEvent};
 use crate::{
-    status::{MailboxState, MailboxStatus, RelayStatus},
+    status::{MailboxState, MailboxStatus, RelayState, RelayStatus},
+    storage::{MaybeSend, MaybeSync, Pending},
     transport::address::RelayAddress,
 };
+
+/// The mailbox at a connected relay, for other tasks than the one that keeps it up to date.
+pub(crate) trait ConnectedMailbox: MaybeSend + MaybeSync {
+    /// Returns the bytes that the mailbox has for a part, decrypted but not verified.
+    fn read(&self, file: Reference, part: u32) -> Pending<Option<Vec<u8>>>;
+
+    /// Merges the logs, and returns the packs that are valid now. `None` if it does not answer.
+    fn valid_packs(&self) -> Pending<Option<Vec<PackHash>>>;
+}
 
 /// The facts about a mailbox. The status compares them with the replica each time it is read, so it
 /// is right immediately after a write.
@@ -17,6 +32,8 @@ pub(crate) struct MailboxReport {
     pub(crate) relay: String,
     /// The events in the mailbox. `None` until it has been read.
     pub(crate) stored: Option<Arc<VersionVector>>,
+    /// The last log that the mailbox has got, with a key for it.
+    pub(crate) log: Option<LogDigest>,
     pub(crate) error: Option<String>,
 }
 
@@ -27,6 +44,38 @@ impl SharedReplica {
             state.mailboxes = mailboxes;
             state.subscribers.notify(&NodeEvent::StatusChanged);
         }
+    }
+
+    pub(crate) fn set_connected_mailboxes(&self, mailboxes: Vec<Arc<dyn ConnectedMailbox>>) {
+        let mut state = self.lock();
+        if state.phase == Phase::Open {
+            state.files.mailboxes = mailboxes;
+            state.files.last_source = None;
+            state.files.notify();
+            state.members_waiter = None;
+            state.subscribers.notify(&NodeEvent::StatusChanged);
+        }
+    }
+
+    /// Returns the number of mailboxes, and those that are connected.
+    pub(crate) fn connected_mailboxes(&self) -> (usize, Vec<Arc<dyn ConnectedMailbox>>) {
+        let state = self.lock();
+        (state.mailboxes.len(), state.files.mailboxes.clone())
+    }
+
+    /// Returns whether the first attempt to reach the relay of a mailbox is under way.
+    pub(crate) fn is_connecting_to_mailbox(&self) -> bool {
+        let state = self.lock();
+        let is_failed = |mailbox: &&MailboxReport| {
+            mailbox.error.is_some()
+                && !state
+                    .relays
+                    .iter()
+                    .any(|relay| relay.address == mailbox.relay && relay.state == RelayState::Connected)
+        };
+        state.mailboxes.len() > state.files.mailboxes.len() + state.mailboxes.iter().filter(is_failed).count()
+            && !state.is_disconnected
+            && state.phase == Phase::Open
     }
 
     /// Notes that a mailbox is being read, or not any more. Readers wait for the values that it
@@ -44,9 +93,19 @@ impl SharedReplica {
         self.lock().relays.clone()
     }
 
-    /// Returns whether a member is linked.
-    pub(crate) fn has_peers(&self) -> bool {
-        !self.lock().peers.is_empty()
+    /// Changes the status of a relay, for a visitor.
+    pub(crate) fn update_relay(&self, address: &str, update: impl FnOnce(&mut RelayStatus)) {
+        let mut relays = self.relays();
+        if let Some(relay) = relays.iter_mut().find(|relay| relay.address == address) {
+            update(relay);
+        }
+        self.set_relay_status(relays);
+    }
+
+    /// Returns whether a writer is linked.
+    pub(crate) fn has_writers(&self) -> bool {
+        let state = self.lock();
+        state.peers.keys().any(|peer| state.is_writer(*peer))
     }
 
     /// Returns whether a session with a member is bringing data.
@@ -70,14 +129,16 @@ impl SharedReplica {
 impl State {
     pub(super) fn mailbox_status(&self) -> Vec<MailboxStatus> {
         // A long write is pending before the vector covers it.
-        let is_complete =
-            |stored: &VersionVector| self.replica.pending() == 0 && stored.dominates(self.replica.vector());
+        let is_complete = |stored: &VersionVector| {
+            !self.roster.is_writer() || self.replica.pending() == 0 && stored.dominates(self.replica.vector())
+        };
+        let log = Some(self.roster.log().digest(true));
         let status = |mailbox: &MailboxReport| MailboxStatus {
             relay: mailbox.relay.clone(),
             state: match &mailbox.stored {
                 _ if mailbox.error.is_some() => MailboxState::Waiting,
                 None => MailboxState::Reading,
-                Some(stored) if is_complete(stored) => MailboxState::Saved,
+                Some(stored) if is_complete(stored) && mailbox.log == log => MailboxState::Saved,
                 Some(_) => MailboxState::Saving,
             },
             error: mailbox.error.clone(),

@@ -2,7 +2,7 @@
 //! after each input.
 //!
 //! Architecture invariant: all outputs of an input are processed before the next input.
-//! `State::feed` is the only place that gives inputs to the replica.
+//! `State::feed_replica` is the only place that gives inputs to the replica.
 
 mod commands;
 pub(crate) mod events;
@@ -13,6 +13,7 @@ pub(crate) mod local_peers;
 pub(crate) mod mailboxes;
 mod outgoing;
 mod persistence;
+mod roster;
 pub(crate) mod simulated_node;
 mod status;
 pub(crate) mod trace;
@@ -30,6 +31,7 @@ use gossipstore_core::{
     id::Peer,
     ordered::OrderedMap,
     replica::{BatchId, CommandId, Event, Input, Output, Replica, StorageFailure},
+    roster::Roster,
     store::Batch,
     sync::SessionError,
     time::Timestamp,
@@ -99,6 +101,7 @@ impl StorageAccess {
 #[derive(Debug)]
 struct State {
     replica: Replica,
+    roster: Roster,
     clock: Clock,
     /// The storage. `None` if the data is in memory only.
     storage: Option<StorageAccess>,
@@ -128,7 +131,16 @@ struct State {
     subscribers: Subscribers,
     /// How often visible data has changed.
     revision: u64,
+    /// The links that the roster has admitted.
     peers: OrderedMap<Peer, LinkedPeer>,
+    /// The other links, and when they are closed.
+    candidates: OrderedMap<Peer, (LinkedPeer, Timestamp)>,
+    /// When gossip was last signed.
+    sealed_at: Timestamp,
+    /// The task that closes finished invitations.
+    members_waiter: Option<oneshot::Sender<()>>,
+    /// Whether the writers lack own writes that this device may no longer send.
+    has_rejected_writes: bool,
     /// The replicas in this process that are linked without a network.
     locals: OrderedMap<Peer, LocalPeer>,
     last_local: Peer,
@@ -156,6 +168,7 @@ impl SharedReplica {
     /// Puts a replica, new or loaded, behind a lock.
     pub(crate) fn new(
         replica: Replica,
+        roster: Roster,
         clock: Clock,
         storage: Option<StorageAccess>,
         relays: Vec<RelayStatus>,
@@ -164,6 +177,7 @@ impl SharedReplica {
         let shared = Self {
             state: Mutex::new(State {
                 replica,
+                roster,
                 clock,
                 storage,
                 batches: Vec::new(),
@@ -184,6 +198,10 @@ impl SharedReplica {
                 subscribers: Subscribers::default(),
                 revision: 0,
                 peers: OrderedMap::new(),
+                candidates: OrderedMap::new(),
+                sealed_at: Timestamp::default(),
+                members_waiter: None,
+                has_rejected_writes: false,
                 locals: OrderedMap::new(),
                 last_local: Peer(u64::MAX),
                 seen_by_locals: SeenCache::default(),
@@ -199,6 +217,7 @@ impl SharedReplica {
             }),
             node: AtomicWaker::new(),
         };
+        shared.lock().drain_roster();
         if !has_relays {
             shared.feed(Input::RelayClock { ahead_ms: 0 });
         }
@@ -383,30 +402,12 @@ impl SharedReplica {
         state.has_work() || !is_leaving && needs_tick()
     }
 
-    /// Adds a peer to the status. The replica opens a session with it.
-    pub(crate) fn peer_up(&self, peer: Peer, linked: LinkedPeer) {
-        let mut state = self.lock();
-        state.peers.insert(peer, linked);
-        state.feed(Input::PeerUp { peer });
-        state.subscribers.notify(&NodeEvent::StatusChanged);
-    }
-
-    /// Removes a peer. `has_left` says whether the other end closed the connection.
-    pub(crate) fn peer_down(&self, peer: Peer, has_left: bool) {
-        let mut state = self.lock();
-        state.feed(match has_left {
-            true => Input::PeerLeft { peer },
-            false => Input::PeerDown { peer },
-        });
-        state.peers.remove(&peer);
-        state.subscribers.notify(&NodeEvent::StatusChanged);
-    }
-
     /// Handles the end of the node: all pending futures resolve and all event streams end.
     pub(crate) fn on_node_ended(&self) {
         let mut state = self.lock();
         state.phase = Phase::Closed;
         state.peers.clear();
+        state.candidates.clear();
         state.relays.clear();
         state.mailboxes.clear();
         state.outgoing.clear();
@@ -444,7 +445,7 @@ impl State {
         next.is_some_and(|next| self.armed_timeout.is_none_or(|armed_timeout| next < armed_timeout))
     }
 
-    fn feed(&mut self, input: Input) {
+    fn feed_replica(&mut self, input: Input) {
         let pending = self.replica.pending();
         let now = self.clock.now();
         let mut inputs = VecDeque::from([input]);
@@ -462,8 +463,8 @@ impl State {
                     // Peers that are linked later receive the transaction in a session.
                     Output::Broadcast { .. } if self.peers.is_empty() => {}
                     Output::Broadcast { message } => {
-                        self.gossip_to_locals(None, &message);
-                        self.gossip_to_network(message);
+                        self.outgoing.push_unsealed(message);
+                        self.locals.values_mut().for_each(LocalPeer::wake);
                     }
                     Output::Persist { id, batch } => {
                         self.last_batch = Some(id);
@@ -549,6 +550,14 @@ impl State {
                 Some(NodeEvent::SiblingsDropped { key, values })
             }
             Event::Forked(fork) => Some(NodeEvent::Forked(fork)),
+            Event::Agreed => {
+                self.roster.on_agreed();
+                None
+            }
+            Event::WritesRejected => {
+                self.has_rejected_writes = true;
+                Some(NodeEvent::StatusChanged)
+            }
             Event::PresenceChanged => Some(NodeEvent::PresenceChanged),
             Event::SessionFailed { peer, error } => {
                 tracing::warn!(member = self.peer_name(peer), %error, "a session failed");

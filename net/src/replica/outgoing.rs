@@ -2,7 +2,10 @@
 
 use std::collections::VecDeque;
 
-use gossipstore_core::id::Peer;
+use gossipstore_core::{
+    id::Peer,
+    roster::{Envelope, Roster},
+};
 
 /// How many bytes of gossip messages may wait for the node: tens of thousands of small writes, or
 /// about a hundred of the largest ones that are gossiped at all. Further messages are dropped.
@@ -14,107 +17,108 @@ const QUEUED_BROADCAST_BYTES_MAX: usize = 4 * 1024 * 1024;
 pub(crate) enum Outgoing {
     /// A frame for one peer. Frames arrive in order.
     Send { peer: Peer, frame: Vec<u8> },
-    /// A gossip message for all members.
-    Broadcast { message: Vec<u8> },
+    /// Signed gossip messages for all members.
+    Broadcast { envelope: Vec<u8> },
 }
 
 /// A queue of outgoing data. The replica limits the number of frames for each peer.
 #[derive(Debug, Default)]
 pub(super) struct OutgoingQueue {
     queue: VecDeque<Outgoing>,
-    /// The total length of the waiting gossip messages.
+    /// The own gossip messages that are not signed yet.
+    unsealed: VecDeque<Vec<u8>>,
+    /// Whether the node has yet to learn that there are some.
+    has_new: bool,
+    /// The total length of the waiting gossip messages and envelopes.
     broadcast_bytes: usize,
 }
 
 impl OutgoingQueue {
-    /// Adds data, unless it is a gossip message for which there is no room.
+    /// Adds data, unless it is gossip for which there is no room.
     pub(super) fn push(&mut self, outgoing: Outgoing) {
-        if let Outgoing::Broadcast { message } = &outgoing {
-            let bytes = self.broadcast_bytes + message.len();
-            if bytes > QUEUED_BROADCAST_BYTES_MAX {
-                return;
-            }
-            self.broadcast_bytes = bytes;
+        if !matches!(&outgoing, Outgoing::Broadcast { envelope } if !self.reserve(envelope)) {
+            self.queue.push_back(outgoing);
         }
-        self.queue.push_back(outgoing);
+    }
+
+    /// Adds a gossip message of the replica, unless there is no room.
+    pub(super) fn push_unsealed(&mut self, message: Vec<u8>) {
+        if self.reserve(&message) {
+            self.has_new |= self.unsealed.is_empty();
+            self.unsealed.push_back(message);
+        }
+    }
+
+    pub(super) fn has_unsealed(&self) -> bool {
+        !self.unsealed.is_empty()
+    }
+
+    /// Takes as many messages of the replica as fit an envelope, and signs them.
+    pub(super) fn seal_next(&mut self, roster: &Roster) -> Option<Vec<u8>> {
+        let envelope = roster.seal(&mut self.unsealed)?;
+        let messages = Envelope::parse(&envelope)
+            .map(|envelope| envelope.messages)
+            .unwrap_or_default();
+        self.broadcast_bytes -= messages.iter().map(|message| message.len()).sum::<usize>();
+        Some(envelope)
     }
 
     pub(super) fn pop(&mut self) -> Option<Outgoing> {
+        self.has_new = false;
         let next = self.queue.pop_front();
-        if let Some(Outgoing::Broadcast { message }) = &next {
-            self.broadcast_bytes -= message.len();
+        if let Some(Outgoing::Broadcast { envelope }) = &next {
+            self.broadcast_bytes -= envelope.len();
         }
         next
     }
 
+    /// Returns whether the node has nothing to send, and knows when it has to sign.
     pub(super) fn is_empty(&self) -> bool {
-        self.queue.is_empty()
+        self.queue.is_empty() && !self.has_new
     }
 
     pub(super) fn clear(&mut self) {
         *self = Self::default();
+    }
+
+    fn reserve(&mut self, gossip: &[u8]) -> bool {
+        let bytes = self.broadcast_bytes + gossip.len();
+        let has_room = bytes <= QUEUED_BROADCAST_BYTES_MAX;
+        if has_room {
+            self.broadcast_bytes = bytes;
+        }
+        has_room
     }
 }
 
 #[cfg(test)]
 mod tests {
     use gossipstore_core::{
-        id::StoreId,
-        replica::{Command, Config, Replica, Write},
-        wire::INLINE_VALUE_BYTES_MAX,
+        membership::{Membership, Secret},
+        time::Timestamp,
     };
-    use libp2p::PeerId;
 
     use super::*;
-    use crate::{
-        replica::{LinkedPeer, PathReport, SharedReplica},
-        runtime::clock::Clock,
-    };
-
-    fn replica_with_a_peer() -> SharedReplica {
-        let mut clock = Clock::new();
-        let replica = Replica::new(Config::new(StoreId::from_name("list"), [1; 32]), clock.now());
-        let replica = SharedReplica::new(replica, clock, None, Vec::new());
-        let linked = LinkedPeer::new(PeerId::random(), PathReport::LOCAL);
-        replica.peer_up(Peer(0), linked);
-        replica
-    }
-
-    fn write(replica: &SharedReplica, key: usize) {
-        let write = Write::Put {
-            key: format!("key {key}").as_str().into(),
-            value: vec![0; INLINE_VALUE_BYTES_MAX].into(),
-            context: None,
-        };
-        // The replica executes the command before the future is awaited.
-        drop(replica.command(Command::Transact(vec![write]), None));
-    }
-
-    /// Takes all waiting messages and returns their total length in bytes.
-    fn broadcast_bytes(replica: &SharedReplica) -> usize {
-        std::iter::from_fn(|| replica.next_outgoing())
-            .map(|outgoing| match outgoing {
-                Outgoing::Broadcast { message } => message.len(),
-                Outgoing::Send { .. } => 0,
-            })
-            .sum()
-    }
 
     #[test]
-    fn limits_the_bytes_of_waiting_gossip_messages() {
-        let replica = replica_with_a_peer();
-        let writes = 2 * QUEUED_BROADCAST_BYTES_MAX / INLINE_VALUE_BYTES_MAX;
-        for round in 0..3 {
-            for key in 0..writes {
-                write(&replica, round * writes + key);
+    fn limits_the_bytes_of_waiting_gossip_and_makes_room_when_it_is_sent() {
+        let roster = Roster::open(
+            Membership::of_owner(Secret::new([1; 32])),
+            &[],
+            None,
+            Timestamp::default(),
+        )
+        .unwrap();
+        let (mut queue, message) = (OutgoingQueue::default(), vec![0; 1024]);
+        for _ in 0..3 {
+            (0..5_000).for_each(|_| queue.push_unsealed(message.clone()));
+            assert_eq!(queue.unsealed.len(), QUEUED_BROADCAST_BYTES_MAX / 1024);
+            while let Some(envelope) = queue.seal_next(&roster) {
+                queue.push(Outgoing::Broadcast { envelope });
+                assert!(queue.broadcast_bytes <= QUEUED_BROADCAST_BYTES_MAX);
             }
-            let bytes = broadcast_bytes(&replica);
-            assert!(bytes <= QUEUED_BROADCAST_BYTES_MAX, "{bytes}");
-            assert!(
-                bytes > QUEUED_BROADCAST_BYTES_MAX - 2 * INLINE_VALUE_BYTES_MAX,
-                "sent messages make room for new ones: {bytes}"
-            );
+            while queue.pop().is_some() {}
+            assert_eq!(queue.broadcast_bytes, 0);
         }
-        assert_eq!(replica.read(|replica| replica.len()), 3 * writes, "no write is lost");
     }
 }

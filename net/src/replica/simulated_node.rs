@@ -3,12 +3,7 @@
 
 use std::{future::poll_fn, sync::Arc, task::Poll};
 
-use gossipstore_core::{
-    id::{Peer, ReplicaId},
-    replica::Input,
-    time::Timestamp,
-    wire::is_gossip,
-};
+use gossipstore_core::{id::Peer, membership::Credential, replica::Input, roster::Envelope, time::Timestamp};
 
 use super::{
     Phase, SharedReplica,
@@ -58,12 +53,17 @@ impl SimulatedNode {
         state.replica.poll_timeout()
     }
 
+    /// Returns what another node needs for a link to this one.
+    pub fn credential(&self) -> Credential {
+        self.0.credential()
+    }
+
     /// Opens a link to a member. A member should have the same number each time.
     ///
     /// # Errors
     /// Fails if the store is closed.
-    pub fn link(&self, peer: Peer, replica: ReplicaId) -> Result<(), StoreError> {
-        self.0.add_member(Some(peer), replica).map(drop)
+    pub fn link(&self, peer: Peer, credential: Credential) -> Result<(), StoreError> {
+        self.0.add_member(Some(peer), credential).map(drop)
     }
 
     /// Ends a link, as when a network fails.
@@ -79,8 +79,9 @@ impl SimulatedNode {
     /// Takes the next message for a member, with its description.
     pub fn send(&self, peer: Peer) -> Option<(TracedMessage, Vec<u8>)> {
         let mut state = self.0.lock();
+        state.seal();
         let (bytes, is_drained) = state.locals.get_mut(&peer)?.pop()?;
-        state.peers.get_mut(&peer)?.bytes_out += bytes.len() as u64;
+        state.link_mut(peer)?.bytes_out += bytes.len() as u64;
         let message = state.describe(peer, MessageDirection::Sent, &bytes);
         if is_drained {
             state.feed(Input::Drained { peer });
@@ -90,7 +91,7 @@ impl SimulatedNode {
 
     /// Delivers a message that [`Self::send`] of a linked member has returned.
     pub fn receive(&self, peer: Peer, bytes: Vec<u8>) {
-        match is_gossip(&bytes) {
+        match Envelope::is_envelope(&bytes) {
             true => self.0.receive_gossip(peer, bytes),
             false => self.0.receive(peer, Input::Received { peer, frame: bytes }),
         }

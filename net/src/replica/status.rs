@@ -2,15 +2,12 @@
 
 use std::time::Duration;
 
-use gossipstore_core::{
-    id::{Peer, ReplicaId},
-    replica::Event,
-    wire::WireError,
-};
+use gossipstore_core::{id::Peer, replica::Event, wire::WireError};
 use libp2p::PeerId;
 
 use super::{SharedReplica, State};
 use crate::{
+    members::MemberRole,
     replica::events::NodeEvent,
     status,
     status::{PeerPath, PeerStatus, Refusals, RelayStatus, Role, Status, StorageKind, StorageStatus, SyncState},
@@ -39,8 +36,7 @@ impl PathReport {
 #[derive(Debug)]
 pub(crate) struct LinkedPeer {
     pub(super) id: PeerId,
-    /// `None` until the peer has named it.
-    pub(super) replica: Option<ReplicaId>,
+
     pub(super) report: PathReport,
     pub(crate) bytes_in: u64,
     pub(crate) bytes_out: u64,
@@ -50,7 +46,7 @@ impl LinkedPeer {
     pub(crate) fn new(id: PeerId, report: PathReport) -> Self {
         Self {
             id,
-            replica: None,
+
             report,
             bytes_in: 0,
             bytes_out: 0,
@@ -61,7 +57,7 @@ impl LinkedPeer {
 impl SharedReplica {
     /// Updates the status of a peer without an event.
     pub(crate) fn update_peer(&self, peer: Peer, update: impl FnOnce(&mut LinkedPeer)) {
-        if let Some(linked) = self.lock().peers.get_mut(&peer) {
+        if let Some(linked) = self.lock().link_mut(peer) {
             update(linked);
         }
     }
@@ -89,14 +85,9 @@ impl SharedReplica {
         }
     }
 
-    pub(crate) fn set_peer_replica(&self, peer: Peer, replica: ReplicaId) {
-        self.update_peer(peer, |linked| linked.replica = Some(replica));
-        self.lock().subscribers.notify(&NodeEvent::StatusChanged);
-    }
-
     pub(crate) fn set_path(&self, peer: Peer, report: PathReport) {
         let mut state = self.lock();
-        if let Some(linked) = state.peers.get_mut(&peer)
+        if let Some(linked) = state.link_mut(peer)
             && linked.report != report
         {
             linked.report = report;
@@ -106,11 +97,21 @@ impl SharedReplica {
 }
 
 impl State {
+    /// Returns a link, whether it is admitted or not.
+    pub(super) fn link_mut(&mut self, peer: Peer) -> Option<&mut LinkedPeer> {
+        self.peers
+            .get_mut(&peer)
+            .or(self.candidates.get_mut(&peer).map(|(linked, _)| linked))
+    }
+
     pub(super) fn status(&self) -> Status {
         let responsive = self.peers.values().filter(|linked| !linked.report.is_unresponsive);
         let status = Status {
             sync: SyncState::Checking,
             role: Role::Leader,
+            access: self.roster.access().into(),
+            invitation_refused: self.roster.refusal().map(Into::into),
+            writes_rejected: self.has_rejected_writes,
             network: status::network(responsive.map(|linked| linked.report.path), &self.relays),
             disconnected: self.is_disconnected,
             peers: self
@@ -118,7 +119,8 @@ impl State {
                 .iter()
                 .map(|(peer, linked)| PeerStatus {
                     id: linked.id.to_string(),
-                    by: linked.replica.map(|replica| replica.to_string()),
+                    by: self.roster.peer_member(*peer).unwrap_or_default().to_string(),
+                    role: self.roster.peer_role(*peer).map_or(MemberRole::Reader, Into::into),
                     path: linked.report.path,
                     relayed_because: linked.report.relayed_because.clone(),
                     // One decimal: browsers measure no more precisely than 0.1 ms.
@@ -148,7 +150,11 @@ impl State {
             relays: self.relays.clone(),
             mailboxes: self.mailbox_status(),
             files: self.files_status(),
-            pending: self.replica.pending().max(self.uncopied_count()),
+            pending: self
+                .replica
+                .pending()
+                .max(self.uncopied_count())
+                .saturating_add(self.roster.has_unsent_change().into()),
             refused: Refusals {
                 transactions: self.replica.dropped_txns(),
                 presences: self.replica.presences().rejected(),

@@ -6,6 +6,7 @@ use gossipstore_core::{
     causality::VersionVector,
     id::{AuthorId, Dot, Peer},
     replica::Input,
+    roster::{Envelope, LogFrame},
     wire::{Gossip, kind_name},
 };
 use serde::Serialize;
@@ -26,7 +27,7 @@ pub struct DotRange {
     /// The author, in hexadecimal. A device has a new one after each opening, and when it writes
     /// offline.
     pub author: String,
-    /// The `me` of the author's device.
+    /// The member whose device the author is.
     pub by: String,
     /// The number of the first event. An author's events are numbered from 1.
     pub first: u64,
@@ -39,10 +40,34 @@ impl DotRange {
     pub fn new(author: AuthorId, first: u64, last: u64) -> Self {
         Self {
             author: author.to_string(),
-            by: author.replica().to_string(),
+            by: author.member().to_string(),
             first,
             last,
         }
+    }
+
+    /// Returns the events of the gossip messages in an envelope.
+    fn of_messages(messages: &[&[u8]]) -> Vec<Self> {
+        let mut ranges: Vec<(AuthorId, u64, u64)> = Vec::new();
+        for message in messages {
+            let (first, Dot { author, n }) = match Gossip::decode(message) {
+                Ok(Gossip::Txn(txn)) => (txn.first, txn.last()),
+                Ok(Gossip::Announce(last)) => (last.n, last),
+                _ => continue,
+            };
+            match ranges
+                .last_mut()
+                .filter(|(other, _, last)| *other == author && last.checked_add(1) == Some(first))
+            {
+                Some((.., last)) => *last = n,
+                None => ranges.push((author, first, n)),
+            }
+        }
+        ranges
+            .into_iter()
+            .take(RANGES_MAX)
+            .map(|(author, first, last)| Self::new(author, first, last))
+            .collect()
     }
 
     /// Returns the events that `vector` covers and `base` does not.
@@ -63,20 +88,20 @@ pub enum MessageDirection {
     Received,
 }
 
-/// A gossip message, or a frame of a session with a member or a mailbox.
+/// A signed group of gossip messages, or a frame of a session with a member or a mailbox.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
 pub struct TracedMessage {
     /// When it was sent or received, in milliseconds since 1970.
     pub at: u64,
-    /// The `me` of the other device. Absent for a mailbox or a file, and for a moment after a link
-    /// has opened.
+    /// The member at the other end. Absent for a mailbox or a file.
     #[cfg_attr(target_arch = "wasm32", tsify(optional))]
     pub peer: Option<String>,
     /// Whether it has left or arrived.
     pub direction: MessageDirection,
-    /// Its name in the protocol. `TXN`, `ANNOUNCE` and `PRESENCE` are gossip. All others belong to
-    /// anti-entropy, such as `DIGEST`, `HELLO`, `EVENTS` and `END`.
+    /// Its name in the protocol. `TXN`, `ANNOUNCE` and `PRESENCE` are gossip. `LOG`, `IDS` and
+    /// `OPERATIONS` merge the membership logs. All others belong to anti-entropy, such as `DIGEST`,
+    /// `HELLO`, `EVENTS` and `END`.
     #[cfg_attr(target_arch = "wasm32", tsify(type = "string"))]
     pub kind: &'static str,
     /// Its length, without the overhead of the link.
@@ -101,20 +126,32 @@ impl SharedReplica {
         trace.iter_mut().flat_map(|trace| trace.0.drain(..)).collect()
     }
 
-    /// Counts a gossip message of a link in the status, and traces it.
-    pub(crate) fn on_gossip(&self, peer: Peer, direction: MessageDirection, message: &[u8], length: usize) {
-        let mut state = self.lock();
-        if let Some(linked) = state.peers.get_mut(&peer) {
-            match direction {
-                MessageDirection::Sent => linked.bytes_out += length as u64,
-                MessageDirection::Received => linked.bytes_in += length as u64,
-            }
-        }
-        state.trace(peer, direction, message);
+    /// Counts an envelope of a link in the status, and traces it. Returns whether the link is
+    /// admitted.
+    pub(crate) fn count_gossip(&self, peer: Peer, direction: MessageDirection, envelope: &[u8], length: usize) -> bool {
+        self.lock().count_gossip(peer, direction, envelope, length)
     }
 }
 
 impl State {
+    pub(super) fn count_gossip(
+        &mut self,
+        peer: Peer,
+        direction: MessageDirection,
+        envelope: &[u8],
+        length: usize,
+    ) -> bool {
+        let Some(linked) = self.peers.get_mut(&peer) else {
+            return false;
+        };
+        match direction {
+            MessageDirection::Sent => linked.bytes_out += length as u64,
+            MessageDirection::Received => linked.bytes_in += length as u64,
+        }
+        self.trace(peer, direction, envelope);
+        true
+    }
+
     pub(super) fn trace(&mut self, peer: Peer, direction: MessageDirection, bytes: &[u8]) {
         if self.trace.is_some() {
             let message = self.describe(peer, direction, bytes);
@@ -140,21 +177,19 @@ impl State {
     }
 
     pub(super) fn describe(&mut self, peer: Peer, direction: MessageDirection, bytes: &[u8]) -> TracedMessage {
-        let kind = kind_name(bytes);
-        let dots = match Gossip::decode(bytes) {
-            Ok(Gossip::Txn(txn)) => vec![DotRange::new(txn.author, txn.first, txn.last().n)],
-            Ok(Gossip::Announce(Dot { author, n })) => vec![DotRange::new(author, n, n)],
-            _ => match self.replica.announced_by(peer) {
-                Some(announced) if kind == "END" && direction == MessageDirection::Sent => {
-                    DotRange::between(announced, self.replica.vector())
-                }
-                _ => Vec::new(),
-            },
+        let messages = Envelope::parse(bytes)
+            .map(|envelope| envelope.messages)
+            .unwrap_or_default();
+        let kind = LogFrame::kind_name(bytes).unwrap_or_else(|| kind_name(messages.first().unwrap_or(&bytes)));
+        let dots = match self.replica.announced_by(peer) {
+            Some(announced) if kind == "END" && direction == MessageDirection::Sent => {
+                DotRange::between(announced, self.replica.vector())
+            }
+            _ => DotRange::of_messages(&messages),
         };
-        let replica = self.peers.get(&peer).and_then(|linked| linked.replica);
         TracedMessage {
             at: self.clock.now().0,
-            peer: replica.map(|replica| replica.to_string()),
+            peer: self.roster.peer_member(peer).map(|member| member.to_string()),
             direction,
             kind,
             bytes: bytes.len(),

@@ -3,13 +3,18 @@
 //!
 //! The npm package declares its `Status` from these types, with their comments.
 
+mod access;
 mod refusals;
 
 use gossipstore_core::files::Catalog;
 use libp2p::PeerId;
 use serde::Serialize;
 
-pub use self::refusals::Refusals;
+pub use self::{
+    access::{Access, InvitationRefusal},
+    refusals::Refusals,
+};
+use crate::members::MemberRole;
 
 /// Where the data is stored, which members are connected, and why something does not work. All
 /// fields describe the same moment.
@@ -24,6 +29,18 @@ pub struct Status {
     pub sync: SyncState,
     /// Whether this tab runs the engine (`leader`) or another tab of the browser profile does.
     pub role: Role,
+    /// What this device may do: the role of its member, or else `joining` (no relay or member has
+    /// accepted it yet; writes stay here until then), `refused` (its invitation lets nobody in) or
+    /// `removed`.
+    pub access: Access,
+    /// Why the last invitation was of no use. A member keeps its role then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub invitation_refused: Option<InvitationRefusal>,
+    /// Whether this device has lost the right to write, and holds own writes that the writers lack.
+    /// It keeps them.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[cfg_attr(target_arch = "wasm32", tsify(optional, type = "true"))]
+    pub writes_rejected: bool,
     /// The best path to any member. `offline`: none can be reached. `connecting`: a relay is being
     /// tried. `relayed`: connected through a relay, or reachable at one. `direct`: connected to at
     /// least one member without a relay.
@@ -43,9 +60,9 @@ pub struct Status {
     pub mailboxes: Vec<MailboxStatus>,
     /// The files on this device.
     pub files: FilesStatus,
-    /// The number of this device's writes and files that are not durable yet, or that no mailbox
-    /// holds. Without a mailbox that has been read, the confirmation of another member counts as
-    /// well. At 0, the loss of this device loses none of its writes.
+    /// The number of this device's writes, files and changes of roles that are not durable yet, or
+    /// that no mailbox holds. Without a mailbox that has been read, the confirmation of another
+    /// writer counts as well. At 0, the loss of this device loses none of its writes.
     pub pending: usize,
     /// How often each protective limit was reached since the leading tab opened the store.
     pub refused: Refusals,
@@ -116,10 +133,10 @@ pub enum PeerPath {
 pub struct PeerStatus {
     /// The member's libp2p peer id. It is new at each opening of its store.
     pub id: String,
-    /// The `me` of the member's device, as in `by` of changes and presences. It is absent for a
-    /// moment after the link has opened. Members could imitate it.
-    #[cfg_attr(target_arch = "wasm32", tsify(optional))]
-    pub by: Option<String>,
+    /// The id of the member, as in `by` of changes and presences. It has proved to be that member.
+    pub by: String,
+    /// Its role. Only writers and admins count as a copy of the data.
+    pub role: MemberRole,
     /// Whether the data passes a relay, a TURN server or neither. A large transfer also passes the
     /// relay while that is faster.
     pub path: PeerPath,
@@ -227,6 +244,13 @@ pub struct RelayStatus {
     pub(crate) services: Option<Services>,
 }
 
+impl RelayStatus {
+    pub(crate) fn fail(&mut self, reason: &str) {
+        self.state = RelayState::Waiting;
+        self.error = Some(reason.into());
+    }
+}
+
 /// The services that a relay offers beside circuits and rendezvous (PROTOCOL.md, section 7).
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub(crate) struct Services {
@@ -322,7 +346,12 @@ impl Status {
             relays.any(|relay| relay.address == *address && relay.state == RelayState::Connected && !relay.unresponsive)
         };
         let mut reachable = self.mailboxes.iter().filter(|mailbox| is_connected(&mailbox.relay));
-        let is_copied = self.pending == 0 || self.storage.unsaved == 0 && self.peers.iter().any(|peer| peer.in_sync);
+        // Nobody takes the writes of a reader, and nobody gets writes from one.
+        let mut writers = self
+            .peers
+            .iter()
+            .filter(|peer| peer.role >= MemberRole::Writer && self.access.is_writer());
+        let is_copied = self.pending == 0 || self.storage.unsaved == 0 && writers.clone().any(|peer| peer.in_sync);
         let is_saving = |mailbox: &MailboxStatus| match mailbox.state {
             MailboxState::Saved => self.files.pending > 0,
             state => state == MailboxState::Saving,
@@ -331,7 +360,7 @@ impl Status {
             SyncState::Saved
         } else if is_copied && self.files.problem.is_some() {
             SyncState::Blocked
-        } else if !is_copied && self.peers.iter().any(|peer| !peer.unresponsive) || reachable.clone().any(is_saving) {
+        } else if !is_copied && writers.any(|peer| !peer.unresponsive) || reachable.clone().any(is_saving) {
             SyncState::Saving
         } else if self.network == Network::Connecting || has_mailbox(MailboxState::Reading) {
             SyncState::Checking
@@ -425,12 +454,16 @@ mod tests {
         let status = Status {
             sync: SyncState::Saved,
             role: Role::Leader,
+            access: Access::Admin,
+            invitation_refused: None,
+            writes_rejected: false,
             network: Network::Direct,
             disconnected: false,
             peers: vec![PeerStatus {
                 unresponsive: false,
                 id: "p".into(),
-                by: None,
+                by: "m".into(),
+                role: MemberRole::Reader,
                 path: PeerPath::Direct,
                 relayed_because: None,
                 rtt_ms: None,
@@ -461,9 +494,9 @@ mod tests {
             serde_json::to_value(&status).unwrap(),
             serde_json::json!({
                 "sync": "saved",
-                "role": "leader",
+                "role": "leader", "access": "admin",
                 "network": "direct",
-                "peers": [{ "id": "p", "by": null, "path": "direct", "relayedBecause": null, "rttMs": null, "inSync": true, "bytesIn": 1, "bytesOut": 2 }],
+                "peers": [{ "id": "p", "by": "m", "role": "reader", "path": "direct", "relayedBecause": null, "rttMs": null, "inSync": true, "bytesIn": 1, "bytesOut": 2 }],
                 "storage": { "kind": "memory", "persisted": false, "usedBytes": 3, "problem": null, "quotaBytes": null },
                 "relays": [{ "address": "a", "state": "waiting", "error": "refused", "clockAheadMs": null }],
                 "mailboxes": [],

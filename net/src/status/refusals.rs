@@ -22,7 +22,7 @@ pub struct Refusals {
     /// How often reading from a member was paused because it exceeded its rate limit of 2,000
     /// frames or 64 MB a second.
     pub throttled: u64,
-    /// Invalid gossip messages.
+    /// Gossip messages that are invalid, or that no member with the right to send them has signed.
     pub messages: u64,
     /// Gossip messages dropped by a member's rate limit: 20,000 messages, 16 MB or 1,000 presence
     /// messages a second. Sessions deliver the dropped writes later, and presences are repeated.

@@ -2,15 +2,16 @@
 
 use gossipstore_core::{
     disk::{PointRead, PointReader, Preview, PreviewStamp},
-    id::{ReplicaId, StoreId},
+    id::{MemberId, StoreId},
     replica::Value,
     store::Totals,
 };
 
 use crate::{
     error::{OpenError, unreadable},
+    members::MemberList,
     status,
-    status::{FilesStatus, Refusals, RelayStatus, Role, Status, StorageKind, StorageStatus, SyncState},
+    status::{Access, FilesStatus, Refusals, RelayStatus, Role, Status, StorageKind, StorageStatus, SyncState},
     storage::{Record, StorageReader},
 };
 
@@ -19,7 +20,9 @@ use crate::{
 #[derive(Debug)]
 pub struct PartialStore {
     pub(crate) store: StoreId,
-    pub(crate) replica: ReplicaId,
+    pub(crate) me: MemberId,
+    pub(crate) access: Access,
+    pub(crate) members: MemberList,
     pub(crate) point_reader: PointReader,
     pub(crate) totals: Totals,
     pub(crate) stamp: PreviewStamp,
@@ -70,9 +73,14 @@ impl PartialStore {
         self.store
     }
 
-    /// Returns the id of this replica, like [`Handle::replica`](crate::Handle::replica).
-    pub fn replica(&self) -> ReplicaId {
-        self.replica
+    /// Returns the id of this member, like [`Handle::me`](crate::Handle::me).
+    pub fn me(&self) -> MemberId {
+        self.me
+    }
+
+    /// Returns the members, like [`Members::list`](crate::Members::list).
+    pub fn members(&self) -> MemberList {
+        self.members.clone()
     }
 
     /// Returns the number of entries and their total size.
@@ -85,6 +93,9 @@ impl PartialStore {
         let status = Status {
             sync: SyncState::Checking,
             role: Role::Leader,
+            access: self.access,
+            invitation_refused: None,
+            writes_rejected: false,
             network: status::network([].into_iter(), &self.relays),
             disconnected: self.is_disconnected,
             peers: Vec::new(),

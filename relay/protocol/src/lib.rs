@@ -2,6 +2,7 @@
 //! on the replica.
 //!
 //! * [`mailbox`]: requests to mailboxes, and their responses.
+//! * [`list`]: the part of them by which logs are merged.
 //! * [`members`]: the membership log, which says who may read and write.
 //! * [`relay_url`]: conversion between the URL of a relay and its multiaddress.
 //! * `rendezvous`: libp2p's rendezvous messages, with the feature of that name.
@@ -12,6 +13,7 @@
 extern crate alloc;
 
 pub mod bytes;
+pub mod list;
 pub mod mailbox;
 pub mod members;
 pub mod relay_url;

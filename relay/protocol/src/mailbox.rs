@@ -10,9 +10,13 @@ use core::fmt;
 
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
-use crate::bytes::{DecodeError, Reader, Writer as _};
+use crate::{
+    bytes::{DecodeError, Reader, Writer as _},
+    list::LogOffer,
+    members::{Identity, OperationId, PublicKey, Purpose, Role, Signature, SigningKey},
+};
 
-const VERSION: u8 = 3;
+const VERSION: u8 = 4;
 
 const LIST: u8 = 1;
 const GET: u8 = 2;
@@ -46,8 +50,8 @@ pub const SUMMARY_BYTES_MAX: usize = 1024 * 1024;
 /// The most bytes of a request: a part, a summary and their headers.
 pub const REQUEST_BYTES_MAX: usize = PART_BYTES_MAX + SUMMARY_BYTES_MAX + 16 * 1024;
 
-/// The key that opens the mailbox of one store at one relay. Only members can derive it, and it is
-/// different at each relay.
+/// The key that names the mailbox of one store at one relay. Everybody with an invitation can
+/// derive it, and it is different at each relay.
 #[derive(Clone, PartialEq, Eq, Zeroize, ZeroizeOnDrop)]
 pub struct AccessKey(pub [u8; 32]);
 
@@ -105,49 +109,35 @@ impl FromIterator<PackId> for ListDigest {
     }
 }
 
-/// The first byte of the answer to [`Action::List`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct ListFlags {
-    /// Whether the list is the one that the request named. No packs follow then.
-    pub is_unchanged: bool,
-    /// Whether the mailbox has files.
-    pub has_files: bool,
-}
-
-impl ListFlags {
-    /// Encodes the flags.
-    pub fn byte(self) -> u8 {
-        u8::from(self.is_unchanged) | u8::from(self.has_files) << 1
-    }
-
-    /// Splits an answer into its flags, and the argument of [`read_list`].
-    ///
-    /// # Errors
-    /// If the answer is empty.
-    pub fn split(answer: &[u8]) -> Result<(Self, &[u8]), DecodeError> {
-        let (byte, list) = answer.split_first().ok_or(DecodeError::Truncated)?;
-        let flags = Self {
-            is_unchanged: byte & 1 != 0,
-            has_files: byte & 2 != 0,
-        };
-        Ok((flags, list))
-    }
-}
-
 /// A request to a mailbox.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Request<'a> {
-    /// Selects the mailbox, and proves the right to use it.
+    /// Selects the mailbox, together with the store.
     pub access: AccessKey,
+    /// The identity of the store's owner, from which the log is verified.
+    pub store: Identity,
+    /// The member or public link that signs the request.
+    pub signer: Identity,
+    /// The relay's time as the signer knows it, in seconds since 1970.
+    pub time: u64,
     /// The requested action.
     pub action: Action<'a>,
+}
+
+/// The signature of a decoded request.
+#[derive(Clone, Copy, Debug)]
+pub struct RequestSignature {
+    store: Identity,
+    hash: blake3::Hash,
+    signature: Signature,
 }
 
 /// An action on a mailbox.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Action<'a> {
-    /// Returns [`ListFlags`] and the packs, oldest first, unless the member knows this list.
-    List(Option<ListDigest>),
+    /// Merges logs, and returns a [`ListHead`](crate::list::ListHead). Members also get the packs,
+    /// oldest first, unless they know this list.
+    List(Option<ListDigest>, Option<LogOffer<'a>>),
     /// Returns up to [`PART_BYTES_MAX`] bytes of a pack.
     Get {
         /// The pack.
@@ -157,7 +147,7 @@ pub enum Action<'a> {
     },
     /// Stores a part of a new pack.
     Put(Part<'a>),
-    /// Deletes the mailbox.
+    /// Deletes the packs and the files. The membership log stays.
     Erase,
     /// Announces to the relay's cluster that this relay serves the store. Returns the
     /// multiaddresses of the other relays that the member shall use, one in each line.
@@ -265,16 +255,45 @@ impl fmt::Display for RequestError {
 
 impl core::error::Error for RequestError {}
 
+impl Action<'_> {
+    /// Returns the lowest role that may ask for this action. `None` if the access key is enough.
+    pub fn required_role(&self) -> Option<Role> {
+        match self {
+            // A newcomer may have to find the relay that has the log.
+            Self::List(..) | Self::Locate(_) => None,
+            Self::Get { .. } | Self::Read { .. } | Self::Files { all_of: None, .. } => Some(Role::Reader),
+            Self::Put(_) | Self::Write { .. } | Self::Files { .. } => Some(Role::Writer),
+            Self::Erase => Some(Role::Admin),
+        }
+    }
+}
+
+impl RequestSignature {
+    /// Returns whether this key has signed the request.
+    pub fn is_by(&self, key: &PublicKey) -> bool {
+        key.verify(Purpose::Request, self.store, self.hash.as_bytes(), &self.signature)
+    }
+
+    fn checksum(&self) -> [u8; CHECKSUM_BYTES] {
+        truncated(blake3::keyed_hash(self.hash.as_bytes(), &self.signature.0))
+    }
+}
+
 impl<'a> Request<'a> {
-    /// Encodes the request.
-    pub fn encode(&self) -> Vec<u8> {
+    /// Encodes and signs the request.
+    pub fn encode(&self, key: &SigningKey) -> Vec<u8> {
         let mut out = Vec::new();
         out.byte(VERSION);
         out.put(&self.access.0);
+        out.put(&self.store.0);
+        out.put(&self.signer.0);
+        out.varint(self.time);
         match &self.action {
-            Action::List(known) => {
+            Action::List(known, offer) => {
                 out.byte(LIST);
+                out.byte(known.is_some().into());
                 known.iter().for_each(|digest| out.put(&digest.0));
+                offer.iter().for_each(|offer| offer.write(&mut out));
             }
             Action::Files { ids, all_of } => {
                 out.byte(FILES);
@@ -326,27 +345,57 @@ impl<'a> Request<'a> {
                 out.put(&locator.0);
             }
         }
-        out.put(&truncated(blake3::hash(&out)));
+        let (store, hash) = (self.store, blake3::hash(&out));
+        let signature = key.sign(Purpose::Request, store, hash.as_bytes());
+        out.put(&signature.0);
+        out.put(&RequestSignature { store, hash, signature }.checksum());
         out
     }
 
-    /// Decodes a request.
+    /// Decodes a request. The caller has to check its signature.
     ///
     /// # Errors
     /// If the bytes are not a valid request.
-    pub fn decode(bytes: &'a [u8]) -> Result<Self, RequestError> {
-        let (content, checksum) = bytes.split_last_chunk().ok_or(DecodeError::Truncated)?;
-        let mut reader = Reader::new(content);
-        match reader.byte()? {
-            VERSION => {}
-            other => return Err(RequestError::Version(other)),
+    pub fn decode(bytes: &'a [u8]) -> Result<(Self, RequestSignature), RequestError> {
+        if let Some(&version) = bytes.first().filter(|version| **version != VERSION) {
+            return Err(RequestError::Version(version));
         }
-        if truncated(blake3::hash(content)) != *checksum {
+        let (rest, checksum) = bytes.split_last_chunk().ok_or(DecodeError::Truncated)?;
+        let (content, signature) = rest.split_last_chunk().ok_or(DecodeError::Truncated)?;
+        let mut reader = Reader::new(content);
+        reader.byte()?;
+        let (access, store) = (AccessKey(reader.array()?), OperationId(reader.array()?));
+        let signature = RequestSignature {
+            store,
+            hash: blake3::hash(content),
+            signature: Signature(*signature),
+        };
+        if signature.checksum() != *checksum {
             return Err(RequestError::Checksum);
         }
-        let access = AccessKey(reader.array()?);
+        let request = Self {
+            access,
+            store,
+            signer: OperationId(reader.array()?),
+            time: reader.varint()?,
+            action: Action::read(reader)?,
+        };
+        Ok((request, signature))
+    }
+}
+
+impl<'a> Action<'a> {
+    fn read(mut reader: Reader<'a>) -> Result<Self, RequestError> {
         let action = match reader.byte()? {
-            LIST => Action::List(read_digest(&mut reader)?),
+            LIST => {
+                let known = (reader.byte()? != 0)
+                    .then(|| reader.array().map(ListDigest))
+                    .transpose()?;
+                Action::List(
+                    known,
+                    (!reader.is_empty()).then(|| LogOffer::read(&mut reader)).transpose()?,
+                )
+            }
             FILES => {
                 let count = reader.length("files", NAMED_FILES_MAX)?;
                 let ids = (0..count).map(|_| reader.array().map(FileId));
@@ -389,20 +438,19 @@ impl<'a> Request<'a> {
                     }
                     .into());
                 }
-                let action = Action::Put(Part {
+                return Ok(Action::Put(Part {
                     id,
                     offset,
                     listing,
                     bytes,
-                });
-                return Ok(Self { access, action });
+                }));
             }
             ERASE => Action::Erase,
             LOCATE => Action::Locate(Locator(reader.array()?)),
             other => return Err(RequestError::UnknownAction(other)),
         };
         reader.finish()?;
-        Ok(Self { access, action })
+        Ok(action)
     }
 }
 
@@ -528,6 +576,20 @@ mod tests {
 
     const ACCESS: AccessKey = AccessKey([7; 32]);
 
+    fn request(action: Action<'_>) -> Request<'_> {
+        Request {
+            access: ACCESS,
+            store: OperationId([8; 16]),
+            signer: OperationId([9; 16]),
+            time: 1 << 31,
+            action,
+        }
+    }
+
+    fn key() -> SigningKey {
+        SigningKey::new(&[1; 32])
+    }
+
     #[test]
     fn requests_round_trip() {
         let id = PackId([1; 16]);
@@ -549,8 +611,14 @@ mod tests {
             ..listing.clone()
         };
         for action in [
-            Action::List(None),
-            Action::List(Some(ListDigest([5; 16]))),
+            Action::List(None, None),
+            Action::List(
+                Some(ListDigest([5; 16])),
+                Some(LogOffer {
+                    ids: vec![OperationId([1; 16])],
+                    operations: b"operations",
+                }),
+            ),
             Action::Files {
                 ids: vec![FileId([6; 16]); 2],
                 all_of: None,
@@ -576,9 +644,10 @@ mod tests {
             part(Some(snapshot)),
             Action::Erase,
         ] {
-            let request = Request { access: ACCESS, action };
-            let encoded = request.encode();
-            assert_eq!(Request::decode(&encoded), Ok(request));
+            let encoded = request(action.clone()).encode(&key());
+            let (decoded, signature) = Request::decode(&encoded).unwrap();
+            assert_eq!(decoded, request(action));
+            assert!(signature.is_by(&key().public()));
             for at in 0..encoded.len() {
                 assert!(Request::decode(&encoded[..at]).is_err());
                 let mut flipped = encoded.clone();
@@ -590,8 +659,7 @@ mod tests {
 
     #[test]
     fn only_the_intact_answer_to_the_same_request_is_accepted() {
-        let [list, erase] =
-            [Action::List(None), Action::Erase].map(|action| Request { access: ACCESS, action }.encode());
+        let [list, erase] = [Action::List(None, None), Action::Erase].map(|action| request(action).encode(&key()));
         let mut checksum = AnswerChecksum::new(&list);
         checksum.update(b"packs");
         let answer = [&b"packs"[..], &checksum.finish()].concat();

@@ -166,8 +166,8 @@ impl Http {
             return Err(Refusal::Busy);
         }
         let (bytes, _slot) = body::read(request.into_body(), &self.large_bodies, client).await?;
-        *kind = match MailboxRequest::decode(&bytes)?.action {
-            Action::List(_) => "list",
+        *kind = match MailboxRequest::decode(&bytes)?.0.action {
+            Action::List(..) => "list",
             Action::Files { .. } => "files",
             Action::Read { .. } => "read",
             Action::Write { .. } => "write",

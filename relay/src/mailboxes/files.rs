@@ -80,6 +80,24 @@ impl Files {
         Ok(ids.iter().map(|id| lengths.get(id).copied().unwrap_or(0)).collect())
     }
 
+    /// Returns the length of each file, without changing anything. Garbage counts as missing.
+    pub(super) fn lengths(&self, ids: &[FileId]) -> io::Result<Vec<u64>> {
+        let stored: Option<HashSet<_>> = (ids.len() > LOOKUPS_MAX)
+            .then(|| self.all())
+            .transpose()?
+            .map(|all| all.iter().map(|file| file.id).collect());
+        let length = |id: &FileId| match stored.as_ref().is_none_or(|stored| stored.contains(id)) {
+            true => self.length(*id),
+            false => Ok(0),
+        };
+        ids.iter().map(length).collect()
+    }
+
+    /// Deletes all files.
+    pub(super) fn erase(&self) -> io::Result<()> {
+        found(fs::remove_dir_all(&self.folder)).map(drop)
+    }
+
     /// Opens a file, if it has at least so many bytes.
     pub(super) fn open(&self, id: FileId, length: u64) -> io::Result<Option<File>> {
         for is_garbage in [false, true] {
@@ -128,7 +146,11 @@ impl Files {
         if found(fs::rename(self.path(id, true), &path))?.is_some() {
             folder::sync(&self.folder)?;
         }
-        Ok(found(fs::metadata(path))?.map_or(0, |metadata| metadata.len()))
+        self.length(id)
+    }
+
+    fn length(&self, id: FileId) -> io::Result<u64> {
+        Ok(found(fs::metadata(self.path(id, false)))?.map_or(0, |metadata| metadata.len()))
     }
 
     fn all(&self) -> io::Result<Vec<Stored>> {

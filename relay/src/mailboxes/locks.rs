@@ -54,7 +54,7 @@ mod tests {
         let name = |n: usize| {
             let mut key = [0; 32];
             key[..8].copy_from_slice(&n.to_le_bytes());
-            Name::of(&AccessKey(key))
+            Name::of(&AccessKey(key), Default::default())
         };
         let guard = locks.lock(name(0)).await;
         for n in 1..100_000 {

@@ -15,6 +15,8 @@ use std::{
 use gossipstore_relay_protocol::mailbox::{ListDigest, Listing, Locator, PACKS_MAX, PackId, Part};
 
 use super::{
+    files::Files,
+    logs::LOG_FILE,
     pack::{self, Pack, PackFile},
     refusal::Refusal,
     sizes::{BLOCK_BYTES, size_on_disk},
@@ -53,6 +55,8 @@ pub(super) struct Mailbox {
     /// The unfinished uploads, the one with the latest part last.
     uploads: Vec<Upload>,
     locator: Option<Locator>,
+    /// The length of the membership log in bytes, or 0.
+    pub(super) log_length: u64,
 }
 
 #[derive(Debug)]
@@ -72,6 +76,7 @@ impl Mailbox {
             replaced: Vec::new(),
             uploads: Vec::new(),
             locator: None,
+            log_length: 0,
         };
         let files = match fs::read_dir(&mailbox.folder) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(mailbox),
@@ -90,6 +95,8 @@ impl Mailbox {
                     true if age < REPLACED_RETENTION => mailbox.replaced.push(pack),
                     true => fs::remove_file(file.path())?,
                 }
+            } else if name == LOG_FILE {
+                mailbox.log_length = metadata.len();
             } else if name == LOCATOR_FILE {
                 mailbox.locator = fs::read(file.path())?.try_into().ok().map(Locator);
             } else if name.ends_with(UPLOAD_SUFFIX) {
@@ -148,6 +155,7 @@ impl Mailbox {
         let uploads = self.uploads.iter().map(|upload| upload.length);
         match packs
             .chain(uploads)
+            .chain([self.log_length])
             .chain(self.locator.map(|_| BLOCK_BYTES))
             .map(size_on_disk)
             .sum()
@@ -207,7 +215,14 @@ impl Mailbox {
                 .map(|upload| size_on_disk(upload.length))
                 .sum()
         };
-        if let Err(refusal) = admit(others + size_on_disk(length), added) {
+        // A full mailbox still takes a new key pack, which is longer by what the log has grown.
+        let may_be_keys = part.listing.as_ref().is_some_and(|listing| listing.parent.is_none()) && !replaced.is_empty();
+        let allowance = if may_be_keys {
+            2 * size_on_disk(self.log_length)
+        } else {
+            0
+        };
+        if let Err(refusal) = admit((others + size_on_disk(length)).saturating_sub(allowance), added) {
             // The rest would be refused, too.
             if let Some(index) = self.uploads.iter().position(|upload| upload.id == part.id) {
                 self.remove_upload(index)?;
@@ -234,9 +249,23 @@ impl Mailbox {
         }
     }
 
+    /// Deletes the packs and the files. The log stays, or a removed member could bring back an
+    /// older one.
+    pub(super) fn erase(&mut self) -> io::Result<()> {
+        // The newest go first, so that the parent of a listed pack is always listed.
+        while let Some(pack) = self.packs.pop().or_else(|| self.replaced.pop()) {
+            fs::remove_file(self.folder.join(pack.file_name()))?;
+        }
+        while !self.uploads.is_empty() {
+            self.remove_upload(0)?;
+        }
+        Files::of(&self.folder).erase()?;
+        folder::sync(&self.folder)
+    }
+
     /// Deletes the mailbox. Renames the folder first, so that a part of the packs never looks like
     /// the whole mailbox.
-    pub(super) fn erase(self) -> io::Result<()> {
+    pub(super) fn delete(self) -> io::Result<()> {
         let erased = self.folder.with_extension(ERASED_EXTENSION);
         match fs::rename(&self.folder, &erased) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),

@@ -1,14 +1,18 @@
 //! Mailboxes: encrypted copies of stores, for members who are never online together.
 //!
 //! A member sends each request over HTTP. `gossipstore_relay_protocol::mailbox` defines the
-//! messages. The relay cannot read a pack. It only ensures that the parent of each listed pack is
-//! listed, so that members can read everything that the relay has acknowledged.
+//! messages. The relay cannot read a pack. It ensures that each request is signed by a member with
+//! the role for it, and that the parent of each listed pack is listed, so that members can read
+//! everything that the relay has acknowledged.
 //!
-//! All mailboxes lie in one folder: `mailbox` is a folder inside it, `pack` a file in that, `files`
-//! a folder beside the packs, and `sweep` deletes expired data. `sizes` tells how much is stored.
+//! All mailboxes lie in one folder: `mailbox` is a folder inside it, `pack` a file in that, `logs`
+//! another, `files` a folder beside the packs, and `sweep` deletes expired data. `sizes` tells how
+//! much is stored.
 
 mod files;
+mod list;
 mod locks;
+mod logs;
 mod mailbox;
 mod name;
 mod pack;
@@ -18,7 +22,7 @@ mod sizes;
 mod sweep;
 
 use std::{
-    fs::{self, File, TryLockError},
+    fs::{File, TryLockError},
     io,
     ops::Range,
     path::{Path, PathBuf},
@@ -26,12 +30,17 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
-use gossipstore_relay_protocol::mailbox::{Action, FileId, ListFlags, Request};
+use gossipstore_relay_protocol::{
+    mailbox::{Action, FileId, Request, RequestSignature},
+    members::{Log, Role},
+};
+use libp2p::PeerId;
 use tokio::sync::Semaphore;
 
 use self::{
     files::{Files, GARBAGE_RETENTION},
     locks::Locks,
+    logs::Logs,
     mailbox::Mailbox,
     name::Name,
     pack::PackFile,
@@ -59,9 +68,12 @@ const QUOTA: Rate = Rate {
 /// faster.
 const DISK_TASKS_MAX: u32 = 64;
 
-/// Interval at which the last visit of a mailbox is recorded, at most. So reading the list seldom
-/// writes to the disk.
-const VISIT_RECORD_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
+/// Microseconds of processor time for the membership logs that one address offers: 20 s at once,
+/// then a tenth of a core. The longest log takes about a second.
+const MERGE_TIME: Rate = Rate {
+    burst: 20_000_000,
+    per_second: 100_000,
+};
 
 /// The part of the disk that stays free for other programs, and the most that this can be.
 const FREE_SPACE_DIVISOR: u64 = 10;
@@ -108,11 +120,15 @@ pub(crate) struct Mailboxes(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     root: PathBuf,
+    /// The relay's peer id.
+    peer: Vec<u8>,
     options: MailboxOptions,
     cluster: Option<Cluster>,
     locks: Locks,
+    logs: Logs,
     sizes: Sizes,
     quota: SiteBuckets,
+    merge_time: SiteBuckets,
     metrics: Arc<Metrics>,
     /// Closed when the relay stops.
     disk: Arc<Semaphore>,
@@ -120,12 +136,41 @@ struct Shared {
     lock: File,
 }
 
+/// A request that is being answered.
+struct Visit<'a> {
+    name: Name,
+    request: Request<'a>,
+    signature: RequestSignature,
+    source: Source,
+    now: SystemTime,
+}
+
+impl Visit<'_> {
+    /// Returns the time in seconds since 1970.
+    fn seconds(&self) -> u64 {
+        self.now
+            .duration_since(SystemTime::UNIX_EPOCH)
+            .unwrap_or_default()
+            .as_secs()
+    }
+
+    /// Verifies the signature, and returns the role of the signer.
+    fn role(&self, log: &Log) -> Option<Role> {
+        log.role_for(&self.request, &self.signature, self.seconds())
+    }
+}
+
 impl Mailboxes {
     /// Opens the mailboxes in a folder. Measures them in the background.
     ///
     /// # Errors
     /// Returns an error if the folder cannot be written, or if another relay uses it.
-    pub(crate) fn open(options: MailboxOptions, cluster: Option<Cluster>, metrics: Arc<Metrics>) -> io::Result<Self> {
+    pub(crate) fn open(
+        options: MailboxOptions,
+        peer: PeerId,
+        cluster: Option<Cluster>,
+        metrics: Arc<Metrics>,
+    ) -> io::Result<Self> {
         let root = options.data.join("mailboxes");
         folder::create(&root)?;
         let lock = File::options()
@@ -142,9 +187,12 @@ impl Mailboxes {
         }
         let shared = Arc::new(Shared {
             root,
+            peer: peer.to_bytes(),
             cluster,
             options,
             locks: Locks::default(),
+            logs: Logs::default(),
+            merge_time: SiteBuckets::new(MERGE_TIME),
             sizes: Sizes::default(),
             quota: SiteBuckets::new(QUOTA),
             metrics,
@@ -157,13 +205,19 @@ impl Mailboxes {
 
     /// Answers a request. Requests to one mailbox run one after the other.
     pub(crate) async fn respond(&self, request: Vec<u8>, source: Source) -> Result<Reply, Refusal> {
-        let Request { access, action } = Request::decode(&request)?;
-        let name = Name::of(&access);
+        let (
+            Request {
+                access, store, action, ..
+            },
+            _,
+        ) = Request::decode(&request)?;
+        let name = Name::of(&access, store);
         let Action::Locate(locator) = action else {
             return self.respond_from_disk(name, request, source).await;
         };
         let cluster = self.0.cluster.as_ref().ok_or(Refusal::NoCluster)?;
-        // A full relay takes no further store, but still tells members where to go.
+        // Only a writer makes this relay serve a store, unless it is full. All are told where to
+        // go.
         let is_provider = match self.respond_from_disk(name, request.clone(), source).await {
             Err(Refusal::OverQuota) => return Err(Refusal::OverQuota),
             stored => stored.is_ok(),
@@ -183,8 +237,15 @@ impl Mailboxes {
         let result = tokio::task::spawn_blocking(move || {
             let _guards = (lock, permit);
             // The request borrows from its bytes, so it cannot be passed from outside.
-            let action = Request::decode(&request)?.action;
-            Ok(Reply::new(&request, shared.execute(name, &action, source)?)?)
+            let (decoded, signature) = Request::decode(&request)?;
+            let visit = Visit {
+                name,
+                request: decoded,
+                signature,
+                source,
+                now: SystemTime::now(),
+            };
+            Ok(Reply::new(&request, shared.execute(&visit)?)?)
         });
         result.await.map_err(io::Error::other)?
     }
@@ -201,26 +262,31 @@ impl Mailboxes {
 
 impl Shared {
     /// Executes a request. The caller holds the mailbox's lock.
-    fn execute(&self, name: Name, action: &Action<'_>, source: Source) -> Result<Content, Refusal> {
-        let now = SystemTime::now();
-        let mut mailbox = Mailbox::open(name.folder(&self.root), now)?;
+    fn execute(&self, visit: &Visit<'_>) -> Result<Content, Refusal> {
+        let &Visit { name, source, .. } = visit;
+        let (action, folder) = (&visit.request.action, name.folder(&self.root));
+        let log = self.logs.read(name, &folder, visit.request.store)?;
+        // LIST may bring the signer's membership, so it checks the role after the merge.
+        let role = (!matches!(action, Action::List(..)))
+            .then(|| visit.role(&log))
+            .flatten();
+        if let Some(required) = action.required_role().filter(|required| role < Some(*required)) {
+            return Err(Refusal::NotAllowed(required));
+        }
+        let mut mailbox = Mailbox::open(folder, visit.now)?;
         self.sizes.set_packs(name, mailbox.size(), &self.metrics);
         match action {
-            Action::List(known) => {
-                record_visit(mailbox.folder(), now)?;
-                let flags = ListFlags {
-                    is_unchanged: *known == Some(mailbox.digest()),
-                    has_files: self.files_size(name)? > 0,
-                };
-                let packs = if flags.is_unchanged { &[] } else { mailbox.packs() };
-                Ok(Content::list(flags, mailbox.folder().to_owned(), packs.to_vec()))
-            }
+            Action::List(known, offer) => self.list(visit, mailbox, log, *known, offer.as_ref()),
             Action::Files {
                 all_of: Some(digest), ..
             } if *digest != mailbox.digest() => Err(Refusal::Conflict("the packs have changed")),
             Action::Files { ids, all_of } => {
                 let mut reply = Vec::new();
-                let lengths = Files::of(mailbox.folder()).name(ids, all_of.is_some())?;
+                let files = Files::of(mailbox.folder());
+                let lengths = match role >= Some(Role::Writer) {
+                    true => files.name(ids, all_of.is_some())?,
+                    false => files.lengths(ids)?,
+                };
                 lengths
                     .into_iter()
                     .for_each(|length| prost::encoding::encode_varint(length, &mut reply));
@@ -258,6 +324,7 @@ impl Shared {
                 prost::encoding::encode_varint(stored?, &mut reply);
                 Ok(Content::short(reply))
             }
+            Action::Locate(_) if role < Some(Role::Writer) => Err(Refusal::NotAllowed(Role::Writer)),
             Action::Locate(locator) => {
                 mailbox.set_locator(*locator, |size, new| self.admit(size, new, source))?;
                 self.sizes.set_packs(name, mailbox.size(), &self.metrics);
@@ -265,7 +332,7 @@ impl Shared {
             }
             Action::Erase => {
                 mailbox.erase()?;
-                self.sizes.set_packs(name, 0, &self.metrics);
+                self.sizes.set_packs(name, mailbox.size(), &self.metrics);
                 self.sizes.set_files(name, 0, &self.metrics);
                 Ok(Content::default())
             }
@@ -319,23 +386,16 @@ impl Shared {
         if self.sizes.total().saturating_add(new) > self.options.total_bytes || !has_room(&self.options.data, new)? {
             return Err(Refusal::RelayFull);
         }
+        self.charge(new, source)
+    }
+
+    /// Counts new bytes towards the quota of an address.
+    fn charge(&self, new: u64, source: Source) -> Result<(), Refusal> {
         match self.quota.try_take(source, new, Instant::now()) {
             true => Ok(()),
             false => Err(Refusal::OverQuota),
         }
     }
-}
-
-/// Records a visit: the time at which the folder was modified. Each new pack changes it, too.
-fn record_visit(path: &Path, now: SystemTime) -> io::Result<()> {
-    let metadata = match fs::metadata(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        metadata => metadata?,
-    };
-    if now.duration_since(metadata.modified()?).unwrap_or_default() >= VISIT_RECORD_INTERVAL {
-        folder::touch(path)?;
-    }
-    Ok(())
 }
 
 /// Returns whether enough of the disk stays free after new bytes are stored.

@@ -2,20 +2,20 @@
 
 use std::path::{Path, PathBuf};
 
-use gossipstore_relay_protocol::mailbox::AccessKey;
+use gossipstore_relay_protocol::{mailbox::AccessKey, members::Identity};
 
 /// Number of hexadecimal digits that name the outer folder. 256 outer folders keep each folder
 /// small enough for all file systems.
 const OUTER_DIGITS: usize = 2;
 
-/// The BLAKE3 hash of the access key. With the hash alone, nobody can open the mailbox, so a copy
-/// of the disk does not reveal the keys.
+/// The BLAKE3 hash of the access key and the id of the store. With the hash alone, nobody can open
+/// the mailbox, so a copy of the disk does not reveal the keys.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Name(blake3::Hash);
 
 impl Name {
-    pub(super) fn of(key: &AccessKey) -> Self {
-        Self(blake3::hash(&key.0))
+    pub(super) fn of(key: &AccessKey, store: Identity) -> Self {
+        Self(blake3::keyed_hash(&key.0, &store.0))
     }
 
     /// Returns the mailbox's folder below the folder of all mailboxes.
@@ -42,7 +42,7 @@ mod tests {
     #[test]
     fn folders_have_names_without_the_key() {
         let key = AccessKey([7; 32]);
-        let name = Name::of(&key);
+        let name = Name::of(&key, Identity::default());
         let folder = name.folder(Path::new("mailboxes"));
         assert_eq!(Name::from_folder(&folder), Some(name));
         assert!(!folder.to_str().unwrap().contains("0707"));

@@ -2,7 +2,10 @@
 
 use std::{fmt, io};
 
-use gossipstore_relay_protocol::mailbox::{PACKS_MAX, RequestError};
+use gossipstore_relay_protocol::{
+    mailbox::{PACKS_MAX, RequestError},
+    members::{LogError, Role},
+};
 use hyper::StatusCode;
 
 /// The reason why a request was not carried out. The listed packs have not changed.
@@ -16,6 +19,10 @@ pub(crate) enum Refusal {
     TooSlow,
     /// The connection failed before the end of the body.
     Incomplete,
+    /// The signer lacks this role, or the signature or the time of the request is wrong.
+    NotAllowed(Role),
+    /// An offered operation of the membership log is malformed or wrongly signed.
+    ForgedLog,
     /// The requested pack is not listed.
     NoSuchPack,
     /// The offset is beyond the end of the pack.
@@ -49,7 +56,8 @@ pub(crate) enum Refusal {
 impl Refusal {
     pub(crate) fn status(&self) -> StatusCode {
         match self {
-            Self::Invalid(_) | Self::Incomplete | Self::BeyondEnd { .. } => StatusCode::BAD_REQUEST,
+            Self::NotAllowed(_) => StatusCode::FORBIDDEN,
+            Self::Invalid(_) | Self::ForgedLog | Self::Incomplete | Self::BeyondEnd { .. } => StatusCode::BAD_REQUEST,
             Self::TooSlow => StatusCode::REQUEST_TIMEOUT,
             Self::NoCluster => StatusCode::NOT_FOUND,
             // See `STATUS_OUTDATED`.
@@ -72,6 +80,10 @@ impl fmt::Display for Refusal {
             Self::TooLong => write!(f, "the request is too long"),
             Self::TooSlow => write!(f, "the request arrives too slowly"),
             Self::Incomplete => write!(f, "the request is incomplete"),
+            Self::NotAllowed(Role::Reader) => write!(f, "the request is not signed by a member, or its time is wrong"),
+            Self::NotAllowed(Role::Writer) => write!(f, "the request is not signed by a writer, or its time is wrong"),
+            Self::NotAllowed(Role::Admin) => write!(f, "the request is not signed by an admin, or its time is wrong"),
+            Self::ForgedLog => LogError::Signature.fmt(f),
             Self::NoSuchPack => write!(f, "the mailbox does not list this pack"),
             Self::BeyondEnd { length } => write!(f, "the pack has only {length} bytes"),
             Self::Gap { stored } => write!(f, "the next part must begin at byte {stored}"),

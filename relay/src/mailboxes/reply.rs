@@ -3,7 +3,7 @@
 use std::{io, path::PathBuf, vec};
 
 use bytes::Bytes;
-use gossipstore_relay_protocol::mailbox::{AnswerChecksum, CHECKSUM_BYTES, ListFlags, Listed, PART_BYTES_MAX};
+use gossipstore_relay_protocol::mailbox::{AnswerChecksum, CHECKSUM_BYTES, Listed, PART_BYTES_MAX};
 
 use super::pack::{Pack, PackFile};
 
@@ -99,10 +99,10 @@ impl Content {
         }
     }
 
-    /// Returns the list of these packs.
-    pub(super) fn list(flags: ListFlags, folder: PathBuf, packs: Vec<Pack>) -> Self {
+    /// Returns the list of these packs, after its head.
+    pub(super) fn list(head: Vec<u8>, folder: PathBuf, packs: Vec<Pack>) -> Self {
         Self {
-            bytes: vec![flags.byte()],
+            bytes: head,
             list: Some(List {
                 folder,
                 packs: packs.into_iter(),

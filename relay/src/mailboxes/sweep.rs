@@ -39,7 +39,7 @@ fn sweep(shared: &Weak<Shared>) -> Option<()> {
         let shared = shared.upgrade()?;
         let _permit = Handle::current().block_on(shared.disk.acquire()).ok()?;
         match sweep_one(&shared, &folder, started) {
-            // A request has erased the mailbox.
+            // The mailbox was deleted meanwhile.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => tracing::warn!(%error, folder = %folder.display(), "cannot read a mailbox"),
             Ok(()) => {}
@@ -76,7 +76,8 @@ fn sweep_one(shared: &Shared, folder: &Path, now: SystemTime) -> io::Result<()> 
     let files = Files::of(folder).collect_garbage(now - GARBAGE_RETENTION)?;
     let [packs, files] = if is_expired { [0; 2] } else { [mailbox.size(), files] };
     if packs + files == 0 {
-        mailbox.erase()?;
+        shared.logs.forget(name);
+        mailbox.delete()?;
     } else if let (Some(cluster), Some(locator)) = (&shared.cluster, mailbox.locator()) {
         cluster.announce(locator);
     }

@@ -148,7 +148,12 @@ fn open_mailboxes(
         return Ok(None);
     };
     let cluster = options.cluster.is_some().then(|| cluster.clone());
-    let opened = Mailboxes::open(mailboxes.clone(), cluster, Arc::clone(metrics));
+    let opened = Mailboxes::open(
+        mailboxes.clone(),
+        options.identity.peer_id(),
+        cluster,
+        Arc::clone(metrics),
+    );
     opened.map(Some).map_err(|error| StartError::Mailboxes {
         data: mailboxes.data.clone(),
         error,

@@ -3,6 +3,7 @@
 mod backups;
 mod files;
 mod inspection;
+mod members;
 mod presences;
 mod reads;
 mod simulation;
@@ -39,8 +40,8 @@ use crate::{
 ///
 /// A store in IndexedDB is returned as soon as single keys can be read
 /// ([`WasmStore::get_while_loading`]). Until [`WasmStore::loaded`] resolves, the only other members
-/// that may be used are `size`, `id`, `me`, `status`, `preview`, `watch`, `supersede` and
-/// `free`.
+/// that may be used are `size`, `id`, `me`, `members`, `status`, `preview`, `watch`, `supersede`
+/// and `free`.
 ///
 /// Methods that return a promise have applied their change when they return, so a later read sees
 /// it. The promise resolves when the change is durable, and rejects with an `Error` that has a
@@ -209,13 +210,12 @@ impl WasmStore {
         self.watched.set(prefixes);
     }
 
-    /// The id of this replica, which its writes carry. The same each time the store is opened on
-    /// this device.
+    /// The id of this member, which its writes carry.
     #[wasm_bindgen(getter)]
     pub fn me(&self) -> Result<String, Failure> {
         Ok(match self.partial() {
-            Some(partial) => partial.replica(),
-            None => self.handle()?.replica(),
+            Some(partial) => partial.me(),
+            None => self.handle()?.me(),
         }
         .to_string())
     }
@@ -237,12 +237,6 @@ impl WasmStore {
             None => self.handle()?.store(),
         }
         .to_string())
-    }
-
-    /// Makes an invitation. `expires` is in seconds since 1970; without it, the invitation does not
-    /// expire.
-    pub fn invite(&self, expires: Option<f64>) -> Result<String, Failure> {
-        Ok(self.handle()?.invite(expires.map(|at| at as u64))?)
     }
 
     /// Returns where the data is stored, which members are connected, and why something does not

@@ -1,7 +1,7 @@
 //! Methods for the presences of open tabs.
 
 use gossipstore_core::{
-    id::{PresenceHost, PresenceId},
+    id::{MemberId, PresenceHost, PresenceId},
     replica::Value,
 };
 use js_sys::Uint8Array;
@@ -25,10 +25,17 @@ struct PresenceChanges {
     changed: Vec<PresenceEntry>,
 }
 
-/// The presence of one tab: its id and the encoded value that it publishes.
+/// The presence of one tab: its id, and what it publishes.
 #[derive(Serialize, Tsify)]
-#[tsify(type = "readonly [id: string, value: Uint8Array]")]
-struct PresenceEntry(String, Bytes);
+#[tsify(type = "readonly [id: string, value: Published]")]
+struct PresenceEntry(String, Published);
+
+/// The encoded value of a tab, and the member that has signed it.
+#[derive(Serialize, Tsify)]
+struct Published {
+    by: String,
+    bytes: Bytes,
+}
 
 #[wasm_bindgen]
 impl WasmStore {
@@ -44,11 +51,18 @@ impl WasmStore {
     pub fn restore_presences(
         &self,
         ids: Vec<String>,
+        members: Vec<String>,
         values: Vec<Uint8Array>,
         former: Option<String>,
     ) -> Result<(), Failure> {
-        let presences = ids.iter().zip(values);
-        let presences = presences.map(|(id, value)| Ok((presence_id(id)?, Value::from(value.to_vec()))));
+        let presences = ids.iter().zip(members).zip(values);
+        let presences = presences.map(|((id, by), value)| {
+            Ok((
+                presence_id(id)?,
+                MemberId::parse(&by).unwrap_or_default(),
+                Value::from(value.to_vec()),
+            ))
+        });
         let former = former.and_then(|former| former.parse().ok()).map(PresenceHost);
         Ok(self
             .handle()?
@@ -65,7 +79,15 @@ impl WasmStore {
             version: diff.version as f64,
             present: diff.present.iter().map(ToString::to_string).collect(),
             changed: changed
-                .map(|(id, value)| PresenceEntry(id.to_string(), Bytes(value)))
+                .map(|(id, by, value)| {
+                    PresenceEntry(
+                        id.to_string(),
+                        Published {
+                            by: by.to_string(),
+                            bytes: Bytes(value),
+                        },
+                    )
+                })
                 .collect(),
         })
     }

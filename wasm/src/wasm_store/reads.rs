@@ -73,7 +73,7 @@ impl WasmStore {
             let siblings = replica.siblings(&key);
             let encoded = siblings.values.iter().map(|sibling| EncodedSibling {
                 value: ValueBytes(values.get(sibling.dot, &key, &sibling.value)),
-                by: sibling.dot.author.replica().to_string(),
+                by: sibling.dot.author.member().to_string(),
                 at: sibling.time.timestamp().0 as f64,
             });
             EncodedSiblings {

@@ -1,7 +1,7 @@
 //! Methods of a store on a simulated network. Times are milliseconds since 1970, and `peer` is the
 //! number of a member.
 
-use gossipstore_core::{id::Peer, replica::Replica, time::Timestamp};
+use gossipstore_core::{id::Peer, time::Timestamp};
 use gossipstore_net::SimulatedNode;
 use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::spawn_local;
@@ -50,7 +50,7 @@ impl WasmStore {
     pub fn link(&self, peer: u32, other: &WasmStore) -> Result<(), Failure> {
         Ok(self
             .simulated()?
-            .link(Peer(peer.into()), other.read(Replica::replica)?)?)
+            .link(Peer(peer.into()), other.simulated()?.credential())?)
     }
 
     /// Closes this end of a link.

@@ -3,7 +3,17 @@
  * concurrent rendering and with hot reload.
  */
 import { useCallback, useEffect, useRef, useState, useSyncExternalStore } from 'react';
-import type { Collection, FieldEditor, Row, RowQuery, Status, StoredFile, View } from '../replicated-store.js';
+import type {
+  Collection,
+  FieldEditor,
+  Member,
+  Members,
+  Row,
+  RowQuery,
+  Status,
+  StoredFile,
+  View,
+} from '../replicated-store.js';
 
 /** A store, as the hooks use it. */
 interface ObservedStore<P> {
@@ -67,6 +77,14 @@ export function useOthers<P>({ presence }: Pick<ObservedStore<P>, 'presence'>): 
     () => presence.others,
     () => NOBODY,
   );
+}
+
+/**
+ * Renders the members of a store. `store.members.get(by)` and `store.members.invitations` are then
+ * up to date in the component, too.
+ */
+export function useMembers({ members }: { readonly members: Members }): readonly Member[] {
+  return useCurrent(members);
 }
 
 /** Renders where the data is stored and which members are connected. */

@@ -1,6 +1,6 @@
 /** `@gossipstore/core/testing`: several members in one process, without a relay. */
 import type { LocalHost } from '../engine/local-host.js';
-import type { GossipStore } from '../replicated-store.js';
+import { GossipStore, type MemberRole } from '../replicated-store.js';
 
 export type { MessageInFlight } from '../simulation/link.js';
 export {
@@ -11,11 +11,50 @@ export {
   type NetworkOptions,
 } from '../simulation/network.js';
 
+export interface AddMemberOptions {
+  /** Default: `writer`. */
+  role?: MemberRole | undefined;
+  /** The name that the other members see. */
+  name?: string | undefined;
+  /**
+   * Whether it is linked to the store that has invited it. Default: `true`. Pass `false` to use
+   * `connect` yourself.
+   */
+  connected?: boolean | undefined;
+}
+
+let added = 0;
+
+/**
+ * Invites another member to a store, whose own member must be an admin. Resolves with the new
+ * member's store, which is in memory and has the data. Close it like any other.
+ */
+export async function addMember<V, P>(
+  store: GossipStore<V, P>,
+  options: AddMemberOptions = {},
+): Promise<GossipStore<V, P>> {
+  const { role, name, connected = true, ...unknown } = options;
+  for (const option in unknown) throw new TypeError(`addMember: there is no option \`${option}\``);
+  const host = hostOf(store);
+  const invitation = await store.invite({ role, uses: 1, withoutRelays: true });
+  const member = await GossipStore.join<V, P>(invitation, {
+    name: `added member ${++added}`,
+    memberName: name,
+    storage: 'memory',
+    relays: [],
+  });
+  host.exchangeLogs(hostOf(member));
+  const separate = await connect(store, member);
+  await member.synced();
+  if (!connected) separate();
+  return member;
+}
+
 /**
  * Links two stores of this process as if a network connected them: they exchange data and
- * presences, pass on those of others, and each sees the other in `status.peers`. Both must be the
- * same store under different names, opened with one `secret` or by an invitation. One in IndexedDB
- * must be led by this tab.
+ * presences, pass on those of others, and each sees the other in `status.peers`. Roles are checked
+ * as on any link. Both must be the same store under different names: see `addMember`, or open them
+ * with one `secret`. One in IndexedDB must be led by this tab.
  *
  * Resolves with a function that separates them again, as when a device goes offline. Closing one of
  * the stores separates them, too, and so does a change of the leading tab.
@@ -24,7 +63,7 @@ export async function connect<V, P>(one: GossipStore<V, P>, other: GossipStore<V
   if (one.id !== other.id) {
     throw new Error('connect: these are two different stores; open both with the same `secret`, or join by invitation');
   }
-  if (one.me === other.me) {
+  if (one.internals.shared === other.internals.shared) {
     throw new Error('connect: both are the same replica; open the store a second time under another name');
   }
   return hostOf(one).connect(hostOf(other));

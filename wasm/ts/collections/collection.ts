@@ -255,7 +255,7 @@ export class Collection<T extends object = Record<string, unknown>> {
 
   /** The same as `tx.collection(this)`, which calls it. */
   inTransaction(tx: Transaction): TransactionCollection<T> {
-    if (tx.me !== this.#store.me)
+    if (tx.files.replica !== this.#store.files.replica)
       throw invalidOptions('collection', "it belongs to another store; use one of the transaction's store");
     return tx.participant(this, () => new TransactionCollection(tx, this.name, this.#format, this.#writes));
   }

@@ -17,6 +17,8 @@ import type {
   EngineEvent,
   Exported,
   Limits,
+  MemberChange,
+  MemberList,
   Page,
   PresenceEntry,
   Restored,
@@ -99,8 +101,8 @@ interface PageOptions {
 export interface Calls {
   /** The first request, made once. Fails if an option is invalid or the engine cannot be loaded. */
   open: {
-    request: Omit<StoreOptions, 'recoveryInvitation'> & {
-      /** The store id that follows from `secret`. */
+    request: Omit<StoreOptions, 'recoveryCopy'> & {
+      /** The store id of `invitation`. */
       store?: string | undefined;
       storage: Place;
       /** Whether relays may keep encrypted copies. Default: `true`. */
@@ -128,6 +130,7 @@ export interface Calls {
       /** The revision of the last `changed` event. */
       revision: number;
       presences: readonly PresenceEntry[];
+      members: MemberList;
     };
   };
   /**
@@ -180,8 +183,10 @@ export interface Calls {
   dots: { request: { key: string }; reply: readonly DotRange[] };
   /** The names of the collections that have entries. */
   collections: { request: object; reply: readonly string[] };
-  /** Makes an invitation; `expires` is in seconds since 1970. */
-  invite: { request: { expires?: number | undefined }; reply: string };
+  /** Changes the membership log. The reply to `invite` is the invitation. */
+  changeMembers: { request: { change: MemberChange }; reply: string };
+  /** Takes these options of a tab or an opening that has found the store open. */
+  introduce: { request: Pick<StoreOptions, 'invitation' | 'memberName'>; reply: undefined };
   /** Switches the network off or on again. */
   setDisconnected: { request: { disconnected: boolean }; reply: undefined };
   /** Deletes the copies at the relays. */
@@ -235,7 +240,8 @@ export const CALL_KINDS = {
   vector: 'read',
   dots: 'read',
   collections: 'read',
-  invite: 'control',
+  changeMembers: 'control',
+  introduce: 'control',
   setDisconnected: 'control',
   eraseMailbox: 'control',
   export: 'read',
@@ -302,7 +308,7 @@ export type HostEvent =
   | { readonly event: 'status'; readonly status: Status }
   | { readonly event: 'trace'; readonly messages: readonly TracedMessage[] }
   | PresenceEvent
-  | Extract<EngineEvent, { event: 'progress' }>
+  | Extract<EngineEvent, { event: 'progress' | 'members' }>
   /** An error that belongs to no pending call. */
   | { readonly event: 'error'; readonly failure: Failure };
 

@@ -12,7 +12,10 @@ import { guardExports, knownDefect, reportPanic } from './defects.js';
 import { engineChoice } from './engine-choice.js';
 import { configuredWasm, dropConfiguredFile, findWasm, wasmNotFound } from './wasm-source.js';
 
-export type Bindings = Pick<typeof published, 'WasmStore' | 'limits' | 'readInvitation' | 'rescue' | 'storeOf'>;
+export type Bindings = Pick<
+  typeof published,
+  'WasmStore' | 'limits' | 'memberOf' | 'readInvitation' | 'readRecoveryCopy' | 'rescue'
+>;
 
 let starting: Promise<Bindings> | undefined;
 

@@ -26,7 +26,7 @@ import { offlineStatus } from './offline-status.js';
 import { preconnect } from './preconnect.js';
 import { TRACE } from './prefixes.js';
 import { Preview } from './preview.js';
-import { loadRecoveryInvitation, saveRecoveryInvitation } from './recovery-invitation.js';
+import { loadRecoveryCopy, saveRecoveryCopy } from './recovery-copy.js';
 import { StorageQuota } from './storage-quota.js';
 import { StoreState } from './store-state.js';
 
@@ -76,6 +76,8 @@ export class LocalHost implements StoreHost {
   /** Aborts an opening that is in progress, because another tab has taken the store over. */
   readonly #openAbort = new AbortController();
   #hasFinalStatus = false;
+  /** The name of the store, if it has a recovery copy. */
+  #recoveryName: string | undefined;
   #quota: StorageQuota | undefined;
   /** Set while relays keep copies of the store. */
   #unloadUploader: UnloadUploader | undefined;
@@ -226,8 +228,16 @@ export class LocalHost implements StoreHost {
         store.setPresence(request.id, request.value);
         // Not throttled, because the tab may be closing and this its last message.
         return this.#emitPresence();
-      case 'invite':
-        return store.invite(request.expires);
+      case 'changeMembers': {
+        const changed = store.changeMembers(request.change).finally(() => this.#emitMembers());
+        // A write that follows a removal must not reach the removed member.
+        this.#barrier.closeUntil(changed);
+        return changed;
+      }
+      case 'introduce':
+        store.introduce(request.invitation, request.memberName);
+        this.#saveRecoveryCopy();
+        return this.#emitMembers();
       case 'setDisconnected':
         store.setDisconnected(request.disconnected);
         // Not throttled: the next leader takes it from the status of its tab.
@@ -249,11 +259,11 @@ export class LocalHost implements StoreHost {
     const { WasmStore, limits } = await this.#load();
     const onEvent = (event: EngineEvent) => this.#onEvent(event);
     const usesIndexedDb = request.storage === 'indexeddb';
-    // Also if the store should be stored and cannot be: the recovery invitation makes it the same
+    // Also if the store should be stored and cannot be: the recovery copy makes it the same
     // store.
     const isRecoverable = usesIndexedDb || request.problem !== undefined;
-    const recoveryInvitation = isRecoverable ? loadRecoveryInvitation(request.name) : undefined;
-    const options = { ...request, recoveryInvitation };
+    const recoveryCopy = isRecoverable ? loadRecoveryCopy(request.name) : undefined;
+    const options = { ...request, recoveryCopy };
     const { storage, takesOver = false } = request;
     let store: WasmStore;
     this.#isSimulated = request.simulation !== undefined;
@@ -280,7 +290,16 @@ export class LocalHost implements StoreHost {
     if (usesIndexedDb) this.#quota = new StorageQuota(() => this.#emitStatus());
     const { id, me, size } = store;
     const status = this.#readStatus(store);
-    this.state = new StoreState({ store: id, me, limits: limits(), status, size, revision: 0, presences: [] });
+    this.state = new StoreState({
+      store: id,
+      me,
+      limits: limits(),
+      status,
+      size,
+      revision: 0,
+      presences: [],
+      members: store.members(),
+    });
     if (status.relays.length > 0) this.#keepAlive();
     if (store.loaded) {
       this.#queuedCalls = [];
@@ -293,7 +312,8 @@ export class LocalHost implements StoreHost {
         (error) => this.#fail(toFailure(error)),
       );
     }
-    if (isRecoverable) this.#afterLoad(() => this.#saveRecoveryInvitation(request.name));
+    if (isRecoverable) this.#recoveryName = request.name;
+    this.#afterLoad(() => this.#saveRecoveryCopy());
     if (request.mailbox !== false && !request.isInspection && status.relays.length > 0) {
       this.#afterLoad(() => this.#startMailboxSync(request.referrals ?? []));
     }
@@ -359,14 +379,16 @@ export class LocalHost implements StoreHost {
     this.#unloadUploader = new UnloadUploader(this.#store);
   }
 
-  #saveRecoveryInvitation(name: string): void {
-    try {
-      const invitation = this.#store?.invite(undefined);
-      if (invitation !== undefined) saveRecoveryInvitation(name, invitation);
-    } catch (error) {
-      // The store works without a recovery invitation if its name is too long for one.
-      if (toFailure(error).code === 'Internal') this.#reportUnlessEnded(error);
-    }
+  #saveRecoveryCopy(): void {
+    if (this.#store && this.#recoveryName !== undefined)
+      saveRecoveryCopy(this.#recoveryName, this.#store.recoveryCopy());
+  }
+
+  /** Reports the members and the status now, so that they are current when a call is answered. */
+  #emitMembers(): void {
+    if (!this.#store) return;
+    this.#emit({ event: 'members', list: this.#store.members() });
+    this.#emit({ event: 'status', status: this.#readStatus(this.#store) });
   }
 
   /** Resolves when the store is loaded or loading has failed. */
@@ -407,9 +429,16 @@ export class LocalHost implements StoreHost {
    */
   restorePresences({ presences, presenceHost }: StoreState): void {
     const ids = [...presences.keys()];
-    const values = [...presences.values()];
+    const published = [...presences.values()];
     this.state?.presences.update(ids, [...presences]);
-    this.#afterLoad(() => this.#store?.restorePresences(ids, values, presenceHost));
+    this.#afterLoad(() =>
+      this.#store?.restorePresences(
+        ids,
+        published.map(({ by }) => by),
+        published.map(({ bytes }) => bytes),
+        presenceHost,
+      ),
+    );
   }
 
   /**
@@ -437,6 +466,13 @@ export class LocalHost implements StoreHost {
       update();
       for (const release of releases) release();
     };
+  }
+
+  /** Merges the membership logs of two loaded stores of this page, for tests. */
+  exchangeLogs(other: LocalHost): void {
+    if (this.#store && other.#store) this.#store.exchangeLogs(other.#store);
+    this.#emitMembers();
+    other.#emitMembers();
   }
 
   /** Keeps a process running until the returned function is called or this host has ended. */

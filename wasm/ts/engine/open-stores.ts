@@ -52,11 +52,11 @@ const deletions = new Map<string, Promise<unknown>>();
  * deleted, it waits for that first.
  */
 export async function acquire(options: CheckedOptions): Promise<AcquiredStore> {
-  const { name, secret } = options;
+  const { name } = options;
   while (deletions.has(name)) await deletions.get(name);
-  const id = secret && (await loadWasm()).storeOf(secret);
+
   const place = placeOf(name, options.storage);
-  return share({ call: 'open', ...options, storage: place instanceof Promise ? await place : place, store: id });
+  return share({ call: 'open', ...options, storage: place instanceof Promise ? await place : place });
 }
 
 /** Opens a store of a simulated network. Its name is not registered, so nothing shares it. */
@@ -152,13 +152,23 @@ class OpenStore {
     // one has it.
     this.#handles.add(handle);
     const { state, presence } = await this.#opening;
-    if (request.store !== undefined && request.store !== state.opened.store) {
+    const { invitation, memberName, secret } = request;
+    const { store, me } = state.opened;
+    const isShared = request !== this.#request || state.status.role === 'follower';
+    const isOtherMember = isShared && secret !== undefined && (await loadWasm()).memberOf(secret, store) !== me;
+    if (isOtherMember || (request.store ?? store) !== store) {
       await this.release(handle);
       const remedy = 'give this one another name';
-      const message = `a store named \`${request.name}\` is open in this page, and it is not the store of the invitation or secret; ${remedy}`;
+      const message = `a store named \`${request.name}\` is open, and it is not the store of the invitation or secret; ${remedy}`;
       throw { code: 'NameTaken', message } satisfies Failure;
     }
     if (request !== this.#request) await this.host.call({ ...request, call: 'configure' });
+    if (isShared && (invitation ?? memberName) !== undefined) {
+      // It fails only if the store has ended, which the next call reports.
+      const introduced = this.host.call({ call: 'introduce', invitation, memberName }).catch(() => {});
+      // A name does not have to wait until the store is loaded.
+      if (invitation !== undefined) await introduced;
+    }
     return { host: handle, state, place: request.storage, shared: this.host, presence };
   }
 

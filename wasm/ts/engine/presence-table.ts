@@ -1,5 +1,7 @@
+import type { Published } from '../gossipstore.js';
+
 /** The presences of a store's tabs by id, kept up to date by `presence` events. */
-export class PresenceTable<T = Uint8Array> extends Map<string, T> {
+export class PresenceTable<T = Published> extends Map<string, T> {
   /**
    * Stores the changed presences and removes those that are not present. Returns whether anything
    * changed.

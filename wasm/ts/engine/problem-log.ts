@@ -1,5 +1,6 @@
 /** Warns in the console once about each problem of a store that lasts, with its remedy. */
 import type { Status } from '../gossipstore.js';
+import { accessErrors } from '../membership/access.js';
 import { setRealTimeout } from './background.js';
 
 /** How long a problem must last, in milliseconds. Most end with the next attempt. */
@@ -39,14 +40,9 @@ export class ProblemLog {
   }
 }
 
-function* problemsOf({
-  storage,
-  relays,
-  mailboxes,
-  files,
-  refused,
-  disconnected,
-}: Status): Generator<[place: string, text: string]> {
+function* problemsOf(status: Status): Generator<[place: string, text: string]> {
+  const { access, storage, relays, mailboxes, files, refused, disconnected } = status;
+  for (const { code, message } of accessErrors(status)) yield [code, message];
   if (storage.problem) yield ['storage', `writes are not stored on this device: ${storage.problem}`];
   if (storage.lost) yield ['lost', `the stored data was lost: ${storage.lost}`];
   if (refused.referrals > 0) {
@@ -54,7 +50,7 @@ function* problemsOf({
     yield ['referrals', `a relay names another relay, which is not used. ${remedy}`];
   }
   // To be offline is no problem.
-  if (disconnected || globalThis.navigator?.onLine === false) return;
+  if (disconnected || access === 'removed' || access === 'refused' || globalThis.navigator?.onLine === false) return;
   if (files.problem) yield ['files', `${files.pending} files exist only on this device: ${files.problem}`];
   for (const { address, error, clockAheadMs } of relays) {
     const mailbox = mailboxes.find(({ relay }) => relay === address);
@@ -62,7 +58,10 @@ function* problemsOf({
       const remedy = 'Writes stay on this device meanwhile. Check the address, and that the relay runs.';
       yield [`relay ${address}`, `the relay ${address} cannot be used: ${error}. ${remedy}`];
     } else if (mailbox?.error) {
-      const remedy = 'Members who are online still get all writes. If this lasts, tell the operator of the relay.';
+      const remedy =
+        access === 'joining'
+          ? 'Writes stay on this device meanwhile.'
+          : 'Members who are online still get all writes. If this lasts, tell the operator of the relay.';
       yield [`mailbox ${address}`, `the mailbox at ${address} is not up to date: ${mailbox.error}. ${remedy}`];
     }
     if (clockAheadMs) {

@@ -1,4 +1,4 @@
-import type { Status } from '../gossipstore.js';
+import type { MemberList, Status } from '../gossipstore.js';
 import type { Calls, HostEvent } from './host.js';
 import { PresenceTable } from './presence-table.js';
 
@@ -10,6 +10,7 @@ export class StoreState {
   readonly presences = new PresenceTable();
   status: Status;
   size: number;
+  members: MemberList;
   /** The revision of the last `changed` event. */
   revision: number;
   /** The presence host id of the leader. */
@@ -20,13 +21,14 @@ export class StoreState {
     for (const [id, value] of opened.presences) this.presences.set(id, value);
     this.status = opened.status;
     this.size = opened.size;
+    this.members = opened.members;
     this.revision = opened.revision;
   }
 
   /** The reply to `open`, with the current state. */
   get opened(): OpenReply {
-    const { status, size, revision } = this;
-    return { ...this.#opened, status, size, revision, presences: [...this.presences] };
+    const { status, size, revision, members } = this;
+    return { ...this.#opened, status, size, revision, members, presences: [...this.presences] };
   }
 
   apply(event: HostEvent): void {
@@ -34,6 +36,7 @@ export class StoreState {
     else if (event.event === 'changed') this.revision = Math.max(this.revision, event.revision);
     if (event.event === 'changed' || event.event === 'size') this.size = event.size;
     else if (event.event === 'status') this.status = event.status;
+    else if (event.event === 'members') this.members = event.list;
     else if (event.event === 'presence') {
       this.presenceHost = event.host ?? this.presenceHost;
       this.presences.update(event.present, event.changed);

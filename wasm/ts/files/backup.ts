@@ -57,7 +57,10 @@ export async function writeBackup(exported: Exported, store: Files, options: Exp
   let done = 0;
   let waits = true;
   for (const value of values) {
-    const file = fromBytes(value, { contentOf: (reference) => store.contentOf(reference, waits) });
+    const file = fromBytes(value, {
+      replica: store.replica,
+      contentOf: (reference) => store.contentOf(reference, waits),
+    });
     // No reader can get the bytes of a reference that it cannot decode.
     if (!(file instanceof StoredFile)) continue;
     try {

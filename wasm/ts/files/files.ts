@@ -13,12 +13,14 @@ const HASH_BYTES = 32;
 
 /** Gives decoded references their bytes. */
 export interface FileSource {
+  /** Stands for the replica: its place on the disk, or its state if it is in memory. */
+  readonly replica: string | object;
   contentOf(reference: Uint8Array): FileContent;
 }
 
 export class Files implements FileSource {
   readonly #host: StoreHost;
-  readonly #me: string;
+  readonly replica: string | object;
   readonly #simulation: Simulation | undefined;
   readonly #closing = new AbortController();
   /** The files whose chunks are being added. */
@@ -27,9 +29,9 @@ export class Files implements FileSource {
   readonly #waiting: (() => void)[] = [];
   #inFlight = 0;
 
-  constructor(host: StoreHost, me: string, simulation: Simulation | undefined) {
+  constructor(host: StoreHost, replica: string | object, simulation: Simulation | undefined) {
     this.#host = host;
-    this.#me = me;
+    this.replica = replica;
     this.#simulation = simulation;
   }
 
@@ -39,12 +41,12 @@ export class Files implements FileSource {
       const read = this.#host.call({ call: 'readChunk', reference, chunk, waits }).catch(rethrow);
       return unlessAborted(this.#simulation?.run(read) ?? read, this.#closing.signal);
     };
-    return { replica: this.#me, offset: 0, readChunk };
+    return { replica: this.replica, offset: 0, readChunk };
   }
 
   /** Returns whether a reference to a file can be written without adding its bytes. */
   owns(file: StoredFile): boolean {
-    return file.replica === this.#me;
+    return file.replica === this.replica;
   }
 
   /** Returns whether all bytes of a file are on this device. */

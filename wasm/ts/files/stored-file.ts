@@ -19,8 +19,8 @@ type Bytes = Uint8Array<ArrayBuffer>;
 
 /** Where the bytes of a file are. */
 export interface FileContent {
-  /** The replica that holds the file under its reference, if one does; see `GossipStore.me`. */
-  readonly replica?: string;
+  /** The replica that holds the file under its reference, if one does. */
+  readonly replica?: string | object;
   /** Where the file begins in the chunks. */
   readonly offset: number;
   readChunk(chunk: number): Promise<Bytes>;
@@ -91,7 +91,7 @@ export class StoredFile {
   }
 
   /** @internal See `FileContent`. */
-  get replica(): string | undefined {
+  get replica(): string | object | undefined {
     return this.#content.replica;
   }
 

@@ -1,12 +1,12 @@
 /** Making and reading invitations. */
 import { classOf } from '../built-in.js';
-import { checkOptions, checkText, invalidOptions } from '../check.js';
+import { checkFlag, checkOptions, checkText, invalidOptions } from '../check.js';
 import { toError, toFailure } from '../engine/failure.js';
 import { loadWasm } from '../engine/load.js';
 import { locateWasm } from '../engine/wasm-source.js';
 import { GossipStoreError } from '../errors.js';
-import type { DecodedInvitation } from '../gossipstore.js';
-import { type EngineOptions, type OpenOptions, SHARED_OPTIONS } from '../options.js';
+import type { DecodedInvitation, MemberChange, MemberRole } from '../gossipstore.js';
+import { type EngineOptions, OPEN_OPTIONS, type OpenOptions } from '../options.js';
 import { readField } from './url-fields.js';
 
 /** The field of a link's fragment with the invitation. */
@@ -16,19 +16,27 @@ export const INVITATION_FIELD = 'join';
 const SUFFIX_DIGITS = 8;
 
 export interface InviteOptions {
+  /** The role that it gives. Default: `writer`. */
+  role?: MemberRole | undefined;
+  /** How many may join by it. Default: 1,000. An invitation for an admin has one use. */
+  uses?: number | undefined;
   /**
-   * When the invitation expires. This package refuses it afterwards, but that is no access control:
-   * anybody who has read the invitation before knows the store secret.
+   * When it ends. Those who have joined by then stay. Default: in seven days; never for a public
+   * one.
    */
   expires?: Date | undefined;
   /**
+   * Whether anybody can read with it, without becoming a member. That needs a relay with mailboxes.
+   */
+  public?: boolean | undefined;
+  /**
    * Whether to allow an invitation to a store without relays: because `join` gets the relays by an
-   * option, or because members pass the data on by `export` and `import`.
+   * option, or because a test links the members with `connect`.
    */
   withoutRelays?: boolean | undefined;
 }
 
-export interface JoinOptions extends Omit<OpenOptions, 'secret'> {
+export interface JoinOptions extends OpenOptions {
   /**
    * The store's name on this device. Default: its name in the invitation and a part of its id, as
    * in `list (5f0c21d7)`, so that an invitation cannot take a name that the application uses.
@@ -42,28 +50,42 @@ export interface Invitation {
   readonly name: string;
   /** The relays through which members find each other. */
   readonly relays: readonly string[];
-  /** When the invitation expires; `undefined`: never. */
-  readonly expires?: Date;
+  /** The role that it claims to give. Whether it is still open shows after joining. */
+  readonly role: MemberRole;
+  /** Whether its holders read without becoming members. */
+  readonly public: boolean;
 }
 
-/**
- * Checks the options of `invite` for a store with this number of relays. Returns when the
- * invitation expires, in seconds since 1970, rounded up.
- */
-export function checkInvite(options: InviteOptions | undefined, relayCount: number): number | undefined {
-  const { expires, withoutRelays = false } = checkOptions('invite', options, ['expires', 'withoutRelays']);
-  if (typeof withoutRelays !== 'boolean') throw invalidOptions('invite', '`withoutRelays` must be true or false');
-  const checked = checkExpiry(expires);
-  if (withoutRelays || relayCount > 0) return checked;
+export const INVITE_OPTIONS = ['role', 'uses', 'expires', 'public', 'withoutRelays'] as const;
+
+/** The most uses of an invitation: as many as a store may have members. */
+const USES_MAX = 1_000;
+
+/** Checks the options of `invite` for a store with this number of relays. */
+export function checkInvite(options: InviteOptions | undefined, relayCount: number): MemberChange {
+  const { role, uses, expires, public: isPublic, withoutRelays } = checkOptions('invite', options, INVITE_OPTIONS);
+  if (uses !== undefined && !(Number.isInteger(uses) && uses >= 1 && uses <= USES_MAX)) {
+    throw invalidOptions('invite', `\`uses\` must be a whole number from 1 to ${USES_MAX}`);
+  }
+  const checkedRole = role === undefined ? undefined : checkRole('invite', role);
+  const change: MemberChange = {
+    invite: [checkedRole, uses, checkExpiry(expires), checkFlag('invite', 'public', isPublic)],
+  };
+  if (checkFlag('invite', 'withoutRelays', withoutRelays) || relayCount > 0) return change;
   const remedy = 'open it with `relays`, or pass `withoutRelays: true` if `join` is given them';
   throw new GossipStoreError('NoRelay', `the store has no relay, so its members could not find each other; ${remedy}`);
 }
 
+export function checkRole(method: string, role: unknown): MemberRole {
+  if (role === 'reader' || role === 'writer' || role === 'admin') return role;
+  throw invalidOptions(method, "the role must be 'reader', 'writer' or 'admin'");
+}
+
+/** Returns the time in seconds since 1970, rounded up. */
 function checkExpiry(expires: Date | undefined): number | undefined {
   if (expires === undefined) return undefined;
   const time = classOf(expires) === 'Date' ? Number(expires) : Number.NaN;
   if (Number.isNaN(time)) throw invalidOptions('invite', '`expires` is not a valid Date');
-  if (time <= Date.now()) throw invalidOptions('invite', '`expires` is in the past');
   return Math.ceil(time / 1_000);
 }
 
@@ -76,7 +98,7 @@ export function checkInvitation(method: string, invitation: unknown): string {
 }
 
 export function checkJoin(method: string, options: JoinOptions | undefined): JoinOptions {
-  const { name, wasm } = checkOptions(method, options, ['name', ...SHARED_OPTIONS]);
+  const { name, wasm } = checkOptions(method, options, ['name', ...OPEN_OPTIONS]);
   locateWasm(method, wasm);
   checkText(method, 'name', name);
   return options ?? {};
@@ -85,8 +107,8 @@ export function checkJoin(method: string, options: JoinOptions | undefined): Joi
 /** Returns the readable contents of an invitation, for `GossipStore.readInvitation`. */
 export async function readInvitation(invitation: string, options: EngineOptions | undefined): Promise<Invitation> {
   locateWasm('readInvitation', checkOptions('readInvitation', options, ['wasm']).wasm);
-  const { name, relays, expires } = await decode(checkInvitation('readInvitation', invitation), Date.now());
-  return { name, relays, ...(expires !== undefined && { expires: new Date(expires * 1_000) }) };
+  const { store: _, ...readable } = await decode(checkInvitation('readInvitation', invitation));
+  return readable;
 }
 
 /** Returns what `join` adds to the name of a store. */
@@ -94,14 +116,12 @@ export function nameSuffix(storeId: string): string {
   return ` (${storeId.slice(0, SUFFIX_DIGITS)})`;
 }
 
-/** Parses an invitation. Rejects if it is malformed, or has expired at `now`, in milliseconds. */
-export async function decode(text: string, now: number): Promise<DecodedInvitation & { store: string }> {
+/** Parses an invitation. Rejects if it is malformed. */
+export async function decode(text: string): Promise<DecodedInvitation> {
   try {
-    const engine = await loadWasm();
-    const decoded = engine.readInvitation(text, now / 1_000);
-    const store = engine.storeOf(decoded.secret);
+    const decoded = (await loadWasm()).readInvitation(text);
     // A member who has joined passes on the name that the store has there.
-    return { ...decoded, store, name: decoded.name.replace(nameSuffix(store), '') || decoded.name };
+    return { ...decoded, name: decoded.name.replace(nameSuffix(decoded.store), '') || decoded.name };
   } catch (error) {
     throw toError(toFailure(error));
   }

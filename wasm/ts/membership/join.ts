@@ -3,8 +3,9 @@
  * that store. So the store never gets a name under which the application would open its own.
  */
 import { toError, toFailure } from '../engine/failure.js';
+import { loadWasm } from '../engine/load.js';
 import { inspect } from '../engine/open-stores.js';
-import { loadRecoveryInvitation } from '../engine/recovery-invitation.js';
+import { loadRecoveryCopy } from '../engine/recovery-copy.js';
 import { GossipStoreError } from '../errors.js';
 import { type CheckedOptions, checkOpen, type StorageOption } from '../options.js';
 import { exists } from '../storage/list.js';
@@ -36,8 +37,8 @@ export async function join<S>(
 ): Promise<S> {
   const { name: requested, ...rest } = checkJoin('join', options);
   const text = checkInvitation('join', invitation);
-  const decoded = await decode(text, 0);
-  const checked = checkOpen(requested ?? decoded.name, { ...rest, secret: decoded.secret });
+  const decoded = await decode(text);
+  const checked = checkOpen(requested ?? decoded.name, rest);
   const base = requested ?? [...decoded.name].slice(0, NAME_CHARS_MAX).join('');
   // The device that has made the store has it under the plain name. A stranger can choose a store
   // with the same first digits as another one, but not with the same id.
@@ -49,17 +50,16 @@ export async function join<S>(
     // Opening a store that cannot be read reports why.
     const isFree = freeNames.includes(name) && resident?.store === undefined;
     if (!isMember && !isFree) continue;
-    // A member gets in also after the invitation has expired.
-    if (!isMember) await decode(text, Date.now());
+
     // An old invitation must not replace relays that were chosen later.
     const relays = [...new Set([...(resident?.relays ?? []), ...decoded.relays])].slice(0, RELAYS_MAX);
-    return open({ ...checked, name, relays: checked.relays ?? relays });
+    return open({ ...checked, name, invitation: text, store: decoded.store, relays: checked.relays ?? relays });
   }
   const reason = `this device has a store named \`${checked.name}\`, and it is not the store of the invitation`;
   throw new GossipStoreError('NameTaken', `${reason}; give this one another name`);
 }
 
-/** Returns whether this device has a store, or can restore it from its recovery invitation. */
+/** Returns whether this device has a store, or can restore it from its recovery copy. */
 export async function hasStore(name: string, storage: StorageOption): Promise<boolean> {
   return recoveryOf(name, storage) !== undefined || exists(name, await placeOf(name, storage));
 }
@@ -67,17 +67,18 @@ export async function hasStore(name: string, storage: StorageOption): Promise<bo
 async function residentOf(name: string, storage: StorageOption): Promise<Resident | undefined> {
   try {
     const recovery = recoveryOf(name, storage);
-    if (recovery !== undefined) return await decode(recovery, 0);
+    const [store, ...relays] = recovery === undefined ? [] : (await loadWasm()).readRecoveryCopy(recovery);
+    if (store !== undefined) return { store, relays };
     const place = await placeOf(name, storage);
     if (!(await exists(name, place))) return undefined;
     return await inspect(name, place, async ({ state }) => ({ store: state.opened.store, relays: [] }));
   } catch (error) {
     const failure = toFailure(error);
-    if (failure.code !== 'StorageUnreadable' && failure.code !== 'InvalidInvitation') throw toError(failure);
+    if (failure.code !== 'StorageUnreadable') throw toError(failure);
     return { store: undefined, relays: [] };
   }
 }
 
 function recoveryOf(name: string, storage: StorageOption): string | undefined {
-  return storage === 'indexeddb' ? loadRecoveryInvitation(name) : undefined;
+  return storage === 'indexeddb' ? loadRecoveryCopy(name) : undefined;
 }

@@ -3,7 +3,7 @@ import { checkOptions, checkText, invalidOptions } from '../check.js';
 import { isServer } from '../engine/server.js';
 import { GossipStoreError } from '../errors.js';
 import { type CheckedOptions, checkOpen } from '../options.js';
-import { checkJoin, INVITATION_FIELD, type InviteOptions, type JoinOptions } from './invitation.js';
+import { checkJoin, INVITATION_FIELD, INVITE_OPTIONS, type InviteOptions, type JoinOptions } from './invitation.js';
 import { hasStore, join } from './join.js';
 import { readField, withField, withoutField } from './url-fields.js';
 
@@ -27,7 +27,7 @@ let isFollowingAddress = false;
 
 /** Returns the options of `link` for `invite`, and the address of the page. */
 export function checkLink(options: LinkOptions | undefined): { page: URL; invite: InviteOptions } {
-  const { page, ...invite } = checkOptions('link', options, ['expires', 'withoutRelays', 'page']);
+  const { page, ...invite } = checkOptions('link', options, [...INVITE_OPTIONS, 'page']);
   return { page: toUrl('link', page ?? globalThis.location?.href), invite };
 }
 

@@ -8,7 +8,7 @@ import { Listeners } from '../views/listeners.js';
 export interface Present<P = unknown> {
   /** The tab's id, the same for as long as it has the store open. */
   readonly id: string;
-  /** The `me` of the store on the tab's device, as in changes, siblings and rows. */
+  /** The id of the tab's member, as in changes, siblings and rows. Nobody can forge it. */
   readonly by: string;
   /** The value that the tab publishes. */
   readonly value: P;
@@ -72,7 +72,7 @@ export class PresenceChannel<P = unknown> {
   update(published: readonly EncodedPresence[]): void {
     const entries = published.map((entry) => {
       const before = this.#byId.get(entry.id);
-      if (before && areEqualBytes(before.bytes, entry.bytes)) return before;
+      if (before?.by === entry.by && areEqualBytes(before.bytes, entry.bytes)) return before;
       const { id, by, bytes } = entry;
       return { ...entry, present: { id, by, value: fromBytes<P>(bytes) } };
     });

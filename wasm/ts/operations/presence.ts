@@ -6,26 +6,25 @@ import { fromBytes, toBytes } from '../codec/payload.js';
 import type { Calls, StoreHost } from '../engine/host.js';
 import { PresenceTable } from '../engine/presence-table.js';
 import { GossipStoreError } from '../errors.js';
-import type { Limits, ValueBytes } from '../gossipstore.js';
+import type { Limits, PresenceEntry, Published } from '../gossipstore.js';
 
 import { type EncodedPresence, PresenceChannel } from './presence-channel.js';
 
 /** The name of the channel that `Presence` itself is. */
 const MAIN_CHANNEL = '';
 
-/** The encoded values of a tab by the names of their channels, and the identity of its author. */
+/** The encoded values of a tab by the names of their channels, and its member. */
 type Message = [by: string, values: Record<string, Uint8Array>];
 
 /**
  * The presences of a store's open tabs. They are never stored. Connected members see a new value
  * almost at once. It disappears when it is replaced, when the tab is closed, or when the tab has
- * not renewed it for 30 seconds. Presences come from members, but are not authenticated further:
- * one member can impersonate another.
+ * not renewed it for 30 seconds. Each is signed by its member, who chooses the value.
  */
 export class Presence<P = unknown> extends PresenceChannel<P> {
   /** This tab's id, as others see it. */
   readonly id: string;
-  readonly #me: string;
+
   readonly #limits: Limits;
   readonly #host: StoreHost;
   readonly #table = new PresenceTable<Message>();
@@ -34,10 +33,10 @@ export class Presence<P = unknown> extends PresenceChannel<P> {
   #values: Readonly<Record<string, Uint8Array>> = {};
 
   /** @param host an opened host, with its reply to `open` */
-  constructor(host: StoreHost, { limits, presences, me }: Calls['open']['reply'], id: string) {
+  constructor(host: StoreHost, { limits, presences }: Calls['open']['reply'], id: string) {
     super((bytes) => this.#publish(MAIN_CHANNEL, bytes));
     this.id = id;
-    this.#me = me;
+
     this.#host = host;
     this.#limits = limits;
     this.#channels.set(MAIN_CHANNEL, this);
@@ -67,7 +66,7 @@ export class Presence<P = unknown> extends PresenceChannel<P> {
   #publish(name: string, bytes: Uint8Array | undefined): void {
     const { [name]: _, ...others } = this.#values;
     const values = bytes ? { ...others, [name]: bytes } : others;
-    const message = Object.keys(values).length > 0 ? toBytes([this.#me, values] satisfies Message) : undefined;
+    const message = Object.keys(values).length > 0 ? toBytes(values) : undefined;
     const max = this.#limits.presenceBytes;
     if (message && message.length > max) {
       const remedy = 'store large data under a key and share the key';
@@ -78,11 +77,11 @@ export class Presence<P = unknown> extends PresenceChannel<P> {
     void this.#host.call({ call: 'present', id: this.id, value: message });
   }
 
-  #applyChanges(present: readonly string[], changed: readonly (readonly [id: string, bytes: ValueBytes])[]): void {
+  #applyChanges(present: readonly string[], changed: readonly PresenceEntry[]): void {
     const others = changed.filter(([id]) => id !== this.id);
     const hasChanged = this.#table.update(
       present,
-      others.map(([id, bytes]) => [id, readMessage(bytes)]),
+      others.map(([id, published]) => [id, readMessage(published)]),
     );
     if (!hasChanged) return;
     for (const [name, channel] of this.#channels) channel.update(this.#publishedIn(name));
@@ -97,10 +96,9 @@ export class Presence<P = unknown> extends PresenceChannel<P> {
 }
 
 /** Reads what a tab publishes. Other members may send anything. */
-function readMessage(bytes: ValueBytes): Message {
-  const decoded = fromBytes<unknown>(bytes);
-  const [by, values] = Array.isArray(decoded) ? decoded : [];
+function readMessage({ by, bytes }: Published): Message {
+  const values = fromBytes<unknown>(bytes);
   const entries = Object.entries(typeof values === 'object' && values !== null ? values : {});
   const valid = entries.filter((entry): entry is [string, Uint8Array] => entry[1] instanceof Uint8Array);
-  return [typeof by === 'string' ? by : '', Object.fromEntries(valid)];
+  return [by, Object.fromEntries(valid)];
 }

@@ -2,9 +2,10 @@
 import { checkOptions, checkSignal, invalidOptions } from '../check.js';
 import type { StoreHost } from '../engine/host.js';
 import type { Status } from '../gossipstore.js';
+import { accessErrors } from '../membership/access.js';
 
 export interface SyncedOptions {
-  /** How many other members must hold the same data. Default: one member, or else a mailbox. */
+  /** How many other writers must hold the same data. Default: one writer, or else a mailbox. */
   peers?: number | undefined;
   /** Aborting it ends the wait, which throws the signal's reason. */
   signal?: AbortSignal | undefined;
@@ -19,7 +20,10 @@ export function checkSynced(options: SyncedOptions | undefined): SyncedOptions {
 
 type StatusSource = Pick<StoreHost, 'call' | 'subscribe'>;
 
-/** Resolves when others hold the same data. Rejects if the store is closed or the signal aborts. */
+/**
+ * Resolves when others hold the same data. Rejects if the store is closed, the signal aborts, or
+ * this device is shut out.
+ */
 export async function untilSynced({ peers, signal }: SyncedOptions, host: StatusSource): Promise<void> {
   signal?.throwIfAborted();
   await untilStatus(host, (status) => signal?.throwIfAborted() ?? isSynced(status, peers), signal);
@@ -53,12 +57,19 @@ export async function untilStatus(
   }
 }
 
-function isSynced({ peers, mailboxes, files }: Status, minPeers: number | undefined): boolean {
+function isSynced(status: Status, minPeers: number | undefined): boolean {
+  const { access, mailboxes, files, pending } = status;
+  if (access === 'removed' || access === 'refused' || status.writesRejected) {
+    const [error] = accessErrors(status);
+    if (error) throw error;
+    return false;
+  }
+  const peers = status.peers.filter(({ role }) => role !== 'reader');
   // Members fetch a file only when they read it, so its copy is the mailbox's.
   if (files.pending > 0 && mailboxes.length > 0) return false;
   if (peers.filter(({ inSync }) => inSync).length >= (minPeers ?? 1)) return true;
   // A linked member may have newer data than a mailbox, and so may a mailbox that is not read yet.
-  if (minPeers !== undefined || peers.length > 0) return false;
+  if (minPeers !== undefined || peers.length > 0 || (access === 'reader' && pending > 0)) return false;
   const states = mailboxes.map(({ state }) => state);
   return states.includes('saved') && !states.includes('reading');
 }

@@ -19,7 +19,6 @@ import type { Access, Commit, Write } from './writer.js';
 
 /** The store that a transaction belongs to. */
 export interface TransactionStore {
-  readonly me: string;
   readonly limits: Limits;
   readonly files: FileSource;
 }
@@ -33,8 +32,6 @@ interface KeyWrite extends SetOptions {
  * none of the writes until the callback has succeeded.
  */
 export class Transaction<V = unknown> {
-  /** @internal */
-  readonly me: string;
   /** @internal */
   readonly files: FileSource;
   readonly #limits: Limits;
@@ -50,8 +47,7 @@ export class Transaction<V = unknown> {
   #hasEnded = false;
 
   /** @internal */
-  constructor({ me, limits, files }: TransactionStore, read: Access['read']) {
-    this.me = me;
+  constructor({ limits, files }: TransactionStore, read: Access['read']) {
     this.files = files;
     this.#limits = limits;
     this.#read = read;

@@ -1,3 +1,4 @@
+import type { LocalHost } from '../engine/local-host.js';
 import type { WasmStore } from '../gossipstore.js';
 import type { GossipStore } from '../replicated-store.js';
 
@@ -18,9 +19,13 @@ export class Member {
     this.clockOffset = clockOffset;
   }
 
+  get host(): LocalHost | undefined {
+    return this.store.internals.shared.local;
+  }
+
   /** `undefined` when the store is closed. */
   get engine(): WasmStore | undefined {
-    return this.store.internals.shared.local?.engine;
+    return this.host?.engine;
   }
 
   get isOnline(): boolean {

@@ -1,6 +1,7 @@
 /** A simulated network: real replicas on a virtual clock. */
 import { Environment } from '../engine/environment.js';
-import { GossipStore, GossipStoreError } from '../replicated-store.js';
+import type { LocalHost } from '../engine/local-host.js';
+import { GossipStore, GossipStoreError, type MemberRole } from '../replicated-store.js';
 import { type Conditions, Link, type MessageInFlight } from './link.js';
 import { Member, type Store } from './member.js';
 import { randomBytes, seededRandom } from './random.js';
@@ -19,6 +20,8 @@ export interface NetworkOptions extends LinkConditions {
 }
 
 export interface MemberOptions {
+  /** Default: `writer`. The first member is the owner, and so an admin. */
+  role?: MemberRole | undefined;
   /** The members that it is linked to. Default: all, also across a partition. */
   links?: readonly Store[] | undefined;
   /** By how many milliseconds its clock is ahead; negative: behind. */
@@ -27,6 +30,9 @@ export interface MemberOptions {
 
 /** The time of all clocks at the beginning: 1 January 2030. */
 const START_MS = Date.UTC(2030, 0);
+
+/** When the invitations of a network end: later than any clock of a test. */
+const NEVER = new Date(8e15);
 
 /** After so much virtual time, a wait counts as endless: several rounds of every repair. */
 const WAIT_MS_MAX = 10 * 60_000;
@@ -60,6 +66,10 @@ export class Network {
   readonly #sleepers: { readonly until: number; wake(): void }[] = [];
   #now = 0;
   #added = 0;
+  /** An invitation for writers, so that they can be added after the owner is closed. */
+  #invitation: string | undefined;
+  /** The last call of `add`. They take turns, because the first makes the store. */
+  #adding: Promise<unknown> = Promise.resolve();
   #isClosed = false;
   /** The last step. Steps of overlapping calls take turns. */
   #turn: Promise<unknown> = Promise.resolve();
@@ -88,19 +98,32 @@ export class Network {
     return this.#sleepers.length === 0 && this.#links.every(({ isSettled }) => isSettled);
   }
 
-  /** Opens another member of the network's store. It has the others' data after `settle`. */
-  async add<V = unknown, P = unknown>(name?: string, options: MemberOptions = {}): Promise<GossipStore<V, P>> {
-    const { links, clockOffset = 0, ...unknown } = options;
+  /**
+   * Opens another member of the network's store. All know its name and role at once, and it has
+   * their data after `settle`.
+   */
+  add<V = unknown, P = unknown>(name?: string, options: MemberOptions = {}): Promise<GossipStore<V, P>> {
+    const added = this.#adding.then(() => this.#add<V, P>(name, options));
+    this.#adding = added.catch(() => {});
+    return added;
+  }
+
+  async #add<V, P>(name: string | undefined, options: MemberOptions): Promise<GossipStore<V, P>> {
+    const { role, links, clockOffset = 0, ...unknown } = options;
     refuseOptions('add', unknown);
     if (this.#isClosed) throw new GossipStoreError('Closed', 'add: the network is closed');
     if (!Number.isInteger(clockOffset) || clockOffset < -START_MS)
       throw invalid('add', '`clockOffset` is a whole number of milliseconds');
     const neighbours = links?.map((store) => this.#memberOf(store));
+    if (this.#added === 0 && (role ?? 'admin') !== 'admin')
+      throw invalid('add', 'the first member is the owner, and so an admin');
+    const invitation = this.#added === 0 ? undefined : await this.#invite(role ?? 'writer');
     const number = this.#added++;
     const random = seededRandom(this.seed, `member ${number}`);
     const store = await GossipStore.simulation.open<V, P>(
       name ?? `member ${number + 1}`,
-      { secret: randomBytes(seededRandom(this.seed, 'secret')), relays: [], storage: 'memory' },
+      { memberName: name, relays: [], storage: 'memory' },
+      invitation,
       {
         seed: randomBytes(random),
         environment: new Environment(() => START_MS + clockOffset + this.#now, random),
@@ -109,6 +132,9 @@ export class Network {
     );
     const member = new Member(number, store, clockOffset);
     member.engine?.setTime(START_MS + clockOffset + this.#now);
+    this.#invitation ??= await store.invite({ expires: NEVER, withoutRelays: true });
+    // Twice, because only the inviter may know the invitation.
+    for (const other of [...this.#members, ...this.#members]) other.host?.exchangeLogs(member.host as LocalHost);
     for (const other of neighbours ?? this.#members) this.#links.push(new Link(other, member));
     this.#members.push(member);
     // A store that is closed or disconnected loses its links at once.
@@ -216,6 +242,13 @@ export class Network {
     this.#isClosed = true;
     this.#unseedOrderKeys();
     await Promise.all(this.#members.map(({ store }) => store.close()));
+  }
+
+  async #invite(role: MemberRole): Promise<string | undefined> {
+    const admin = this.#members.find(({ engine, store }) => engine && store.status.access === 'admin');
+    if (admin) return admin.store.invite({ role, uses: 1, expires: NEVER, withoutRelays: true });
+    if (role === 'writer') return this.#invitation;
+    throw invalid('add', 'no admin is open that could invite a member with this role');
   }
 
   #endOfSleeps(): number {

@@ -4,7 +4,7 @@ import { invalidOptions } from '../check.js';
 import { toError, toFailure } from '../engine/failure.js';
 import type { StoreHost } from '../engine/host.js';
 import { inspect, isOpen, unregister, whileDeleting } from '../engine/open-stores.js';
-import { deleteRecoveryInvitation } from '../engine/recovery-invitation.js';
+import { deleteRecoveryCopy } from '../engine/recovery-copy.js';
 import { GossipStoreError } from '../errors.js';
 import type { Status } from '../gossipstore.js';
 import { untilStatus } from '../operations/synced.js';
@@ -71,13 +71,13 @@ async function removeFromProcess(store: string, place: Exclude<Place, 'indexeddb
   if (place !== 'memory') await removeDirectory(place.folder);
 }
 
-/** Deletes the store's database and its recovery invitation. Resolves when both are gone. */
+/** Deletes the store's database and its recovery copy. Resolves when both are gone. */
 async function removeFromBrowser(store: string): Promise<void> {
   unregister(store, 'indexeddb');
   const name = storeName(store);
   notifyTabs(name);
   const remove = () => {
-    deleteRecoveryInvitation(store);
+    deleteRecoveryCopy(store);
     return deleteDatabase(name);
   };
   try {

@@ -14,11 +14,13 @@ export class Backlog {
   #revision = 0;
   #hasDeferred = false;
   #status: Status | undefined;
+  #members: HostEvent | undefined;
   #lastPresence: Pick<PresenceEvent, 'host' | 'present'> | undefined;
   readonly #presences = new PresenceTable();
 
   push(event: HostEvent, watched: readonly string[]): void {
     if (event.event === 'status') this.#status = event.status;
+    else if (event.event === 'members') this.#members = event;
     else if (event.event === 'size') this.#size = event.size;
     else if (event.event === 'presence') {
       this.#lastPresence = event;
@@ -42,6 +44,7 @@ export class Backlog {
 
   /** Returns events that have the same effect as all that were pushed. */
   *events(): Generator<HostEvent> {
+    if (this.#members) yield this.#members;
     const size = this.#size;
     if (size !== undefined) {
       const changes: (readonly [key: string, change: BufferedChange])[] = [];

@@ -201,7 +201,7 @@ export class Follower {
     const { id: tab, tabChannel, outbox, request } = this.#tab;
     if (request.store !== undefined && request.store !== opened.store) {
       const remedy = 'give this one another name';
-      const message = `a store named \`${request.name}\` is open in another tab, and it is not the store of the invitation or secret; ${remedy}`;
+      const message = `a store named \`${request.name}\` is open in another tab, and it is not the store of the invitation; ${remedy}`;
       this.#tab.events.onFailed({ code: 'NameTaken', message });
       return;
     }

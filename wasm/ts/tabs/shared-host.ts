@@ -21,7 +21,7 @@ import {
 } from '../engine/host.js';
 import type { LocalHost } from '../engine/local-host.js';
 import { offlineStatus } from '../engine/offline-status.js';
-import { deleteRecoveryInvitation } from '../engine/recovery-invitation.js';
+import { deleteRecoveryCopy } from '../engine/recovery-copy.js';
 import { StoreState } from '../engine/store-state.js';
 import type { Status } from '../gossipstore.js';
 import { Follower, PING_INTERVAL_MS } from './follower.js';
@@ -164,7 +164,7 @@ export class SharedHost implements StoreHost {
   #onAnnouncement(tab: Tab, message: Announcement): void {
     tab.outbox.hasOtherTabs = true;
     if (message.type === 'forgotten') {
-      deleteRecoveryInvitation(tab.request.name);
+      deleteRecoveryCopy(tab.request.name);
       this.#end(FORGOTTEN);
     } else {
       this.#role?.onAnnouncement(message);
@@ -273,6 +273,7 @@ export class SharedHost implements StoreHost {
       return;
     }
     this.#emit({ event: 'reopened', revision: opened.revision });
+    this.#emit({ event: 'members', list: opened.members });
     this.#emit({ event: 'size', size: opened.size });
     this.#emit({ event: 'status', status });
     const present = opened.presences.map(([id]) => id);

@@ -24,7 +24,7 @@ const EMPTY_UPDATE_BYTES = 2;
 
 export type LogStore = Pick<
   GossipStore,
-  'view' | 'setMany' | 'deleteMany' | 'deferWrite' | 'reportError' | 'internals'
+  'view' | 'setMany' | 'deleteMany' | 'deferWrite' | 'reportError' | 'internals' | 'status'
 >;
 
 export class UpdateLog {
@@ -110,6 +110,8 @@ export class UpdateLog {
     const isNew = ({ id }: StoredUpdate) =>
       !this.#applied.has(id) && !this.#unreadable.has(id) && !this.#writes.has(id);
     this.#apply([...stored.values()].filter(isNew));
+    // Only a writer can bring them back.
+    if (['reader', 'removed'].includes(this.#store.status.access)) gone.length = 0;
     const candidates = [...gone, ...this.#unchecked.splice(0).map((bytes) => StoredUpdate.create('', '', bytes))];
     if (candidates.length === 0) return;
     const isStored = Coverage.union([...this.#applied.values()].map(({ coverage }) => coverage));

@@ -16,7 +16,7 @@ import { dayOf } from '../data/place.js';
 import { CardEditor, TitleField } from './card-editor.js';
 import { Cover, isShort, Tags, titleOf } from './card-parts.js';
 import { Checklist } from './checklist.js';
-import { useBoard, useDelivery, usePerson } from './context.js';
+import { useBoard, useCanEdit, useDelivery, usePerson } from './context.js';
 import { Photo } from './photo.js';
 import { Cursors, cursorHandlers } from './presence.js';
 import { Versions } from './versions.js';
@@ -62,7 +62,8 @@ export const CardView = memo((props: Props) => {
   const board = useBoard();
   const day = dayOf(place);
   const data = useMemo(() => ({ day, place, before, after }), [day, place, before, after]);
-  const { ref } = useSortable({ id, index, group: day, data });
+  const canEdit = useCanEdit();
+  const { ref } = useSortable({ id, index, group: day, data, disabled: !canEdit });
   const items = useView(board.itemsOf(id));
   const note = useNote(id);
   const { unsentSince = Infinity } = useDelivery();
@@ -74,7 +75,14 @@ export const CardView = memo((props: Props) => {
     actions.open(undefined);
     focusTitle();
   };
-  const states = { open: isOpen, conflict: conflicts.title, unsent: isUnsent, news: isNews, held: heldBy };
+  const states = {
+    open: isOpen,
+    conflict: conflicts.title,
+    unsent: isUnsent,
+    news: isNews,
+    held: heldBy,
+    locked: !canEdit,
+  };
   const classes = Object.entries(states).flatMap(([name, isOn]) => (isOn ? name : []));
   return (
     <article
@@ -87,48 +95,50 @@ export const CardView = memo((props: Props) => {
       {...cursorHandlers(board, id)}
     >
       {typeof card.cover === 'string' ? <Cover name={card.cover} /> : <Photo file={card.cover} />}
-      <div className="row title-row">
-        <h3 className="title grow" aria-label={title}>
-          {isOpen ? (
-            <TitleField card={card} onEnter={close} />
-          ) : (
-            <button type="button" ref={titleButton} aria-expanded="false" onClick={() => actions.open({ id, place })}>
-              {title}
-            </button>
-          )}
-        </h3>
-        {items.length > 0 && (
-          <span className="hint">
-            {items.filter(({ done }) => done).length} of {items.length}
-          </span>
-        )}
-        <Grip {...props} title={title} />
-      </div>
-      {conflicts.title && (
-        <Versions
-          versions={conflicts.title}
-          onKeep={(title) => board.cards.update(id, { title }).then(focusTitle)}
-          onKeepAll={(titles) => board.keepAll(card, titles).then(focusTitle)}
-        />
-      )}
-      <Checklist card={id} items={items} isEditing={isOpen} />
-      {isOpen && <CardEditor card={card} onMove={(day) => actions.move(card, day, 0)} onClose={close} />}
-      {!isOpen && !isShort(note) && <p className="note">{note}</p>}
-      {!isOpen && (
-        <div className="meta">
-          <Tags tags={card.tags} />
-          {isUnsent ? (
-            <span className="grow waiting">
-              <Clock /> not sent yet
+      <fieldset className="contents" role="presentation" disabled={!canEdit}>
+        <div className="row title-row">
+          <h3 className="title grow" aria-label={title}>
+            {isOpen ? (
+              <TitleField card={card} onEnter={close} />
+            ) : (
+              <button type="button" ref={titleButton} aria-expanded="false" onClick={() => actions.open({ id, place })}>
+                {title}
+              </button>
+            )}
+          </h3>
+          {items.length > 0 && (
+            <span className="hint">
+              {items.filter(({ done }) => done).length} of {items.length}
             </span>
-          ) : (
-            <span className="grow">{isShort(note) && note}</span>
           )}
-          <button type="button" className={likes > 0 ? 'like liked' : 'like'} onClick={() => board.like(id)}>
-            <Heart role="img" aria-label="Like" /> {likes}
-          </button>
+          {canEdit && <Grip {...props} title={title} />}
         </div>
-      )}
+        {conflicts.title && (
+          <Versions
+            versions={conflicts.title}
+            onKeep={(title) => board.cards.update(id, { title }).then(focusTitle)}
+            onKeepAll={(titles) => board.keepAll(card, titles).then(focusTitle)}
+          />
+        )}
+        <Checklist card={id} items={items} isEditing={isOpen} />
+        {isOpen && <CardEditor card={card} onMove={(day) => actions.move(card, day, 0)} onClose={close} />}
+        {!isOpen && !isShort(note) && <p className="note">{note}</p>}
+        {!isOpen && (
+          <div className="meta">
+            <Tags tags={card.tags} />
+            {isUnsent ? (
+              <span className="grow waiting">
+                <Clock /> not sent yet
+              </span>
+            ) : (
+              <span className="grow">{isShort(note) && note}</span>
+            )}
+            <button type="button" className={likes > 0 ? 'like liked' : 'like'} onClick={() => board.like(id)}>
+              <Heart role="img" aria-label="Like" /> {likes}
+            </button>
+          </div>
+        )}
+      </fieldset>
       <Cursors card={id} />
     </article>
   );

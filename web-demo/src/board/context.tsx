@@ -1,7 +1,7 @@
 // The replica that the components below a `BoardContext` show, and its people.
-import { useOthers, useRows } from '@gossipstore/core/react';
-import { type CSSProperties, createContext, use, useSyncExternalStore } from 'react';
-import type { Board, Person } from '../data/board.js';
+import { useMembers, useOthers, useRows } from '@gossipstore/core/react';
+import { type CSSProperties, createContext, use, useCallback, useMemo, useSyncExternalStore } from 'react';
+import { type Board, canEdit, type Person } from '../data/board.js';
 import type { Delivery, DeliveryState } from './delivery.js';
 
 export interface Replica {
@@ -22,7 +22,28 @@ export function useDelivery(): DeliveryState {
   return useSyncExternalStore(delivery.subscribe, () => delivery.state);
 }
 
-export const usePeople = (): readonly Person[] => useRows(useBoard().people, { limit: 100 });
+/** Unlike `useStatus`, this renders only when the answer changes. */
+export function useCanEdit(): boolean {
+  const { store } = useBoard();
+  const subscribe = useCallback(
+    (listener: () => void) => {
+      store.addEventListener('status', listener);
+      return () => store.removeEventListener('status', listener);
+    },
+    [store],
+  );
+  return useSyncExternalStore(subscribe, () => canEdit(store));
+}
+
+/** Returns everybody who has ever edited, and the viewers. Those cannot write a row, but have names as members. */
+export function usePeople(): readonly Person[] {
+  const { store, people } = useBoard();
+  const [rows, members] = [useRows(people, { limit: 100 }), useMembers(store)];
+  return useMemo(() => {
+    const viewers = members.filter(({ id }) => !rows.some((row) => row.id === id));
+    return [...rows, ...viewers.map(({ id, name = '' }) => ({ id, name, colour: -1 }))];
+  }, [rows, members]);
+}
 
 export const colourOf = (person: Person | undefined): string =>
   COLOURS[(person?.colour ?? -1) % COLOURS.length] ?? UNKNOWN_COLOUR;

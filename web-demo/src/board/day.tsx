@@ -6,7 +6,7 @@ import { useMemo, useState } from 'react';
 import { dayOf, placeBetween } from '../data/place.js';
 import { DAYS } from '../data/sample.js';
 import { type CardActions, CardView } from './card.js';
-import { useBoard } from './context.js';
+import { useBoard, useCanEdit } from './context.js';
 import type { News } from './news.js';
 import type { Drag } from './presence.js';
 
@@ -25,6 +25,7 @@ interface Props {
 
 export function Day({ day, isShown, open, drag, news, actions }: Props) {
   const board = useBoard();
+  const canEdit = useCanEdit();
   // The view has one card more than is shown, so that a place behind the last one is known.
   const [{ limit, view }, setWindow] = useState(() => ({
     limit: PAGE_CARDS,
@@ -66,16 +67,18 @@ export function Day({ day, isShown, open, drag, news, actions }: Props) {
           after={shown[index + 1]?.place ?? hidden}
           index={index}
           isLast={index === shown.length - 1}
-          isOpen={card.id === open?.id}
+          isOpen={canEdit && card.id === open?.id}
           isNews={news.has(card.id)}
           heldBy={card.id === drag?.id ? drag.by : undefined}
           actions={actions}
         />
       ))}
       <div className="row day-end">
-        <button type="button" className="add" aria-label={`Add a card to ${DAYS[day]}`} onClick={add}>
-          <Plus /> Add a card
-        </button>
+        {canEdit && (
+          <button type="button" className="add" aria-label={`Add a card to ${DAYS[day]}`} onClick={add}>
+            <Plus /> Add a card{' '}
+          </button>
+        )}
         {hidden && (
           <button type="button" className="link" onClick={() => showUpTo(limit + PAGE_CARDS)}>
             Show more

@@ -46,7 +46,7 @@ export class Delivery {
     }
     if (pending > this.#pending) this.#changedAt = Date.now();
     for (const [by, at] of this.#unlinkedAt) this.#unlinkedAt.set(by, Math.min(at, Date.now()));
-    for (const { by } of peers) if (by) this.#unlinkedAt.set(by, Infinity);
+    for (const { by } of peers) this.#unlinkedAt.set(by, Infinity);
     const leftBefore = (time: number) => [...this.#unlinkedAt].flatMap(([by, at]) => (at < time ? by : []));
     const unlinked = leftBefore(Infinity);
     const behind = leftBefore(this.#changedAt + STATUS_DELAY_MS);

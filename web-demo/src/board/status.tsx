@@ -1,18 +1,20 @@
 import { useStatus } from '@gossipstore/core/react';
-import { Check, Clock, Lock, Plane, TriangleAlert } from 'lucide-react';
+import { Check, Clock, Eye, Lock, Plane, TriangleAlert } from 'lucide-react';
 import { describeProblem, describeWhereabouts } from '../page/words.js';
-import { useBoard, useDelivery, useNameOf } from './context.js';
+import { useBoard, useCanEdit, useDelivery, useNameOf } from './context.js';
 
 const ICONS = {
   saved: <Check />,
   encrypted: <Lock />,
   waiting: <Clock />,
   offline: <Plane />,
+  viewing: <Eye />,
   fault: <TriangleAlert />,
 };
 
 export function WhereaboutsLine() {
   const parts = describeWhereabouts(useStatus(useBoard().store), useDelivery().behind, useNameOf());
+  if (!useCanEdit()) return null;
   return (
     <p className="whereabouts">
       <span>Your changes are </span>

@@ -1,6 +1,6 @@
 import { useField, useRow } from '@gossipstore/core/react';
 import { TRIP } from '../data/board.js';
-import { useBoard } from './context.js';
+import { useBoard, useCanEdit } from './context.js';
 import { Versions } from './versions.js';
 
 export function useTripTitle(): string {
@@ -11,13 +11,14 @@ export function TripTitle() {
   const { trips } = useBoard();
   const trip = useRow(trips, TRIP);
   const field = useField(trips, trip, 'title');
+  const canEdit = useCanEdit();
   const placeholder = trip ? 'Name this trip' : 'Waiting for the board…';
   return (
     <>
       <h1 aria-label={trip?.title || placeholder}>
-        <input aria-label="Name of the trip" placeholder={placeholder} maxLength={60} {...field} />
+        <input aria-label="Name of the trip" placeholder={placeholder} maxLength={60} {...field} readOnly={!canEdit} />
       </h1>
-      {trip?.conflicts.title && (
+      {canEdit && trip?.conflicts.title && (
         <Versions versions={trip.conflicts.title} onKeep={(title) => trips.update(TRIP, { title })} />
       )}
     </>

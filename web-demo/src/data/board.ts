@@ -23,18 +23,20 @@ const Person = z.object({ name: z.string(), colour: z.int() });
 
 export type Card = Row<z.infer<typeof Card>>;
 export type Item = Row<z.infer<typeof Item>>;
-export type Person = Row<z.infer<typeof Person>>;
+export type Person = z.infer<typeof Person> & { readonly id: string };
 
 /** The id of the only row of `trips`. */
 export const TRIP = 'trip';
 
 const queryOf = (day: number) => ({ where: { deletedBy: '', place: rangeOf(day) }, orderBy: 'place' }) as const;
 
+export const canEdit = ({ status }: GossipStore): boolean => ['writer', 'admin'].includes(status.access);
+
 export class Board {
   readonly trips;
   readonly cards;
   readonly items;
-  /** The id of a person is the `me` of their device. */
+  /** The id of a person is their `me` as a member. */
   readonly people;
   /** One Yjs document, with a shared text for each card. */
   readonly notes;
@@ -68,7 +70,8 @@ export class Board {
   /** Gives this device a person, unless it has one: by default, the next free name and colour. */
   async introduce(person?: { name?: string; colour: number }) {
     const colour = person?.colour ?? Math.max(2, await this.people.count());
-    const name = person?.name ?? (NAMES[colour % NAMES.length] as string);
+    const name =
+      person?.name ?? this.store.members.get(this.store.me)?.name ?? (NAMES[colour % NAMES.length] as string);
     // Unlike `insert`, this is no step for `undo`.
     await this.people.insertMany([{ id: this.store.me, name, colour }]);
   }

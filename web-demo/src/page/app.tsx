@@ -2,7 +2,7 @@
 import { Smartphone } from 'lucide-react';
 import { useState } from 'react';
 import { Bin } from '../board/bin.js';
-import { BoardContext } from '../board/context.js';
+import { BoardContext, useCanEdit } from '../board/context.js';
 import { Days } from '../board/days.js';
 import type { Delivery } from '../board/delivery.js';
 import { ProblemBanner, WhereaboutsLine } from '../board/status.js';
@@ -37,8 +37,7 @@ export function App({ board, delivery, settings }: { board: Board; delivery: Del
             <TripTitle />
             <div className="tools">
               <People settings={settings} />
-              <UndoButtons />
-              <Bin />
+              <EditingTools />
               {isOwn && !isTouring && (
                 <button type="button" className="icon framed" aria-label="Show Ben’s phone" onClick={toggleTour}>
                   <Smartphone />
@@ -57,5 +56,16 @@ export function App({ board, delivery, settings }: { board: Board; delivery: Del
       </div>
       <Toasts />
     </BoardContext>
+  );
+}
+
+function EditingTools() {
+  return (
+    useCanEdit() && (
+      <>
+        <UndoButtons />
+        <Bin />
+      </>
+    )
   );
 }

@@ -3,44 +3,71 @@ import { useRef, useState } from 'react';
 import { encode } from 'uqr';
 import { useBoard } from '../board/context.js';
 import { Dialog } from './dialog.js';
-
-/** Links stay in histories and messages, where others may find them. */
-const VALID_MS = 7 * 24 * 60 * 60 * 1_000;
+import { describeError } from './words.js';
 
 const LOOPBACK = ['localhost', '127.0.0.1', '[::1]'];
 
-interface Invitation {
-  readonly link: string;
-  readonly expires: Date;
-}
+/** The kinds of links: their options, and what they allow. */
+const KINDS = {
+  'Can edit': [{}, 'For some days, anybody who opens the link joins this board and can change it.'],
+  'Can view': [{ role: 'reader' }, 'For a week, anybody who opens the link joins this board and can view it.'],
+  Public: [{ public: true }, 'Anybody can view this board with the link, without joining, until you end it.'],
+} as const;
+
+type Kind = keyof typeof KINDS;
 
 /** @param page the address of this page for other devices */
 export function Invite({ page }: { page: string | undefined }) {
   const { store } = useBoard();
-  const [shown, setShown] = useState<Invitation | 'no relay'>();
-  const invite = async () => {
-    const { relays } = store.status;
-    if (relays.length === 0) return setShown('no relay');
-    // By a clock that is far behind, the link would have expired for everybody else.
-    const expires = new Date(
-      Date.now() + Math.max(0, ...relays.map(({ clockAheadMs = 0 }) => clockAheadMs)) + VALID_MS,
-    );
-    setShown({ link: await store.link({ expires, page }), expires });
+  const [kind, setKind] = useState<Kind>();
+  const [links, setLinks] = useState<Partial<Record<Kind, string>>>({});
+  const [problem, setProblem] = useState('');
+  const isAdmin = store.status.access === 'admin';
+  const show = async (kind: Kind) => {
+    try {
+      const link = links[kind] ?? (await store.link({ ...KINDS[kind][0], page }));
+      setLinks({ ...links, [kind]: link });
+      setProblem('');
+    } catch (error) {
+      setProblem(describeError(error));
+    }
+    setKind(kind);
   };
+  const close = () => {
+    setKind(undefined);
+    // A link may be ended before the dialog is opened again.
+    setLinks({});
+  };
+  const link = kind && links[kind];
   return (
     <>
-      <button type="button" className="button primary" onClick={invite}>
+      <button type="button" className="button primary" onClick={() => show('Can edit')}>
         <QrCode /> Invite
       </button>
-      {shown && (
-        <Dialog title="Invite somebody" onClose={() => setShown(undefined)}>
-          {shown === 'no relay' ? (
+      {kind && (
+        <Dialog title="Invite somebody" onClose={close}>
+          {store.status.relays.length === 0 ? (
             <p>
               This site has no relay, so other devices cannot find this board. Its owner can{' '}
               <a href="docs/deploy.html#the-demo-site">set one up</a>.
             </p>
           ) : (
-            <Link {...shown} />
+            <>
+              {isAdmin && (
+                <fieldset className="choice" aria-label="Kind of link">
+                  {(Object.keys(KINDS) as Kind[]).map((option) => (
+                    <button type="button" key={option} aria-pressed={option === kind} onClick={() => show(option)}>
+                      {option}
+                    </button>
+                  ))}
+                </fieldset>
+              )}
+              {link ? (
+                <Link key={link} link={link} text={isAdmin ? KINDS[kind][1] : 'This is the link that you came by.'} />
+              ) : (
+                <p role="alert">{problem}</p>
+              )}
+            </>
           )}
         </Dialog>
       )}
@@ -48,7 +75,7 @@ export function Invite({ page }: { page: string | undefined }) {
   );
 }
 
-function Link({ link, expires }: Invitation) {
+function Link({ link, text }: { link: string; text: string }) {
   const field = useRef<HTMLInputElement>(null);
   const [result, setResult] = useState('');
   const copy = async () => {
@@ -67,10 +94,7 @@ function Link({ link, expires }: Invitation) {
       <svg className="qr" viewBox={`0 0 ${size} ${size}`} role="img" aria-label="The link as a QR code">
         <path d={modules} />
       </svg>
-      <p>
-        Anybody who opens the link until {expires.toLocaleDateString('en-GB', { day: 'numeric', month: 'long' })} can
-        read and change this board, and stays a member.
-      </p>
+      <p>{text}</p>
       <div className="row">
         <input ref={field} className="field grow" aria-label="Link" readOnly value={link} />
         <button type="button" className="button primary" onClick={copy}>

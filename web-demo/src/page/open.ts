@@ -1,6 +1,6 @@
 // Opens the board of the page's address.
 import { GossipStore, GossipStoreError } from '@gossipstore/core';
-import { Board, TRIP } from '../data/board.js';
+import { Board, canEdit, TRIP } from '../data/board.js';
 import { seed } from '../data/seed.js';
 import { load, save } from './saved.js';
 
@@ -47,12 +47,18 @@ export async function openBoard(settings: Settings, onError: (error: unknown) =>
     if (!store.status.storage.lost && !(await board.trips.get(TRIP))) await seed(board);
     await board.introduce({ colour: 0 });
   } else {
-    // Which name is free is known after the first sync.
-    void store.synced().then(async () => {
+    const introduce = async () => {
+      if (!canEdit(store)) return;
+      store.removeEventListener('status', introduce);
+      // Which name is free is known after the first sync.
+      await store.synced();
+
       // A browser that stores nothing is a new device after each reload, but the same person.
       await board.introduce(await board.people.get(load(`me ${store.name}`, store.me)));
       save(`me ${store.name}`, store.me);
-    });
+    };
+    store.addEventListener('status', introduce);
+    void introduce();
   }
   await board.notes.whenSynced;
   return board;
@@ -60,8 +66,15 @@ export async function openBoard(settings: Settings, onError: (error: unknown) =>
 
 /** Opens a second replica of a board. It has no relay: its only link is to the first. */
 export async function openSecondReplica({ store }: Board): Promise<Board> {
-  const invitation = await store.invite({ withoutRelays: true });
-  const board = new Board(await GossipStore.join(invitation, { name: `phone of ${store.id}`, relays: [] }));
-  await board.introduce({ colour: 1 });
+  const options = { name: `phone of ${store.id}`, relays: [] };
+  const isStored = (await GossipStore.list()).includes(options.name);
+  const isMember = isStored && store.members.current.some(({ id }) => id === load('phone', ''));
+  const board = new Board(
+    await (isMember
+      ? GossipStore.open(options.name, options)
+      : GossipStore.join(await store.invite({ uses: 1, withoutRelays: true }), options)),
+  );
+  save('phone', board.store.me);
+  if (!isMember) await board.introduce({ colour: 1 });
   return board;
 }

@@ -1,13 +1,15 @@
 // The people of this board, and the other boards of this browser.
-import { useField, useRow } from '@gossipstore/core/react';
+import type { MemberRole } from '@gossipstore/core';
+import { useField, useMembers, useRow } from '@gossipstore/core/react';
 import { useEffect, useState } from 'react';
-import { Face, useBoard, useNameOf, usePeople, usePresent } from '../board/context.js';
+import { Face, useBoard, useCanEdit, useNameOf, usePeople, usePresent } from '../board/context.js';
 import { useTripTitle } from '../board/trip-title.js';
 import { Dialog } from './dialog.js';
+import { MemberList } from './members.js';
 import { OWN_BOARD, openStore, type Settings } from './open.js';
 import { load, save } from './saved.js';
 import { showToast } from './toasts.js';
-import { describeError, listOf } from './words.js';
+import { describeError, listOf, ROLES } from './words.js';
 
 const FACES_MAX = 5;
 
@@ -30,17 +32,18 @@ function offerLastBoard(name: string): void {
 }
 
 export function People({ settings }: { settings: Settings }) {
-  const { store, people } = useBoard();
+  const { store } = useBoard();
   const [isOpen, setOpen] = useState(false);
   const present = usePresent();
   const nameOf = useNameOf();
-  const all = usePeople();
+  const members = useMembers(store);
+  const all = usePeople().filter(({ id }) => members.some((member) => member.id === id));
   // Earlier devices of one person have the same name and colour.
   const lookOf = (id: string) => `${nameOf(id)} ${all.find((person) => person.id === id)?.colour}`;
   const ids = [...new Set([...present, ...all.map(({ id }) => id)])].filter(
     (id, index, ids) => present.includes(id) || ids.findIndex((other) => lookOf(other) === lookOf(id)) === index,
   );
-  const name = useField(people, useRow(people, store.me), 'name');
+
   const title = useTripTitle();
   const others = listOf(ids.slice(1, FACES_MAX).map(nameOf).sort()) || 'you';
   useEffect(() => {
@@ -57,24 +60,44 @@ export function People({ settings }: { settings: Settings }) {
       </button>
       {isOpen && (
         <Dialog title="People" onClose={() => setOpen(false)}>
-          <ul className="people">
-            <li className="row">
-              <Face by={store.me} />
-              <input className="field grow" aria-label="Your name" maxLength={30} {...name} />
-              <span className="hint">you</span>
-            </li>
-            {ids.slice(1).map((id) => (
-              <li key={id} className="row">
-                <Face by={id} isAway={!present.includes(id)} />
-                <span className="grow">{nameOf(id)}</span>
-                <span className="hint">{present.includes(id) ? 'here' : 'away'}</span>
-              </li>
-            ))}
-          </ul>
+          <OwnName />
+          <MemberList present={present} />
           <Boards current={store.name} settings={settings} />
         </Dialog>
       )}
     </>
+  );
+}
+
+/** A viewer cannot change its row, so its name is that of the member. A visitor has neither. */
+function OwnName() {
+  const { store, people } = useBoard();
+  const row = useRow(people, store.me);
+  const field = useField(people, row, 'name');
+  const me = useMembers(store).find(({ id }) => id === store.me);
+  const asMember = {
+    defaultValue: row?.name ?? me?.name,
+    disabled: row !== undefined,
+    onBlur: ({ target: { value } }: { target: HTMLInputElement }) =>
+      value !== (me?.name ?? '') && store.members.setName(value),
+  };
+  const canEdit = useCanEdit();
+  if (!me) return null;
+  return (
+    <div className="people">
+      <div className="row">
+        <Face by={store.me} />
+        <input
+          key={String(canEdit)}
+          className="field grow"
+          aria-label="Your name"
+          placeholder="Your name"
+          maxLength={30}
+          {...(canEdit ? field : asMember)}
+        />
+        <span className="hint">{ROLES[me.role as MemberRole]}</span>
+      </div>
+    </div>
   );
 }
 

@@ -39,8 +39,9 @@ export function showToast(toast: Toast): void {
 /** Says an error in words. The console gets its details. */
 export function showError(error: unknown): void {
   console.warn(error);
-  // The store retries these by itself, and the status line shows what is still missing.
-  if (error instanceof GossipStoreError && ['SessionFailed', 'MailboxUnreachable'].includes(error.code)) return;
+  // The status shows these.
+  if (error instanceof GossipStoreError && /^(SessionFailed|MailboxUnreachable|Removed|Invitation.*)$/.test(error.code))
+    return;
   showToast({ text: describeError(error), isFault: true });
 }
 

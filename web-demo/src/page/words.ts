@@ -1,11 +1,16 @@
 // Errors and the status of a store, in words for people who have never heard of replicas.
-import type { ErrorCode, Status } from '@gossipstore/core';
+import type { ErrorCode, MemberRole, OpenInvitation, Status } from '@gossipstore/core';
 
 const ASK_AGAIN = 'Ask for a new link.';
 
 const ERRORS: Partial<Record<ErrorCode, string>> = {
   InvalidInvitation: `This link is incomplete, or was changed on its way. ${ASK_AGAIN}`,
-  InvitationExpired: `This invitation has expired. ${ASK_AGAIN}`,
+
+  ReadOnly: 'You can only view this board.',
+  NotAllowed: 'Only an admin of this board can do that.',
+  TooManyMembers: 'This board has as many people as it can have. A public link still works.',
+  MailboxUnreachable: 'That needs the relay, which cannot be reached at the moment. Please try again later.',
+  WritesRejected: 'Your last changes came after you lost the right to edit. They stay on this device only.',
   NoSuchStore: 'This address opens a board on another device. Press Invite there, and use that link.',
   InvalidRelayAddress: 'The address of the relay is not valid, so this board stays on this device.',
   InvalidRow: 'Somebody wrote something that this version of the board cannot show. It is kept.',
@@ -26,6 +31,16 @@ const ERRORS: Partial<Record<ErrorCode, string>> = {
 export function describeError(error: unknown): string {
   const { code } = Object(error) as { code: ErrorCode };
   return ERRORS[code] ?? 'That did not work. Please reload the page: everything that was saved stays.';
+}
+
+export const ROLES: Record<MemberRole, string> = { reader: 'Can view', writer: 'Can edit', admin: 'Admin' };
+
+export const dateOf = (time: number): string =>
+  new Date(time).toLocaleDateString('en-GB', { day: 'numeric', month: 'long' });
+
+export function describeLink({ role, used, expires, public: isPublic }: OpenInvitation): string {
+  const until = expires === undefined ? '' : `, until ${dateOf(expires)}`;
+  return isPublic ? `Anybody can view${until}` : `${ROLES[role]}, used by ${used}${until}`;
 }
 
 export const plural = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
@@ -56,7 +71,7 @@ export function describeWhereabouts(
   if (storage.kind === 'memory') parts.push(['fault', 'only in this tab']);
   else parts.push(storage.problem ? ['fault', 'not saved on this device'] : ['saved', 'on this device']);
   // The round trip is that of a device; a person with two links is named once.
-  const known = [...new Map(peers.flatMap((peer) => (peer.by ? [[peer.by, peer] as const] : [])))];
+  const known = [...new Map(peers.map((peer) => [peer.by, peer] as const))];
   for (const [by, { inSync, unresponsive, path, rttMs }] of known.slice(0, NAMED_PEERS_MAX)) {
     const route = rttMs === undefined ? '' : `, ${path === 'direct' ? 'directly' : 'by relay'}, ${Math.ceil(rttMs)} ms`;
     parts.push(
@@ -75,14 +90,22 @@ export function describeWhereabouts(
 }
 
 export interface Problem {
-  readonly kind: 'offline' | 'waiting' | 'fault';
+  readonly kind: 'offline' | 'waiting' | 'fault' | 'viewing';
   readonly title: string;
   readonly text: string;
 }
 
 /** Returns the worst lasting problem. */
 export function describeProblem(status: Status, isOnline: boolean): Problem | undefined {
-  const { storage, relays, mailboxes, peers, pending, disconnected } = status;
+  const { storage, relays, mailboxes, peers, pending, disconnected, access } = status;
+  if (access === 'removed') {
+    return {
+      kind: 'fault',
+      title: 'You were removed from this board.',
+      text: 'You see it as it was then. A new link lets you in again.',
+    };
+  }
+  if (access === 'refused') return { kind: 'fault', title: 'This link lets nobody in any more.', text: ASK_AGAIN };
   if (storage.problem && storage.kind !== 'memory') {
     const text = 'Free some space on it, and close other tabs of this page. Keep this one open until then.';
     return { kind: 'fault', title: 'This device cannot save at the moment.', text };
@@ -93,7 +116,8 @@ export function describeProblem(status: Status, isOnline: boolean): Problem | un
     const text = `${copy} Saving needs https, and the permission to store site data.`;
     return { kind: 'waiting', title: 'This browser does not save the board.', text };
   }
-  const kept = pending > 0 ? 'Your changes are saved here, and go out later.' : 'Changes go out later.';
+  const later = access === 'reader' ? 'Changes arrive later.' : 'Changes go out later.';
+  const kept = pending > 0 ? 'Your changes are saved here, and go out later.' : later;
   if (disconnected || (!isOnline && isRelayDown)) return { kind: 'offline', title: 'Offline. Keep going.', text: kept };
   if (isRelayDown) {
     const text = peers.length > 0 ? 'People who are connected still get your changes; the others later.' : kept;
@@ -110,5 +134,7 @@ export function describeProblem(status: Status, isOnline: boolean): Problem | un
   if (relays.some(({ clockAheadMs }) => clockAheadMs !== undefined)) {
     return { kind: 'waiting', title: 'The clock of this device may be wrong.', text: 'Times may be shown wrongly.' };
   }
+  if (access === 'reader')
+    return { kind: 'viewing', title: 'You can view this board.', text: 'Ask an admin if you want to edit it.' };
   return undefined;
 }

@@ -7,22 +7,28 @@
 //! A pack may be the only copy of its events. So it is replaced only by a pack that covers its
 //! vector, or if it is certain to hold nothing.
 
+mod listing;
 mod planning;
+mod rotation;
 mod spooled;
 
 use alloc::{sync::Arc, vec::Vec};
 use core::mem;
 
-use zeroize::Zeroizing;
-
-pub use self::spooled::Spooled;
-use super::{ListDigest, PackId, PackReader, Recorder, SUMMARY_BYTES_MAX, cipher::PackCipher, read_list};
+use self::rotation::ListedKeys;
+pub use self::{rotation::Rotation, spooled::Spooled};
+use super::{
+    KeyId, ListDigest, PackId, PackReader, Recorder, SUMMARY_BYTES_MAX,
+    cipher::PackCipher,
+    header::{self, Contents, Header, PackBytes},
+    key_pack::PackKey,
+};
 use crate::{
     causality::VersionVector,
     files::FileId,
     id::AuthorId,
-    mutation::Mutation,
-    ordered::OrderedSet,
+    membership::{Identity, Keys, Log, LogDigest, PackHash},
+    mutation::{Mutated, Mutation},
     store::Store,
     wire::{
         WireError,
@@ -34,15 +40,28 @@ use crate::{
 const VERSION: u8 = 1;
 
 /// The packs that a mailbox lists.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Packs {
-    key: Zeroizing<[u8; 32]>,
+    /// The digest of the log by which the list was evaluated, without names.
+    log: LogDigest,
+    /// The keys that this device has, the most recent first.
+    keys: Vec<(KeyId, PackKey)>,
+    /// The keys of the valid packs.
+    used_keys: Vec<KeyId>,
+    /// The key for new packs, and when it expires, in seconds since 1970.
+    current: Option<(PackKey, u64)>,
+    /// Oldest first.
+    key_packs: Vec<ListedKeys>,
     /// The packs whose vectors are known, oldest first.
     packs: Vec<Pack>,
-    /// The packs that nobody can use: they or their parents have no valid summary, or hold nothing.
+    /// The packs that nobody can use: they or their parents are invalid, or hold nothing.
     void: Vec<PackId>,
-    /// The packs of a newer version and those that build on them, each with its parent.
-    newer: Vec<(PackId, Option<PackId>)>,
+    /// The valid packs that only others can read, each with its parent: those of a newer version,
+    /// those whose keys this device lacks, and those that build on them.
+    unread: Vec<(PackId, Option<PackId>)>,
+    unread_hashes: Vec<PackHash>,
+    has_newer: bool,
+    mutated: Mutated,
     /// The union of the vectors of the sound packs.
     vector: VersionVector,
 }
@@ -62,6 +81,10 @@ pub struct Pack {
     pub length: u64,
     parent: Option<PackId>,
     health: Health,
+    expected: PackBytes,
+    /// The hash of its header.
+    hash: PackHash,
+    key: PackKey,
 }
 
 /// What is known about the bytes of a pack.
@@ -84,6 +107,8 @@ pub enum Defect {
     Damaged,
     /// A newer version has written packs that cannot be read here.
     NewerVersion,
+    /// The keys of some packs were not given to this member yet.
+    Locked,
 }
 
 /// A new pack.
@@ -98,63 +123,74 @@ pub struct Upload {
     since: Arc<VersionVector>,
     /// The damaged packs that stay.
     reports: Vec<PackId>,
+    parent_hash: PackHash,
+    key: PackKey,
+}
+
+/// A pack that is recorded and signed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Sealed {
+    /// The vector that a replica has after it has read the pack.
+    pub vector: VersionVector,
+    /// The summary of its [`Listing`](super::Listing).
+    pub header: Vec<u8>,
+    /// Its length and hash.
+    pub bytes: PackBytes,
+}
+
+impl Upload {
+    /// Starts to record the pack from a store.
+    pub fn record(&self, store: &Store) -> Recorder {
+        Recorder::new(self.cipher(), Arc::clone(&self.since), store)
+    }
+
+    /// Signs the pack of a recorder that has returned this vector. `None` if the header would be
+    /// too long for a mailbox.
+    pub fn seal(&self, recorder: &Recorder, vector: VersionVector, keys: &Keys, store: Identity) -> Option<Sealed> {
+        let mut summary = Vec::from([VERSION]);
+        for (author, n) in vector.beyond(&self.since) {
+            summary.put(&author.0);
+            summary.varint(n);
+        }
+        for damaged in &self.reports {
+            summary.put(&damaged.0);
+            summary.varint(0);
+        }
+        let bytes = recorder.bytes();
+        let header = Header {
+            signer: keys.identity(),
+            key: self.key.id(),
+            parent: self.parent_hash,
+            bytes,
+            contents: Contents::Events(&self.cipher().seal_summary(&summary)),
+        }
+        .sign(self.id, self.parent, keys, store);
+        (header.len() <= SUMMARY_BYTES_MAX).then_some(Sealed { vector, header, bytes })
+    }
+
+    fn cipher(&self) -> PackCipher {
+        PackCipher::new(&self.key.0, self.id, self.parent)
+    }
 }
 
 impl Packs {
-    /// Reads the answer to [`Action::List`](super::Action::List).
-    ///
-    /// # Errors
-    /// If the answer is not a valid list. Packs that cannot be read are not an error.
-    pub fn read(key: Zeroizing<[u8; 32]>, answer: &[u8]) -> Result<Self, WireError> {
-        let mut packs = Self {
-            key,
-            packs: Vec::new(),
-            void: Vec::new(),
-            newer: Vec::new(),
-            vector: VersionVector::new(),
-        };
-        let mut reports = OrderedSet::new();
-        for listed in read_list(answer)? {
-            let since = match listed.parent {
-                None => Some(Arc::default()),
-                Some(parent) => packs.find(parent).map(|parent| Arc::clone(&parent.vector)),
-            };
-            let summary = packs.cipher(listed.id, listed.parent).open_summary(listed.summary);
-            let has_newer_parent = packs.newer.iter().any(|(id, _)| Some(*id) == listed.parent);
-            match (since, summary.map(|summary| read_summary(&summary))) {
-                (_, Some(Err(WireError::Version(_)))) => packs.newer.push((listed.id, listed.parent)),
-                _ if has_newer_parent => packs.newer.push((listed.id, listed.parent)),
-                (Some(since), Some(Ok(mut counts))) => {
-                    let damaged = counts.extract_if(.., |(_, n)| *n == 0);
-                    reports.extend(damaged.map(|(id, _)| PackId(id.0)));
-                    let mut vector = VersionVector::clone(&since);
-                    vector.advance_all(&counts);
-                    packs.packs.push(Pack {
-                        id: listed.id,
-                        parent: listed.parent,
-                        since,
-                        vector: Arc::new(vector),
-                        bytes: listed.pack.map(Into::into),
-                        length: listed.length,
-                        health: Health::Sound,
-                    });
-                }
-                _ => packs.void.push(listed.id),
-            }
-        }
-        reports.iter().for_each(|id| packs.mark_reported(*id));
-        packs.update_vector();
-        Ok(packs)
-    }
-
     /// Returns the vector of all events that the mailbox holds.
     pub fn vector(&self) -> &VersionVector {
         &self.vector
     }
 
+    /// Returns whether the list was evaluated by this log. If not, it has to be read again.
+    pub fn is_of(&self, log: &Log) -> bool {
+        self.log == log.digest(false)
+    }
+
     /// Returns the digest of the list.
     pub fn digest(&self) -> ListDigest {
-        let others = self.void.iter().chain(self.newer.iter().map(|(id, _)| id));
+        let others = self
+            .void
+            .iter()
+            .chain(self.unread.iter().map(|(id, _)| id))
+            .chain(self.key_packs.iter().map(|pack| &pack.id));
         self.ids().chain(others.copied()).collect()
     }
 
@@ -162,9 +198,8 @@ impl Packs {
     /// the events of the mailbox, with their values.
     pub fn all_files(&self, store: &Store) -> Option<Vec<FileId>> {
         let is_level = *store.vector() == self.vector || store.mutated().is(Mutation::GarbageNamedWhileBehind);
-        let is_known =
-            self.newer.is_empty() && self.void.is_empty() && self.packs.iter().all(|pack| self.is_sound(pack));
-        (is_level && is_known && store.deferred_count() == 0).then(|| {
+
+        (is_level && self.is_fully_known() && store.deferred_count() == 0).then(|| {
             let mut ids: Vec<_> = store.files().map(|entry| entry.id).collect();
             ids.dedup();
             ids
@@ -181,8 +216,10 @@ impl Packs {
     /// Returns why a replica with this vector may lack events that were uploaded.
     pub fn defect(&self, vector: &VersionVector) -> Option<Defect> {
         let is_missing = |pack: &Pack| pack.is_damaged() && !vector.dominates(&pack.vector);
-        if !self.newer.is_empty() {
+        if self.has_newer {
             Some(Defect::NewerVersion)
+        } else if !self.unread.is_empty() {
+            Some(Defect::Locked)
         } else if self.packs.iter().any(is_missing) || !self.void.is_empty() && vector.is_empty() {
             Some(Defect::Damaged)
         } else {
@@ -243,48 +280,53 @@ impl Packs {
         self.packs.iter().map(|pack| pack.id)
     }
 
+    /// Returns the hashes of all valid packs, which a removal has to list.
+    pub fn hashes(&self) -> impl Iterator<Item = PackHash> + '_ {
+        let unread = self
+            .unread_hashes
+            .iter()
+            .filter(|_| !self.mutated.is(Mutation::LockedPackUnlisted));
+        self.packs.iter().map(|pack| pack.hash).chain(unread.copied())
+    }
+
+    /// Returns whether the mailbox has nothing that is invalid, damaged or locked, and its key is
+    /// current. Only then does it show what the writers have.
+    pub fn is_complete(&self) -> bool {
+        self.is_fully_known() && (self.current.is_some() || self.packs.is_empty())
+    }
+
     /// Returns a reader for the bytes of a pack.
     pub fn reader(&self, pack: &Pack) -> PackReader {
-        PackReader::new(self.cipher(pack.id, pack.parent))
+        let expected = Some(pack.expected).filter(|_| !self.mutated.is(Mutation::PackHashUnchecked));
+        PackReader::new(PackCipher::new(&pack.key.0, pack.id, pack.parent), expected)
     }
 
-    /// Starts to record the new pack from a store.
-    pub fn record(&self, upload: &Upload, store: &Store) -> Recorder {
-        Recorder::new(self.cipher(upload.id, upload.parent), Arc::clone(&upload.since), store)
-    }
-
-    /// Returns the summary of a pack after which a replica has this vector. `None` if it would be
-    /// too long for a mailbox.
-    pub fn summary(&self, upload: &Upload, vector: &VersionVector) -> Option<Vec<u8>> {
-        let mut summary = Vec::from([VERSION]);
-        for (author, n) in vector.beyond(&upload.since) {
-            summary.put(&author.0);
-            summary.varint(n);
-        }
-        for damaged in &upload.reports {
-            summary.put(&damaged.0);
-            summary.varint(0);
-        }
-        let sealed = self.cipher(upload.id, upload.parent).seal_summary(&summary);
-        Some(sealed).filter(|sealed| sealed.len() <= SUMMARY_BYTES_MAX)
-    }
-
-    /// Notes that the mailbox has accepted the new pack, which has `length` bytes.
-    pub fn on_uploaded(&mut self, upload: Upload, vector: VersionVector, length: u64) {
+    /// Notes that the mailbox has accepted a new pack.
+    pub fn on_uploaded(&mut self, upload: Upload, sealed: Sealed) {
         let is_replaced = |id: &PackId| upload.replaces.contains(id);
         self.packs.retain(|pack| !is_replaced(&pack.id));
         self.void.retain(|id| !is_replaced(id));
+        if !self.used_keys.contains(&upload.key.id()) {
+            self.used_keys.push(upload.key.id());
+        }
         self.packs.push(Pack {
             id: upload.id,
             parent: upload.parent,
             since: upload.since,
-            vector: Arc::new(vector),
+            vector: Arc::new(sealed.vector),
             bytes: None,
-            length,
+            length: sealed.bytes.length,
             health: Health::Sound,
+            expected: sealed.bytes,
+            hash: header::hash(upload.id, upload.parent, &sealed.header),
+            key: upload.key,
         });
         upload.reports.iter().for_each(|id| self.mark_reported(*id));
         self.update_vector();
+    }
+
+    fn is_fully_known(&self) -> bool {
+        self.unread.is_empty() && self.void.is_empty() && self.packs.iter().all(|pack| self.is_sound(pack))
     }
 
     fn mark_reported(&mut self, id: PackId) {
@@ -322,8 +364,8 @@ impl Packs {
         self.packs.iter().find(|pack| pack.id == id)
     }
 
-    fn cipher(&self, id: PackId, parent: Option<PackId>) -> PackCipher {
-        PackCipher::new(&self.key, id, parent)
+    fn key(&self, id: &KeyId) -> Option<&PackKey> {
+        self.keys.iter().find(|(other, _)| other == id).map(|(_, key)| key)
     }
 }
 

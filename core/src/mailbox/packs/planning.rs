@@ -37,7 +37,7 @@ impl Packs {
         let is_replaceable = |pack: &Pack| has_all_values && !pinned.contains(&pack.id);
         // A member without data leaves the void packs, so that the loss stays visible.
         let is_void_replaceable = |id: &&PackId| {
-            has_all_values && !vector.is_empty() && self.newer.iter().all(|(_, parent)| *parent != Some(**id))
+            has_all_values && !vector.is_empty() && self.unread.iter().all(|(_, parent)| *parent != Some(**id))
         };
         let mut replaces: Vec<_> = self.void.iter().filter(is_void_replaceable).copied().collect();
         let (sound, faulty): (Vec<_>, Vec<_>) = self.packs.iter().partition(|pack| self.is_sound(pack));
@@ -49,12 +49,12 @@ impl Packs {
         let repeated = newest_within(&sound, REPEATED_BYTES_MAX).take_while(|pack| is_replaceable(pack));
         let (kept, repeated) = sound.split_at(sound.len() - repeated.count());
         replaces.extend(repeated.iter().map(|pack| pack.id));
-        Some(self.upload_after(self.nearest(kept, vector), id, replaces))
+        self.upload_after(self.nearest(kept, vector), id, replaces)
     }
 
     /// Plans a pack that gets only one attempt. It replaces none, and repeats up to `repeated_max`
     /// bytes of the newest packs instead of building on them: another upload may have merged those.
-    pub fn plan_last(&self, id: PackId, vector: &VersionVector, repeated_max: u64) -> Upload {
+    pub fn plan_last(&self, id: PackId, vector: &VersionVector, repeated_max: u64) -> Option<Upload> {
         let all: Vec<_> = self.packs.iter().collect();
         let older = &all[..all.len() - newest_within(&all, repeated_max).count()];
         self.upload_after(self.nearest(older, vector), id, Vec::new())
@@ -76,7 +76,7 @@ impl Packs {
                 self.nearest(&Vec::from_iter(self.packs.iter().take(first)), store.vector())
             }
         };
-        Some(self.upload_after(parent, id, Vec::new()))
+        self.upload_after(parent, id, Vec::new())
     }
 
     /// Plans a snapshot for a mailbox that is full, if that would make room. Call
@@ -84,7 +84,7 @@ impl Packs {
     pub fn plan_shrink(&self, id: PackId, store: &Store) -> Option<Upload> {
         let is_smaller = store.snapshot_bytes() < self.bytes();
         let can_replace = store.deferred_count() == 0 && self.pinned(store.vector()).is_empty();
-        (is_smaller && can_replace).then(|| self.upload_after(None, id, Vec::new()))
+        (is_smaller && can_replace).then(|| self.upload_after(None, id, Vec::new()))?
     }
 
     /// Lets a merged pack with this vector replace all packs that nobody needs beside it.
@@ -144,7 +144,7 @@ impl Packs {
     fn pinned(&self, vector: &VersionVector) -> OrderedSet<PackId> {
         let uncovered = self.packs.iter().filter(|pack| !vector.dominates(&pack.vector));
         let kept = uncovered.map(|pack| Some(pack.id));
-        let kept = kept.chain(self.newer.iter().map(|(_, parent)| *parent));
+        let kept = kept.chain(self.unread.iter().map(|(_, parent)| *parent));
         kept.flat_map(|id| self.lineage(id)).map(|pack| pack.id).collect()
     }
 
@@ -158,15 +158,18 @@ impl Packs {
         parents.min_by_key(|pack| vector.events_beyond(&pack.vector))
     }
 
-    pub(super) fn upload_after(&self, parent: Option<&Pack>, id: PackId, replaces: Vec<PackId>) -> Upload {
+    /// Returns `None` if no key is current.
+    pub(super) fn upload_after(&self, parent: Option<&Pack>, id: PackId, replaces: Vec<PackId>) -> Option<Upload> {
         let stays = |pack: &&Pack| pack.health != Health::Sound && !replaces.contains(&pack.id);
-        Upload {
+        Some(Upload {
             id,
+            key: self.current.as_ref()?.0.clone(),
+            parent_hash: parent.map(|pack| pack.hash).unwrap_or_default(),
             parent: parent.map(|pack| pack.id),
             since: parent.map(|pack| Arc::clone(&pack.vector)).unwrap_or_default(),
             reports: self.packs.iter().filter(stays).map(|pack| pack.id).collect(),
             replaces,
-        }
+        })
     }
 }
 

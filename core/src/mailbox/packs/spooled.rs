@@ -3,12 +3,12 @@
 //! Its bytes are a file of the catalog. This is the note of that file:
 //!
 //! ```text
-//! note = length, reference; length, relay; is a merge (1), id (16), parent's id (16), summary
+//! note = length, reference; length, relay; is a merge (1), id (16), parent's id (16), header
 //! ```
 
 use alloc::vec::Vec;
 
-use super::{PackId, Packs, Upload, read_summary};
+use super::{Contents, Header, PackId, Packs, Sealed, Upload, read_summary};
 use crate::{
     causality::VersionVector,
     files::Reference,
@@ -28,8 +28,8 @@ pub struct Spooled {
     pub id: PackId,
     /// The pack that it builds on.
     pub parent: Option<PackId>,
-    /// Its sealed summary.
-    pub summary: Vec<u8>,
+    /// Its header.
+    pub header: Vec<u8>,
 }
 
 impl Spooled {
@@ -43,7 +43,7 @@ impl Spooled {
         note.byte(self.is_merge.into());
         note.put(&self.id.0);
         note.put(&self.parent.map_or([0; 16], |parent| parent.0));
-        note.put(&self.summary);
+        note.put(&self.header);
         note
     }
 
@@ -63,21 +63,33 @@ impl Spooled {
             is_merge: reader.byte()? == 1,
             id: PackId(reader.array()?),
             parent: Some(PackId(reader.array()?)).filter(|parent| parent.0 != [0; 16]),
-            summary: reader.rest().into(),
+            header: reader.rest().into(),
         })
     }
 }
 
 impl Packs {
-    /// Returns the upload of a spooled pack, and its vector. `None` if the mailbox has no use for
+    /// Returns the upload of a spooled pack, and its header. `None` if the mailbox has no use for
     /// it any more.
-    pub fn resume(&self, spooled: &Spooled) -> Option<(Upload, VersionVector)> {
+    pub fn resume(&self, spooled: &Spooled) -> Option<(Upload, Sealed)> {
         let parent = match spooled.parent {
             Some(parent) => Some(self.find(parent).filter(|parent| self.is_sound(parent))?),
             None => None,
         };
-        let upload = self.upload_after(parent, spooled.id, Vec::new());
-        let summary = self.cipher(spooled.id, spooled.parent).open_summary(&spooled.summary)?;
+        let header = Header::parse(&spooled.header).ok()?;
+        // Its events are older than any removal since, so its key is good while the mailbox has it.
+        let is_listed = self
+            .key_packs
+            .iter()
+            .any(|pack| pack.is_valid && pack.keys.contains(&header.key));
+        let upload = Upload {
+            key: self.key(&header.key).filter(|_| is_listed)?.clone(),
+            ..self.upload_after(parent, spooled.id, Vec::new())?
+        };
+        let Contents::Events(sealed) = header.contents else {
+            return None;
+        };
+        let summary = upload.cipher().open_summary(sealed)?;
         let mut counts = read_summary(&summary).ok()?;
         counts.retain(|(_, n)| *n > 0);
         let mut vector = VersionVector::clone(&upload.since);
@@ -90,6 +102,11 @@ impl Packs {
                 .any(|pack| pack.parent == spooled.parent && pack.vector.dominates(&vector)),
             false => self.vector.dominates(&vector),
         };
-        (!is_done).then_some((upload, vector))
+        let sealed = Sealed {
+            vector,
+            header: spooled.header.clone(),
+            bytes: header.bytes,
+        };
+        (!is_done).then_some((upload, sealed))
     }
 }

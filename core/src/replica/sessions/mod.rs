@@ -8,9 +8,15 @@ mod stages;
 use alloc::{collections::VecDeque, vec::Vec};
 
 use self::stages::Stages;
-use super::{Config, Event, Output, Replica, known_vectors::KnownVectors, link::Link, random::Random};
+use super::{
+    Config, Event, Output, Replica, Rights,
+    known_vectors::KnownVectors,
+    link::{Link, PeerKind},
+    random::Random,
+};
 use crate::{
-    id::Peer,
+    id::{MemberId, Peer},
+    mutation::Mutation,
     ordered,
     sync::SessionError,
     time::Timestamp,
@@ -72,8 +78,19 @@ impl Sessions {
 }
 
 impl Replica {
-    pub(super) fn on_peer_up(&mut self, peer: Peer, value_bytes_max: usize, now: Timestamp) {
-        self.links.insert(peer, Link::new(value_bytes_max, now));
+    pub(super) fn on_peer_up(&mut self, peer: Peer, kind: PeerKind, member: MemberId, now: Timestamp) {
+        let value_bytes_max = if kind == PeerKind::Guest {
+            usize::MAX
+        } else {
+            self.config.value_bytes_max
+        };
+        let is_trusted = kind == PeerKind::Reader && self.config.mutated.is(Mutation::ReaderIsSource);
+        let kind = if is_trusted { PeerKind::Writer } else { kind };
+        self.links.insert(peer, Link::new(kind, member, value_bytes_max, now));
+        if kind == PeerKind::Reader {
+            // No HELLO tells it this replica's state.
+            self.send_digest(peer);
+        }
         self.reset_fetch_backoff();
         self.schedule_join(now);
         self.open_sessions(now);
@@ -83,15 +100,21 @@ impl Replica {
     pub(super) fn on_peer_down(&mut self, peer: Peer, has_left: bool, now: Timestamp) {
         if let Some(link) = self.links.remove(&peer) {
             self.on_host_lost(link.host, has_left, now);
-            self.sessions.stages.keep(link.incoming, now);
+            match link.replay {
+                // Only the end of a pack shows whether its bytes were the writer's.
+                Some(_) if !self.config.mutated.is(Mutation::UnverifiedStageKept) => {
+                    self.sessions.stages.discard(link.incoming)
+                }
+                _ => self.sessions.stages.keep(link.incoming, now),
+            }
             self.fetch(now);
             self.open_sessions(now);
         }
     }
 
-    /// Requests a session with this peer if it is connected, else with a random one.
+    /// Requests a session with this peer if it is a connected source, else with a random one.
     pub(super) fn request_session(&mut self, peer: Option<Peer>, now: Timestamp) {
-        let known = peer.filter(|peer| self.links.contains_key(peer));
+        let known = peer.filter(|peer| self.links.get(peer).is_some_and(Link::is_source));
         if let Some(peer) = known.or_else(|| self.random_peer())
             && let Some(link) = self.links.get_mut(&peer)
         {
@@ -101,9 +124,10 @@ impl Replica {
     }
 
     fn random_peer(&mut self) -> Option<Peer> {
-        let count = self.links.len() as u64;
+        let mut sources = self.links.iter().filter(|(_, link)| link.is_source());
+        let count = sources.clone().count() as u64;
         let at = (count > 0).then(|| self.random.below(count))?;
-        self.links.keys().nth(at as usize).copied()
+        sources.nth(at as usize).map(|(peer, _)| *peer)
     }
 
     /// Opens the requested sessions, up to [`SESSIONS_MAX`] at a time. Peers that were silent for
@@ -111,7 +135,7 @@ impl Replica {
     pub(super) fn open_sessions(&mut self, now: Timestamp) {
         let open = self.links.values().filter(|link| link.incoming.is_some()).count();
         let candidates = self.links.iter_mut().filter(|(_, link)| {
-            link.wants_session && link.incoming.is_none() && link.queued_hellos < QUEUED_HELLOS_MAX
+            link.wants_session && link.is_source() && link.incoming.is_none() && link.queued_hellos < QUEUED_HELLOS_MAX
         });
         let mut candidates: Vec<_> = candidates.collect();
         ordered::sort_by(&mut candidates, |(peer, link), (other, other_link)| {
@@ -130,6 +154,10 @@ impl Replica {
     pub(super) fn on_frame(&mut self, peer: Peer, frame: &[u8], now: Timestamp) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let outcome = match Frame::parse(frame) {
+            // A pack is one answer, and nothing else.
+            Ok(frame) if link.replay.is_some() => self.on_answer_frame(peer, frame, now),
+            // The peer does not know yet that this device may not write.
+            Ok(Frame::Hello(_)) if self.commands.rights != Rights::Write => Ok(()),
             Ok(Frame::Hello(hello)) => self.on_hello(peer, &hello, now),
             Ok(Frame::Have {
                 tag,
@@ -250,6 +278,7 @@ impl Replica {
         if due(self.sessions.stages.expires_at()) {
             self.sessions.stages.discard_kept();
         }
+        self.review_doubt(now);
         self.merge_crowded(now);
         self.delete_expired(now);
         self.join_frontier(now);

@@ -12,7 +12,7 @@ use crate::{
     id::Peer,
     mutation::Mutation,
     ordered::OrderedSet,
-    replica::link::Replay,
+    replica::link::{PeerKind, Replay},
     sync::{Incoming, Outgoing, Progress, SessionError, Staged},
     time::Timestamp,
     wire::{AuthorTable, Base, Frame, Hello, HelloFlags, INCOMPLETE, SampleRate, Tag},
@@ -113,10 +113,12 @@ impl Replica {
         missing: OrderedSet<Dot>,
         now: Timestamp,
     ) {
-        let link = self.links.get_mut(&peer);
-        let Some(link) = link.filter(|_| self.store.vector().dominates(&since)) else {
+        let Some(link) = self.links.get_mut(&peer) else { return };
+        link.replay = Some(replay);
+        if !self.store.vector().dominates(&since) {
+            link.incoming = None;
             return;
-        };
+        }
         let bytes_max = if replay == Replay::Events {
             self.config.replay_bytes_max
         } else {
@@ -125,7 +127,6 @@ impl Replica {
         let (announced, staged) = ((since, 0), (Staged::default(), missing));
         link.incoming =
             Some(Incoming::new(Tag::RECORDED, announced, staged, bytes_max, SampleRate::default()).recorded());
-        link.replay = Some(replay);
         link.active_at = now;
     }
 
@@ -140,6 +141,9 @@ impl Replica {
             if equal {
                 link.agreement
                     .set(incoming.announced().digest(), incoming.content_digest(), now);
+            }
+            if link.kind == PeerKind::Writer {
+                self.compare_with_writer(equal.then(|| incoming.announced()).map(|vector| &**vector), now);
             }
             self.finish_session(peer, None, now, now);
         }
@@ -222,6 +226,9 @@ impl Replica {
             if let Some(link) = self.links.get_mut(&peer) {
                 link.failures = 0;
                 link.agreement.set(digest, delta.content_digest & !INCOMPLETE, now);
+            }
+            if self.links.get(&peer).is_some_and(|link| link.kind == PeerKind::Writer) {
+                self.compare_with_writer(Some(&delta.vector), now);
             }
             self.check_vector_collision(&delta.vector);
             delta

@@ -62,7 +62,12 @@ impl Replica {
         mut request: SessionRequest,
         now: Timestamp,
     ) -> Result<(), SessionError> {
-        if self.inbox.connected().get(&peer) == Some(&PeerKind::Member) {
+        if self
+            .inbox
+            .connected()
+            .get(&peer)
+            .is_some_and(|kind| *kind != PeerKind::Guest)
+        {
             self.mark_sent();
         }
         let ours = self.snapshot();
@@ -108,7 +113,7 @@ impl Replica {
         }
         // The peer has events that are missing here. Request them, unless a session is open
         // already, or has failed and is retried later.
-        link.wants_session |= is_behind && link.incoming.is_none() && link.failures == 0;
+        link.wants_session |= is_behind && link.is_source() && link.incoming.is_none() && link.failures == 0;
         // Different content digests call for an audit. It compares fingerprints only now and then,
         // because both sides have to hash values for them. The vector of an incomplete peer may
         // leave out its unsent events, which explains the difference.
@@ -137,7 +142,9 @@ impl Replica {
         ));
         link.announced = Some(Arc::clone(&vector));
         link.their_hello = Some((request.tag, Arc::clone(&vector)));
-        self.check_vector_collision(&vector);
+        if link.is_source() || self.config.mutated.is(Mutation::ReaderRenewsAuthor) {
+            self.check_vector_collision(&vector);
+        }
         if !self.is_stored() {
             // The answer may be EQUAL, which must not pass for a durable copy.
             self.send_digest(peer);

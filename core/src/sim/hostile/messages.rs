@@ -26,6 +26,7 @@ impl Hostile {
     pub(super) fn fake_presences(&self, peer: Peer, random: &mut Random) -> Action {
         let presences = (0..=random.below(60)).map(|_| Presence {
             id: PresenceId(random.next_u64() >> random.pick(&[0, 61])),
+            by: crate::id::MemberId::default(),
             host: PresenceHost(random.next_u64() >> random.pick(&[0, 63])),
             clock: random.next_u64() >> random.pick(&[0, 20]),
             age: random.next_u64() >> random.pick(&[0, 50, 64 - 15]),

@@ -295,6 +295,11 @@ impl Frame<'_> {
         frame.first() == Some(&PRESENT)
     }
 
+    /// Whether the frame is an END. Looks only at its kind.
+    pub fn is_end(frame: &[u8]) -> bool {
+        frame.first() == Some(&END)
+    }
+
     /// Encodes presences as PRESENT frames: at least one, since the frame also names the sender's
     /// host.
     pub fn present(host: PresenceHost, presences: impl IntoIterator<Item = Presence>) -> Vec<Vec<u8>> {

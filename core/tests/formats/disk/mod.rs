@@ -14,10 +14,9 @@ mod transactions;
 mod vectors;
 
 use gossipstore_core::{
-    disk::{DiskError, DiskReader, INLINE_BYTES_MAX, Membership, PointRead, PointReader, Sizes, Transaction},
-    id::ReplicaId,
+    disk::{DiskError, DiskReader, INLINE_BYTES_MAX, PointRead, PointReader, Sizes, StoredMembership, Transaction},
     limits::VALUE_BYTES_MAX,
-    membership::Secret,
+    membership::{Membership, Secret},
     replica::{Command, Key, Opened, Opener, OpeningError, Replica, Scan, StoredValue, Value, Write},
     store::Totals,
 };
@@ -248,11 +247,10 @@ fn every_kind() -> StoredReplica {
     stored.request(3, [delete("list/05")]);
     stored.flush(false);
     let membership = Membership {
-        secret: Secret::new([1; 32]),
-        replica: ReplicaId([2; 8]),
         relays: ["/dns4/relay.example.org/tcp/443/wss".into()].into(),
+        ..Membership::of_owner(Secret::new([1; 32]))
     };
-    assert!(membership.insert().apply(&mut stored.records));
+    assert!(StoredMembership::insert(&membership).apply(&mut stored.records));
     stored
 }
 

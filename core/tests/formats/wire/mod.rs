@@ -194,6 +194,7 @@ fn gossip_round_trips() {
 fn splits_long_lists_of_presences_into_several_frames_and_messages() {
     let many = (0..40).map(|id| Presence {
         id: PresenceId(id),
+        by: Default::default(),
         host: PresenceHost(u64::MAX),
         clock: u64::MAX,
         age: u64::MAX,

@@ -37,6 +37,7 @@ pub(crate) fn vector() -> VersionVector {
 pub(crate) fn presences() -> [Presence; 2] {
     let presence = |id, value: Option<&str>| Presence {
         id: PresenceId(id),
+        by: Default::default(),
         host: PresenceHost(9),
         clock: HLC.timestamp().0,
         age: 300,

@@ -146,7 +146,7 @@ fn holds_back_gossip_and_sessions_until_a_request_is_durable() {
     assert_eq!(one.gossip.len(), 1, "a command is gossiped at once");
     one.feed(request(1, put("a", "1")));
     one.set_unawaited("after");
-    one.feed(Input::PeerUp { peer: PEER });
+    one.feed(Input::writer_up(PEER));
     assert_eq!((one.gossip.len(), one.sent.len()), (1, 0));
     one.feed(Input::Persisted { id: BatchId(0) });
     assert_eq!((one.gossip.len(), one.sent.len()), (1, 0));

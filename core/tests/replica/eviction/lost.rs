@@ -105,7 +105,7 @@ fn a_lost_value_does_not_reveal_the_author_of_offline_writes() {
     let lost = unreadable(&stored);
     let values = lost.iter().map(|evicted| (evicted.dot, None)).collect();
     stored.driver.feed(Input::Loaded { peer: None, values });
-    stored.driver.feed(Input::PeerUp { peer: PEER });
+    stored.driver.feed(Input::writer_up(PEER));
     let author = &lost[0].dot.author.0[..8];
     let mut frames = stored.driver.sent.iter().map(|(_, frame)| frame);
     assert!(frames.len() > 0 && !frames.any(|frame| frame.windows(8).any(|bytes| bytes == author)));

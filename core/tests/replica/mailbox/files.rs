@@ -154,9 +154,9 @@ impl World {
         member.list(&self.relay);
         while reads && member.read(&self.relay, None) {}
         let id = PackId(*self.random.bytes().first_chunk().unwrap());
-        if let Some((upload, vector, request)) = member.record(id, None) {
-            assert!(self.relay.put(&request));
-            member.packs.on_uploaded(upload, vector, request.len() as u64);
+        if let Some((upload, sealed, bytes)) = member.record(id, None) {
+            assert!(self.relay.put(&upload, &sealed, bytes));
+            member.packs.on_uploaded(upload, sealed);
         }
         let store = member.driver.replica.store();
         if let Some(all) = member.packs.all_files(store).map(BTreeSet::from_iter) {

@@ -4,21 +4,49 @@
 
 mod files;
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::LazyLock};
 
 use gossipstore_core::{
     budget::Budget,
     causality::{Entry, VersionVector},
     id::Peer,
-    mailbox::{AccessKey, Action, Listed, Listing, PackId, Packs, Part, Request, Upload},
+    mailbox::{Keyring, Listed, PackId, Packs, Sealed, Upload},
+    membership::{Membership, Secret},
+    mutation::Mutated,
     replica::{Config, Input, Scan, Write},
+    roster::Roster,
     store::Store,
+    time::Timestamp,
 };
-use zeroize::Zeroizing;
 
 use crate::support::{Driver, config, connect, disconnect, settle};
 
-const KEY: [u8; 32] = [7; 32];
+/// All members are devices of the owner. These are its roster, its key pack, and the key in that.
+static OWNER: LazyLock<(Roster, StoredPack, Keyring)> = LazyLock::new(|| {
+    let roster = Roster::open(
+        Membership::of_owner(Secret::new([7; 32])),
+        &[],
+        None,
+        Timestamp::default(),
+    )
+    .unwrap();
+    let (id, mut keyring) = (PackId([255; 16]), Keyring::default());
+    let mut packs = Packs::new(&[], &keyring, roster.log(), Mutated::default());
+    let mut rotation = packs.rotate(id, &[7; 32], roster.log(), 0);
+    let (bytes, summary) = rotation.step(roster.keys(), roster.log()).unwrap();
+    packs.on_rotated(rotation, &mut keyring);
+    (
+        roster,
+        StoredPack {
+            id,
+            parent: None,
+            summary,
+            bytes,
+        },
+        keyring,
+    )
+});
+
 const GUEST: Peer = Peer(99);
 
 /// A deliberate bug, which the schedules must find.
@@ -52,43 +80,33 @@ struct Relay {
 }
 
 impl Relay {
-    fn list(&self) -> Vec<u8> {
-        let mut answer = Vec::new();
-        for (at, pack) in self.packs.iter().enumerate() {
-            let listed = Listed {
+    fn list(&self) -> Packs {
+        let (roster, key_pack, keyring) = &*OWNER;
+        let listed = [key_pack]
+            .into_iter()
+            .chain(&self.packs)
+            .enumerate()
+            .map(|(at, pack)| Listed {
                 id: pack.id,
                 parent: pack.parent,
                 length: pack.bytes.len() as u64,
                 summary: &pack.summary,
-                pack: (at % 2 == 0).then_some(&pack.bytes),
-            };
-            listed.write(&mut answer);
-        }
-        answer
+                pack: (at % 2 == 1).then_some(&pack.bytes),
+            });
+        let mut packs = Packs::new(&Vec::from_iter(listed), keyring, roster.log(), Mutated::default());
+        assert!(packs.choose_key(roster.log(), 0));
+        packs
     }
 
     /// Returns whether the pack was accepted.
-    fn put(&mut self, request: &[u8]) -> bool {
-        let Ok(Request {
-            action:
-                Action::Put(Part {
-                    id,
-                    listing: Some(listing),
-                    bytes,
-                    ..
-                }),
-            ..
-        }) = Request::decode(request)
-        else {
-            panic!("not a whole pack");
-        };
+    fn put(&mut self, upload: &Upload, sealed: &Sealed, bytes: Vec<u8>) -> bool {
         if self.bug == Some(Bug::Forgets) {
             return true;
         }
-        let replaced = |id: &PackId| listing.replaces.contains(id);
+        let replaced = |id: &PackId| upload.replaces.contains(id);
         let stays = |pack: &&StoredPack| !replaced(&pack.id);
         let has_parent = |parent| self.packs.iter().filter(stays).any(|pack| pack.id == parent);
-        let is_orphan = listing.parent.is_some_and(|parent| !has_parent(parent));
+        let is_orphan = upload.parent.is_some_and(|parent| !has_parent(parent));
         let mut parents = self.packs.iter().filter(stays).filter_map(|pack| pack.parent);
         let is_needed = parents.any(|parent| replaced(&parent));
         if is_orphan && self.bug != Some(Bug::AcceptsOrphans) || is_needed && self.bug != Some(Bug::RemovesParents) {
@@ -96,10 +114,10 @@ impl Relay {
         }
         self.packs.retain(|pack| !replaced(&pack.id));
         self.packs.push(StoredPack {
-            id,
-            parent: listing.parent,
-            summary: listing.summary.into(),
-            bytes: bytes.into(),
+            id: upload.id,
+            parent: upload.parent,
+            summary: sealed.header.clone(),
+            bytes,
         });
         true
     }
@@ -124,12 +142,12 @@ impl Member {
         });
         Self {
             driver,
-            packs: packs(&[]),
+            packs: Relay::default().list(),
         }
     }
 
     fn list(&mut self, relay: &Relay) {
-        self.packs = packs(&relay.list());
+        self.packs = relay.list();
     }
 
     /// Reads the next pack. Returns whether there was one.
@@ -172,8 +190,8 @@ impl Member {
         true
     }
 
-    /// Records the pack of new events, or else a merged one. Returns the request to store it.
-    fn record(&mut self, id: PackId, bug: Option<Bug>) -> Option<(Upload, VersionVector, Vec<u8>)> {
+    /// Records the pack of new events, or else a merged one. Also returns its bytes.
+    fn record(&mut self, id: PackId, bug: Option<Bug>) -> Option<(Upload, Sealed, Vec<u8>)> {
         let (packs, replica) = (&self.packs, &self.driver.replica);
         let new = packs.plan(id, replica.vector(), true);
         let is_merge = new.is_none();
@@ -182,7 +200,7 @@ impl Member {
             upload.replaces.extend(self.packs.ids());
         }
         let store = self.driver.replica.store();
-        let mut recorder = self.packs.record(&upload, store);
+        let mut recorder = upload.record(store);
         let vector = loop {
             if let Some(vector) = recorder.step(store, &mut Budget::of(20)) {
                 break vector;
@@ -194,33 +212,17 @@ impl Member {
         for is_reachable in [true, false] {
             self.driver.feed(Input::Mailbox { is_reachable });
         }
-        let summary = self.packs.summary(&upload, &vector).unwrap();
-        let part = Part {
-            id,
-            offset: 0,
-            listing: Some(Listing {
-                parent: upload.parent,
-                replaces: upload.replaces.clone(),
-                summary: &summary,
-            }),
-            bytes: &recorder.take(),
-        };
-        let request = Request {
-            access: AccessKey([1; 32]),
-            action: Action::Put(part),
-        };
-        let request = request.encode();
-        Some((upload, vector, request))
+        let roster = &OWNER.0;
+        let sealed = upload
+            .seal(&recorder, vector, roster.keys(), roster.log().owner())
+            .unwrap();
+        Some((upload, sealed, recorder.take()))
     }
 
     fn read_all(&mut self, relay: &Relay) {
         self.list(relay);
         while self.read(relay, None) {}
     }
-}
-
-fn packs(answer: &[u8]) -> Packs {
-    Packs::read(Zeroizing::new(KEY), answer).unwrap()
 }
 
 /// Checks that a new member who is alone learns at least `expected` from the mailbox.
@@ -291,19 +293,19 @@ fn run(seed: u64, bug: Option<Bug>) -> Result<(), String> {
             50..70 => drop(member.read(&relay, bug)),
             70..95 => {
                 let id = PackId([step as u8; 16]);
-                let Some((upload, vector, request)) = member.record(id, bug) else {
+                let Some((upload, sealed, bytes)) = member.record(id, bug) else {
                     continue;
                 };
                 let is_lost = below(10) == 0;
                 if is_lost && below(2) == 0 {
                     continue;
                 }
-                if !relay.put(&request) {
+                if !relay.put(&upload, &sealed, bytes) {
                     member.list(&relay);
                 } else {
-                    stored.merge(&vector);
+                    stored.merge(&sealed.vector);
                     if !is_lost {
-                        member.packs.on_uploaded(upload, vector, request.len() as u64);
+                        member.packs.on_uploaded(upload, sealed);
                     }
                     check_newcomer(&relay, &stored)?;
                 }
@@ -321,11 +323,11 @@ fn run(seed: u64, bug: Option<Bug>) -> Result<(), String> {
     for round in 0..3 {
         for (at, member) in members.iter_mut().enumerate() {
             member.read_all(&relay);
-            if let Some((upload, vector, request)) = member.record(PackId([100 + 4 * round + at as u8; 16]), None) {
-                if !relay.put(&request) {
+            if let Some((upload, sealed, bytes)) = member.record(PackId([100 + 4 * round + at as u8; 16]), None) {
+                if !relay.put(&upload, &sealed, bytes) {
                     return Err("a fresh list leads to a conflict".into());
                 }
-                member.packs.on_uploaded(upload, vector, request.len() as u64);
+                member.packs.on_uploaded(upload, sealed);
             }
         }
     }

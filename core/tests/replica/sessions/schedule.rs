@@ -17,9 +17,9 @@ fn a_differing_peer_causes_no_busy_loop_while_all_session_slots_are_taken() {
     let mut b = Driver::new(2);
     let mut other = filled(1, 3);
     for number in [0, 1, 7] {
-        b.feed(Input::PeerUp { peer: Peer(number) });
+        b.feed(Input::writer_up(Peer(number)));
     }
-    other.feed(Input::PeerUp { peer: PEER });
+    other.feed(Input::writer_up(PEER));
     // The third peer sends its HELLO while two others are slow to answer.
     deliver(&mut other, &mut b);
     b.advance_time(Duration::from_secs(5));
@@ -73,7 +73,7 @@ fn a_session_with_a_silent_peer_times_out_and_is_retried() {
 fn a_silent_peer_times_out_while_other_peers_send_events() {
     let (mut a, mut b) = (Driver::new(1), Driver::new(2));
     let silent = Peer(PEER.0 + 1);
-    b.feed(Input::PeerUp { peer: silent });
+    b.feed(Input::writer_up(silent));
     for at in 0..6 {
         a.set(&format!("key {at}"), "value");
         connect(&mut a, &mut b);
@@ -109,7 +109,7 @@ fn at_most_two_sessions_receive_at_a_time() {
     use gossipstore_core::id::Peer;
     let mut b = Driver::new(2);
     for number in 0..5 {
-        b.feed(Input::PeerUp { peer: Peer(number) });
+        b.feed(Input::writer_up(Peer(number)));
     }
     assert_eq!(b.sent.len(), 2);
     b.feed(Input::PeerDown { peer: Peer(0) });

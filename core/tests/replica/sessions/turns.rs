@@ -77,8 +77,8 @@ fn an_answer_with_many_short_events_is_built_over_several_turns() {
     });
     a.transact(deletes).expect("valid");
     a.gossip.clear();
-    b.feed(Input::PeerUp { peer: PEER });
-    a.feed(Input::PeerUp { peer: PEER });
+    b.feed(Input::writer_up(PEER));
+    a.feed(Input::writer_up(PEER));
     a.sent.clear();
     let (_, hello) = b.sent.pop_front().expect("a session is opened");
     a.turn(Input::Received {

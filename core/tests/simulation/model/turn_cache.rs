@@ -279,7 +279,7 @@ impl TurnCache {
                 frame: bytes(frame),
             },
             Step::Drained(peer) => Input::Drained { peer },
-            Step::Up(peer) => Input::PeerUp { peer },
+            Step::Up(peer) => Input::writer_up(peer),
             Step::Down(peer) => Input::PeerDown { peer },
             Step::Tick | Step::Evict => Input::Tick,
         }

@@ -87,7 +87,7 @@ fn undo(device: &mut Device, records: Vec<Value>) -> Result<Vec<Value>, String> 
         let is_subtotal = |dot: &Dot| replica.store().key_of(dot).is_some_and(|key| key.contains("\0+"));
         replica
             .live_dots()
-            .filter(|dot| dot.author.replica() != replica.replica() && !is_subtotal(dot))
+            .filter(|dot| dot.author.member() != replica.member() && !is_subtotal(dot))
             .collect()
     };
     let before = foreign(device);

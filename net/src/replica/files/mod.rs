@@ -16,27 +16,21 @@ use gossipstore_core::{
 };
 
 use self::exchange::Exchange;
-use super::{Phase, SharedReplica, State, events::NodeEvent};
+use super::{Phase, SharedReplica, State, events::NodeEvent, mailboxes::ConnectedMailbox};
 use crate::{
     error::StoreError,
     options::FileLimit,
     status::{FilesStatus, PeerPath},
-    storage::{MaybeSend, MaybeSync, Pending, StorageError},
+    storage::{Pending, StorageError},
 };
 
 type Caller = oneshot::Sender<Result<(), StoreError>>;
-
-/// A mailbox that parts can be read from.
-pub(crate) trait FileMailbox: MaybeSend + MaybeSync {
-    /// Returns the bytes that the mailbox has for a part, decrypted but not verified.
-    fn read(&self, file: Reference, part: u32) -> Pending<Option<Vec<u8>>>;
-}
 
 /// Where a part can come from.
 #[derive(Clone)]
 pub(crate) enum Source {
     Member(Peer),
-    Mailbox(Arc<dyn FileMailbox>),
+    Mailbox(Arc<dyn ConnectedMailbox>),
 }
 
 #[derive(Default)]
@@ -55,7 +49,7 @@ pub(crate) struct FileState {
     /// The records of a store that has no storage.
     memory: OrderedMap<Vec<u8>, Vec<u8>>,
     exchange: Exchange,
-    mailboxes: Vec<Arc<dyn FileMailbox>>,
+    pub(super) mailboxes: Vec<Arc<dyn ConnectedMailbox>>,
     /// Why a mailbox does not take files, by the URL of its relay.
     problems: OrderedMap<String, String>,
     /// The tasks that wait for any change.
@@ -240,16 +234,6 @@ impl SharedReplica {
         self.node.wake();
     }
 
-    /// Sets the mailboxes that are connected.
-    pub(crate) fn set_file_mailboxes(&self, mailboxes: Vec<Arc<dyn FileMailbox>>) {
-        let mut state = self.lock();
-        if state.phase == Phase::Open {
-            state.files.mailboxes = mailboxes;
-            state.files.last_source = None;
-            state.files.notify();
-        }
-    }
-
     /// Sets why a mailbox does not take files.
     pub(crate) fn set_file_problem(&self, url: &str, problem: Option<String>) {
         let mut state = self.lock();
@@ -291,7 +275,7 @@ impl State {
             Input::Drained { peer } if self.files.exchange.on_drained(*peer) => self.files.notify(),
             Input::PeerDown { peer } | Input::PeerLeft { peer } => self.files.exchange.remove(*peer),
             Input::PeerUp { .. } => self.files.notify(),
-            Input::MailboxErased => {
+            Input::CopiesLost => {
                 self.files.catalog.on_mailboxes_erased();
                 self.files.notify();
             }
@@ -301,6 +285,7 @@ impl State {
     }
 
     fn on_file_frame(&mut self, peer: Peer, frame: &[u8]) {
+        let is_copy = self.mailboxes.is_empty() && self.is_writer(peer);
         let files = &mut self.files;
         match FileFrame::parse(frame) {
             Ok(FileFrame::Fetch(id, part)) => {
@@ -313,7 +298,7 @@ impl State {
             }
             Ok(FileFrame::Piece(id, part, offset, bytes)) => files.exchange.on_piece(peer, (id, part), offset, bytes),
             Ok(FileFrame::Missing(id, part)) => files.exchange.on_missing(peer, (id, part)),
-            Ok(FileFrame::Held(id)) if self.mailboxes.is_empty() => {
+            Ok(FileFrame::Held(id)) if is_copy => {
                 files.catalog.on_held(id, self.clock.now());
                 files.notify();
                 self.subscribers.notify(&NodeEvent::StatusChanged);

@@ -41,7 +41,7 @@ fn options(relay: &RunningRelay, files: FileLimit) -> Options {
 }
 
 impl Member {
-    async fn add_file(&self, key: &str, bytes: &[u8]) -> Reference {
+    pub(super) async fn add_file(&self, key: &str, bytes: &[u8]) -> Reference {
         let mut writer = FileWriter::new(self.handle.files()).unwrap();
         writer.write(bytes).await.unwrap();
         let file = writer.finish().await.unwrap();
@@ -58,7 +58,7 @@ impl Member {
             .unwrap();
     }
 
-    async fn read_file(&self, file: Reference) -> Result<Vec<u8>, StoreError> {
+    pub(super) async fn read_file(&self, file: Reference) -> Result<Vec<u8>, StoreError> {
         let mut bytes = Vec::new();
         for chunk in 0..file.chunks() {
             bytes.extend(self.handle.files().read(file, chunk, false).await?);

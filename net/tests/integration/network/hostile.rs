@@ -284,10 +284,8 @@ async fn transactions_with_missing_dependencies_do_not_block_others() {
     let mut n = 0_u32;
     while victim.handle.status().refused.transactions == 0 {
         for _ in 0..1_000 {
-            let mut author = [7; 16];
-            author[..4].copy_from_slice(&n.to_be_bytes());
-            let fake_presence = txn(author, 2, "invented", &[7; 1_000]);
-            hostile.gossip(&Gossip::encode(&fake_presence, 48 * 1024)).await;
+            let pending_txn = txn(hostile.author(n), 2, "invented", &[7; 1_000]);
+            hostile.gossip(&Gossip::encode(&pending_txn, 48 * 1024)).await;
             n += 1;
         }
         let key = format!("meanwhile {n}");
@@ -337,7 +335,7 @@ async fn reports_an_equivocation_and_converges() {
     let events = [&friend, &victim].map(|member| member.handle.events());
     let (mut hostile, _stream) = HostilePeer::join("forked", &relay, &friend, &victim).await;
     for n in 0..2 {
-        let one_of_two = txn([7; 16], 1, &format!("key {n}"), b"value");
+        let one_of_two = txn(hostile.author(0), 1, &format!("key {n}"), b"value");
         hostile.gossip(&Gossip::encode(&one_of_two, 48 * 1024)).await;
     }
     for mut events in events {
@@ -351,7 +349,7 @@ async fn reports_an_equivocation_and_converges() {
         let fork = tokio::time::timeout(TIMEOUT, reported)
             .await
             .expect("the equivocation is reported");
-        assert_eq!(fork.dot, Dot::new(AuthorId([7; 16]), 1));
+        assert_eq!(fork.dot, Dot::new(hostile.author(0), 1));
     }
     victim.put("after", "value").await;
     friend.until("the value", |member| member.get("after").is_some()).await;
@@ -393,9 +391,7 @@ async fn limits_memory_use_under_floods_of_all_kinds() {
     // Waiting transactions with 20 MB in all, presences of the same size, and 55 MB of version
     // vectors that are all different.
     for n in 0..5_000_u32 {
-        let mut author = [7; 16];
-        author[..4].copy_from_slice(&n.to_be_bytes());
-        let pending_txn = txn(author, 2, "invented", &[7; 4_000]);
+        let pending_txn = txn(hostile.author(n), 2, "invented", &[7; 4_000]);
         hostile.gossip(&Gossip::encode(&pending_txn, 48 * 1024)).await;
         let message = Gossip::encode_presences([fake_presence(u64::from(n))], 48 * 1024).remove(0);
         hostile.gossip(&message).await;

@@ -1,11 +1,12 @@
 //! A hostile peer: a plain libp2p swarm that dials a member through the relay, opens the streams of
-//! a member and writes arbitrary bytes. If it knows the store secret, it can act as a member.
+//! a member and writes arbitrary bytes. With the secrets of a member, it can act as that member.
 
 use futures::{AsyncReadExt as _, AsyncWriteExt as _, StreamExt as _, io::WriteHalf};
 use gossipstore_core::{
     causality::{Event, Key, Kind, Op, Txn},
-    id::{AuthorId, PresenceHost, PresenceId},
-    membership::{CHALLENGE_BYTES, PROOF_BYTES, Secret, Side},
+    id::{AuthorId, MemberId, PresenceHost, PresenceId},
+    membership::{CHALLENGE_BYTES, Credential, Keys, Membership, PROOF_BYTES, Purpose, Role, Secret, Side},
+    roster::Envelope,
     time::Hlc,
     wire::{AuthorTable, Base, Hello, HelloFlags, Presence, Tag},
 };
@@ -41,7 +42,10 @@ pub(crate) enum HostileEvent {
 }
 
 pub(crate) struct HostilePeer {
-    secret: Secret,
+    membership: Membership,
+    keys: Keys,
+    /// The roles that it reports: its own, and the victim's.
+    pub(crate) roles: [Role; 2],
     local: PeerId,
     pub(crate) victim: PeerId,
     /// The first frame of the victim's stream, and the second.
@@ -57,12 +61,17 @@ pub(crate) struct HostilePeer {
 }
 
 impl HostilePeer {
-    /// Connects to the only peer of `friend`. The hostile peer has the secret of `store`.
+    /// Connects to the only peer of `friend`. The hostile peer is the owner of `store`.
     pub(crate) async fn attack(store: &str, relay: &RunningRelay, friend: &Member) -> Self {
+        Self::attack_as(Membership::of_owner(Secret::from_name(store)), relay, friend).await
+    }
+
+    /// Like [`Self::attack`], with the secrets of any member.
+    pub(crate) async fn attack_as(membership: Membership, relay: &RunningRelay, friend: &Member) -> Self {
         friend.until_in_sync_with(1).await;
         let victim = friend.handle.status().peers[0].id.parse::<PeerId>().unwrap();
         let mut swarm = swarm();
-        let secret = Secret::from_name(store);
+
         let local = *swarm.local_peer_id();
         let mut control = swarm.behaviour().stream.new_control();
         let mut theirs = control.accept(SYNC).unwrap();
@@ -125,7 +134,9 @@ impl HostilePeer {
             }
         });
         let mut hostile = Self {
-            secret,
+            keys: membership.keys(),
+            membership,
+            roles: [Role::Admin; 2],
             local,
             victim,
             challenges,
@@ -221,15 +232,47 @@ impl HostilePeer {
             peer: &remote,
             challenge: &theirs,
         };
-        self.own_proof = self.secret.prover().prove(local, remote);
+        self.own_proof = self.membership.discovery.prover().prove(local, remote);
         send(&mut stream, &self.own_proof).await;
+        let Credential { identity, key } = self.keys.credential();
+        let signed = [&identity.0[..], &self.local.to_bytes()].concat();
+        let signature = self
+            .keys
+            .pair
+            .signing
+            .sign(Purpose::Link, self.membership.owner(), &signed);
+        // IDENTITY, the LOG of an empty log, and an empty answer to the victim's IDS.
+        let frames = [
+            [&[27][..], &identity.0, &key.0, &signature.0].concat(),
+            [&[32][..], &[0; 33], &self.roles.map(|role| role as u8)].concat(),
+            vec![34, 2],
+        ];
+        let frames = frames.map(|bytes| frame(bytes.len() as u32, &bytes)).concat();
+        // The victim may have refused the proof.
+        if stream.write_all(&frames).await.is_ok() {
+            let _ = stream.flush().await;
+        }
         stream
     }
 
-    /// Gossips a message. Does nothing if the victim has disconnected.
+    /// Returns an author id of this member.
+    pub(crate) fn author(&self, number: u32) -> AuthorId {
+        let mut author = [7; 16];
+        author[..4].copy_from_slice(&number.to_be_bytes());
+        author[8..].copy_from_slice(&MemberId::of(&self.keys.identity()).0);
+        AuthorId(author)
+    }
+
+    /// Signs and gossips a message. Does nothing if the victim has disconnected.
     pub(crate) async fn gossip(&mut self, message: &[u8]) {
+        self.gossip_as(MemberId::of(&self.keys.identity()), message).await;
+    }
+
+    /// Like [`Self::gossip`], in the name of any member.
+    pub(crate) async fn gossip_as(&mut self, member: MemberId, message: &[u8]) {
+        let envelope = Envelope::seal([message], member, &self.keys.pair.signing, self.membership.owner());
         let stream = self.gossip.as_mut().expect("the stream is open");
-        let message = [&[0; 8], message].concat();
+        let message = [&[0; 8], &envelope[..]].concat();
         if stream.write_all(&frame(message.len() as u32, &message)).await.is_ok() {
             let _ = stream.flush().await;
         }
@@ -284,12 +327,12 @@ pub(crate) fn hello(
     vector: impl IntoIterator<Item = (AuthorId, u64)>,
 ) -> Vec<Vec<u8>> {
     let (flags, base) = (HelloFlags::default(), (Base::Empty, 7));
-    let id = hostile.secret.store();
+    let id = hostile.membership.store;
     Hello::frames(id, Tag(tag), flags, base, AuthorTable::default(), vector)
 }
 
 /// Returns a transaction with one put.
-pub(crate) fn txn(author: [u8; 16], first: u64, key: &str, value: &[u8]) -> Txn {
+pub(crate) fn txn(author: AuthorId, first: u64, key: &str, value: &[u8]) -> Txn {
     let op = Op::Put {
         key: Key::from(key),
         value: value.into(),
@@ -298,7 +341,7 @@ pub(crate) fn txn(author: [u8; 16], first: u64, key: &str, value: &[u8]) -> Txn 
     };
     let removes = [].into();
     Txn {
-        author: AuthorId(author),
+        author,
         first,
         hlc: Hlc(1),
         deps: [].into(),
@@ -311,6 +354,7 @@ pub(crate) fn txn(author: [u8; 16], first: u64, key: &str, value: &[u8]) -> Txn 
 pub(crate) fn fake_presence(id: u64) -> Presence {
     Presence {
         id: PresenceId(id),
+        by: Default::default(),
         host: PresenceHost(7),
         clock: 1,
         age: 0,

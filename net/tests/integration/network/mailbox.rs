@@ -198,16 +198,20 @@ async fn the_first_two_relays_with_mailboxes_keep_a_copy() {
 }
 
 #[tokio::test]
-async fn an_erased_copy_is_gone() {
+async fn an_erased_copy_is_gone_until_the_next_write() {
     let relay = start().await;
     let member = Member::open("mailbox", &[&relay]);
     let mailboxes = spawn_sync(&member);
     member.put("key", "value").await;
     mailboxes.erase(false).await.unwrap();
-    member.put("later", "value").await;
     assert!(mailboxes.last_requests().is_empty() && member.handle.status().mailboxes.is_empty());
+    let (_, left) = largest(relay.data.as_ref().unwrap().path()).unwrap();
+    assert!(left.ends_with("log"), "{left:?}");
+    assert_eq!(left.parent().unwrap().read_dir().unwrap().count(), 1);
+    member.put("later", "value").await;
+    until_saved(&member).await;
     member.close().await;
-    assert_eq!(largest(relay.data.as_ref().unwrap().path()).unwrap().0, 0);
+    assert_eq!(visit(&relay).await.len(), 2, "the next write uploads a new copy");
 }
 
 /// Gives one answer to all requests for packs, and counts them.
@@ -224,7 +228,7 @@ impl HttpClient for Withholding {
         bytes_max: usize,
         timeout: Duration,
     ) -> Pending<Result<Vec<u8>, HttpError>> {
-        if !matches!(Request::decode(&body).unwrap().action, Action::Get { .. }) {
+        if !matches!(Request::decode(&body).unwrap().0.action, Action::Get { .. }) {
             return NativeHttpClient::default().post(url, body, bytes_max, timeout);
         }
         self.attempts.fetch_add(1, Ordering::Relaxed);

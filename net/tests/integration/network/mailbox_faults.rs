@@ -14,7 +14,11 @@ use gossipstore_core::{
     budget::Budget,
     causality::VersionVector,
     id::AuthorId,
-    mailbox::{Action, AnswerChecksum, Listing, PackId, Packs, Part, Request, read_list},
+    mailbox::{Action, AnswerChecksum, Keyring, ListHead, Listing, LogOffer, PackId, Packs, Part, Request, read_list},
+    membership::Membership,
+    mutation::Mutated,
+    roster::Roster,
+    time::Timestamp,
 };
 use gossipstore_net::{
     MailboxState::Waiting,
@@ -80,7 +84,7 @@ pub(super) fn refusal(status: u16, reason: String) -> Option<Answer> {
 }
 
 fn is_upload(request: &[u8]) -> bool {
-    matches!(Request::decode(request).unwrap().action, Action::Put(_))
+    matches!(Request::decode(request).unwrap().0.action, Action::Put(_))
 }
 
 /// Uploads 1,000 entries and leaves. Returns a backup of them.
@@ -229,45 +233,86 @@ async fn members_repair_a_cut_or_lost_copy() {
 /// Uploads a pack whose summary names an event that it does not have. It is a valid empty session,
 /// or else garbage.
 async fn upload_false_pack(relay: &RunningRelay, is_sealed: bool) {
-    let secret = Secret::from_name("mailbox");
-    let packs = Packs::read(secret.mailbox_key(), &[]).unwrap();
+    let owner = Membership::of_owner(Secret::from_name("mailbox"));
+    let roster = Roster::open(owner.clone(), &[], None, Timestamp::default()).unwrap();
+    let (log, mut keyring) = (roster.log(), Keyring::default());
+    let operations = &log.encode(&[], true);
+    let offer = LogOffer {
+        ids: Vec::new(),
+        operations,
+    };
+    request(relay, &owner, Action::List(None, Some(offer))).await.unwrap();
+    let mut packs = Packs::new(&[], &keyring, log, Mutated::default());
+    let mut rotation = packs.rotate(PackId([6; 16]), &[6; 32], log, 0);
+    let (bytes, header) = rotation.step(roster.keys(), log).unwrap();
+    request(relay, &owner, put_whole(rotation.id(), &bytes, &header))
+        .await
+        .unwrap();
+    packs.on_rotated(rotation, &mut keyring);
+    packs.choose_key(log, 0);
+
     let mut claimed = VersionVector::new();
     claimed.advance(AuthorId([7; 16]), 1);
     let upload = packs.plan(PackId([7; 16]), &claimed, true).unwrap();
-    let empty = Member::open("mailbox", &[]).handle.read(|replica| {
-        let mut recorder = packs.record(&upload, replica.store());
+    let (recorder, bytes) = Member::open("mailbox", &[]).handle.read(|replica| {
+        let mut recorder = upload.record(replica.store());
         recorder.step(replica.store(), &mut Budget::unlimited());
-        recorder.take()
+        let bytes = recorder.take();
+        (recorder, bytes)
     });
-    let summary = packs.summary(&upload, &claimed).unwrap();
-    let part = Part {
-        id: upload.id,
+    let header = upload
+        .seal(&recorder, claimed, roster.keys(), log.owner())
+        .unwrap()
+        .header;
+    let bytes = if is_sealed { bytes } else { vec![3; bytes.len()] };
+    request(relay, &owner, put_whole(upload.id, &bytes, &header))
+        .await
+        .unwrap();
+}
+
+/// Returns the action that stores a pack which builds on nothing.
+pub(super) fn put_whole<'a>(id: PackId, bytes: &'a [u8], summary: &'a [u8]) -> Action<'a> {
+    let listing = Some(Listing {
+        parent: None,
+        replaces: Vec::new(),
+        summary,
+    });
+    Action::Put(Part {
+        id,
         offset: 0,
-        listing: Some(Listing {
-            parent: None,
-            replaces: Vec::new(),
-            summary: &summary,
-        }),
-        bytes: if is_sealed { &empty } else { b"\x03bad" },
-    };
-    request(relay, Action::Put(part)).await;
+        listing,
+        bytes,
+    })
 }
 
 /// Returns the bytes of all packs that a newcomer would read.
 pub(super) async fn listed_bytes(relay: &RunningRelay) -> u64 {
-    let answer = request(relay, Action::List(None)).await;
-    read_list(&answer[1..]).unwrap().iter().map(|pack| pack.length).sum()
+    let owner = Membership::of_owner(Secret::from_name("mailbox"));
+    let answer = request(relay, &owner, Action::List(None, None)).await.unwrap();
+    read_list(ListHead::split(&answer).unwrap().1)
+        .unwrap()
+        .iter()
+        .map(|pack| pack.length)
+        .sum()
 }
 
-async fn request(relay: &RunningRelay, action: Action<'_>) -> Vec<u8> {
+/// Sends any request in the name of a member. Fails with the status of a refusal.
+pub(super) async fn request(relay: &RunningRelay, member: &Membership, action: Action<'_>) -> Result<Vec<u8>, u16> {
     let parts = Vec::from_iter(relay.address.split('/'));
     let peer = parts.last().unwrap().parse::<PeerId>().unwrap();
-    let access = Secret::from_name("mailbox").mailbox_access(&peer.to_bytes());
     let url = format!("http://127.0.0.1:{}/mailbox", parts[4]);
-    let request = Request { access, action }.encode();
+    let keys = member.keys();
+    let request = Request {
+        access: member.discovery.mailbox_access(&peer.to_bytes()),
+        store: member.owner(),
+        signer: keys.identity(),
+        time: std::time::UNIX_EPOCH.elapsed().unwrap().as_secs(),
+        action,
+    };
+    let request = request.encode(&keys.pair.signing);
     let checksum = AnswerChecksum::new(&request);
     let answer = NativeHttpClient::default().post(&url, request, 1 << 24, TIMEOUT).await;
-    checksum.verify(answer.unwrap()).unwrap()
+    Ok(checksum.verify(answer.map_err(|error| error.status.unwrap())?).unwrap())
 }
 
 #[tokio::test]

@@ -16,6 +16,7 @@ mod mailbox;
 mod mailbox_faults;
 #[cfg(target_os = "linux")]
 mod member_process;
+mod members;
 mod partition;
 mod presence;
 mod relays;

@@ -14,7 +14,7 @@ pub(crate) fn set_presence(member: &Member, id: u64, value: &str) {
 
 pub(crate) fn presences(member: &Member) -> BTreeMap<u64, String> {
     let news = member.handle.presences(0);
-    let read = |(id, value): (PresenceId, Value)| (id.0, String::from_utf8(value.to_vec()).unwrap());
+    let read = |(id, _, value): (PresenceId, _, Value)| (id.0, String::from_utf8(value.to_vec()).unwrap());
     news.changed.into_iter().map(read).collect()
 }
 

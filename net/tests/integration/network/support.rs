@@ -16,7 +16,7 @@ use gossipstore_core::{
     replica::{Change, Write},
 };
 use gossipstore_net::{
-    Handle, NodeEvent, Options, RelayState, Secret, Status, open, open_stored, storage::RedbStorage,
+    Handle, Node, NodeEvent, Options, RelayState, Secret, Status, open, open_stored, storage::RedbStorage,
 };
 use gossipstore_relay::{Identity, Limits, MailboxOptions, Relay};
 use tempfile::TempDir;
@@ -228,7 +228,10 @@ impl Member {
         let options = Options::new(store)
             .secret(Secret::from_name(store))
             .relays([&relay.address]);
-        let (node, handle) = open_stored(options, RedbStorage::open(file).unwrap()).await.unwrap();
+        Self::run(open_stored(options, RedbStorage::open(file).unwrap()).await.unwrap())
+    }
+
+    pub(crate) fn run((node, handle): (Node, Handle)) -> Self {
         Self {
             handle,
             task: tokio::spawn(node.run()),

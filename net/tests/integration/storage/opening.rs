@@ -81,8 +81,13 @@ async fn closing_saves_writes_that_were_not_awaited() {
 #[tokio::test]
 async fn opens_a_joined_store_again_by_its_name() {
     let ann = TestStore::new(MemoryStorage::default()).await.expect("it opens");
-    let text = ann.handle.invite(None).expect("the name is short");
-    let invitation = Invitation::decode(&text, 0).expect("the invitation is valid");
+    let text = ann
+        .handle
+        .members()
+        .invite(Default::default())
+        .await
+        .expect("the name is short");
+    let invitation = Invitation::decode(&text).expect("the invitation is valid");
     let storage = MemoryStorage::default();
     let ben = TestStore::with(Options::join(invitation.clone()), storage.clone())
         .await
@@ -95,8 +100,13 @@ async fn opens_a_joined_store_again_by_its_name() {
 
     let other = TestStore::new(MemoryStorage::default()).await.expect("it opens");
     assert_ne!(other.handle.store(), ann.handle.store());
-    let text = other.handle.invite(None).expect("the name is short");
-    let invitation = Invitation::decode(&text, 0).expect("the invitation is valid");
+    let text = other
+        .handle
+        .members()
+        .invite(Default::default())
+        .await
+        .expect("the name is short");
+    let invitation = Invitation::decode(&text).expect("the invitation is valid");
     let refused = TestStore::with(Options::join(invitation), storage).await;
     let name = "kept".to_owned();
     assert_eq!(refused.map(|_| ()).unwrap_err(), OpenError::NameTaken { name });

@@ -35,6 +35,27 @@ pub enum LogBug {
     SignatureUnchecked,
 }
 
+impl LogBug {
+    /// All of them.
+    pub const ALL: [Self; 15] = [
+        Self::UnseenActCounts,
+        Self::LowerEndsHigher,
+        Self::HigherRoleWins,
+        Self::SeenNotRequired,
+        Self::InvalidStored,
+        Self::InvitationOutlivesAdmin,
+        Self::InvitationStaysOpen,
+        Self::CloseIgnored,
+        Self::SurplusListed,
+        Self::LowerClosesAdminInvitation,
+        Self::NewcomersUnchecked,
+        Self::JoinListsItself,
+        Self::PacksIgnored,
+        Self::AnybodyListsPacks,
+        Self::SignatureUnchecked,
+    ];
+}
+
 /// The deliberate bug of a log, if it has one.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Bugs(#[cfg(feature = "mutations")] pub(super) Option<LogBug>);

@@ -10,11 +10,17 @@ use super::{
     roles::latest,
 };
 
+/// How many joins of one member by one invitation stay: those of two devices with different logs.
+const JOINS_PER_MEMBER_MAX: usize = 2;
+
 impl Log {
     /// Returns the authority for the next operation of a member. `None` if it is no admin.
     pub fn next_act(&self, admin: &Identity) -> Option<Act> {
         let (_, appointment) = self.member(admin)?.appointment?;
-        let own = self.operations.iter().filter(|operation| operation.draft.member == *admin);
+        let own = self
+            .operations
+            .iter()
+            .filter(|operation| operation.draft.member == *admin);
         let last = own.filter_map(|operation| Some(operation.act()?.number)).max();
         let number = last.map_or(0, |last| last.saturating_add(1));
         Some(Act { appointment, number })
@@ -23,25 +29,42 @@ impl Log {
     /// Returns whether one member can change the role of another: an admin can change all, except
     /// itself and the admins above it.
     pub fn may_change(&self, admin: &Identity, member: &Identity) -> bool {
-        self.rank(admin).is_some_and(|own| self.rank(member).is_none_or(|other| own < other))
+        self.rank(admin)
+            .is_some_and(|own| self.rank(member).is_none_or(|other| own < other))
     }
 
     /// Returns whether a member can close an invitation.
     pub fn may_close(&self, admin: &Identity, invitation: &Invitation) -> bool {
-        self.rank(admin).is_some_and(|own| invitation.terms.role < Role::Admin || own < invitation.rank)
+        self.rank(admin)
+            .is_some_and(|own| invitation.terms.role < Role::Admin || own < invitation.rank)
     }
 
     /// Drafts an invitation. It lists all that no earlier one lists, so a newcomer learns every
-    /// removal that its inviter knew.
-    pub fn draft_invite(&self, admin: Identity, act: Act, terms: Terms, keys: PublicKeys) -> Draft {
+    /// removal that its inviter knew. `keys_for` gets that list.
+    pub fn draft_invite(
+        &self,
+        admin: Identity,
+        act: Act,
+        terms: Terms,
+        keys_for: impl FnOnce(&[OperationId]) -> PublicKeys,
+    ) -> Draft {
         let mut listed = Groups::default();
-        for invite in self.operations.iter().filter(|operation| matches!(operation.draft.body, Body::Invite(..))) {
+        for invite in self
+            .operations
+            .iter()
+            .filter(|operation| matches!(operation.draft.body, Body::Invite(..)))
+        {
             invite.draft.seen.iter().for_each(|id| listed.add(*id, 0));
         }
-        let unlisted = self.operations.iter().filter(|operation| !operation.is_name() && !listed.contains(&operation.id));
+        let unlisted = self
+            .operations
+            .iter()
+            .filter(|operation| !operation.is_name() && !listed.contains(&operation.id));
+        let seen = sorted_ids(&mut unlisted.map(|operation| operation.id));
+        let body = Body::Invite(act, terms, keys_for(&seen));
         Draft {
-            seen: sorted_ids(&mut unlisted.map(|operation| operation.id)),
-            ..Draft::new(admin, Body::Invite(act, terms, keys))
+            seen,
+            ..Draft::new(admin, body)
         }
     }
 
@@ -58,22 +81,38 @@ impl Log {
 
     /// Drafts a change of a role. A lower role also closes the invitations that the member came by.
     /// `packs` are the valid packs that the mailboxes have just listed.
-    pub fn draft_role(&self, admin: Identity, act: Act, member: Identity, role: Option<Role>, packs: &[PackHash]) -> Draft {
+    pub fn draft_role(
+        &self,
+        admin: Identity,
+        act: Act,
+        member: Identity,
+        role: Option<Role>,
+        packs: &[PackHash],
+    ) -> Draft {
         let is_lower = role < self.role(&member);
         let came_by = |invitation: &&Invitation| {
             let has_joined = invitation.joins.iter().any(|join| join.draft.member == member);
             is_lower && has_joined && !invitation.is_closed && !self.bugs.has(LogBug::InvitationStaysOpen)
         };
         let closes: Vec<_> = self.invitations().iter().filter(came_by).collect();
-        let made = self.invitations().iter().filter(|invitation| invitation.inviter == member);
-        let mut surplus = Groups::default();
+        let made = self
+            .invitations()
+            .iter()
+            .filter(|invitation| invitation.inviter == member);
+        let mut admitted = Groups::default();
         for invitation in self.invitations() {
-            invitation.joins[self.admitted(invitation).len()..].iter().for_each(|join| surplus.add(join.id, 0));
+            self.admitted(invitation)
+                .iter()
+                .for_each(|join| admitted.add(join.id, 0));
         }
         let concerns = |operation: &&Arc<Operation>| {
-            !operation.is_name() && !surplus.contains(&operation.id) && (operation.draft.member == member || is_about(operation, &member))
+            !operation.is_name()
+                && (admitted.contains(&operation.id) || !matches!(operation.draft.body, Body::Join(_)))
+                && (operation.draft.member == member || is_about(operation, &member))
         };
-        let joins = made.chain(closes.iter().copied()).flat_map(|invitation| self.admitted(invitation));
+        let joins = made
+            .chain(closes.iter().copied())
+            .flat_map(|invitation| self.admitted(invitation));
         let name = self.member(&member).and_then(|member| member.name.as_ref());
         let target = Target {
             member,
@@ -84,7 +123,11 @@ impl Log {
             member: admin,
             seen: sorted_ids(&mut self.valid().filter(concerns).chain(joins).map(|operation| operation.id)),
             packs: listed_packs(if is_lower { packs } else { &[] }),
-            body: Body::Change(act, Some(target), closes.iter().map(|invitation| invitation.id).collect()),
+            body: Body::Change(
+                act,
+                Some(target),
+                closes.iter().map(|invitation| invitation.id).collect(),
+            ),
         }
     }
 
@@ -101,9 +144,17 @@ impl Log {
     }
 
     /// Returns the joins that stay when an invitation is closed: the first, as many as it has uses.
-    fn admitted<'a>(&self, invitation: &'a Invitation) -> &'a [Arc<Operation>] {
-        let first = invitation.joins.get(..invitation.terms.uses as usize);
-        first.filter(|_| !self.bugs.has(LogBug::SurplusListed)).unwrap_or(&invitation.joins)
+    fn admitted<'a>(&self, invitation: &'a Invitation) -> Vec<&'a Arc<Operation>> {
+        let uses = match self.bugs.has(LogBug::SurplusListed) {
+            true => usize::MAX,
+            false => invitation.terms.uses as usize,
+        };
+        let mut by_member = Groups::default();
+        let is_needed = |join: &&Arc<Operation>| {
+            by_member.add(join.draft.member, 0);
+            by_member.get(&join.draft.member).len() <= JOINS_PER_MEMBER_MAX
+        };
+        invitation.joins.iter().filter(is_needed).take(uses).collect()
     }
 
     fn rank(&self, member: &Identity) -> Option<usize> {

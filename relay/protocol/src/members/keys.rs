@@ -100,7 +100,11 @@ mod tests {
         assert!(!public.verify(Purpose::Gossip, STORE, b"a", &signature));
         assert!(!public.verify(Purpose::Link, OperationId([2; 16]), b"a", &signature));
         assert!(!public.verify(Purpose::Link, STORE, b"b", &signature));
-        assert!(!SigningKey::new(&[8; 32]).public().verify(Purpose::Link, STORE, b"a", &signature));
+        assert!(
+            !SigningKey::new(&[8; 32])
+                .public()
+                .verify(Purpose::Link, STORE, b"a", &signature)
+        );
     }
 
     #[test]

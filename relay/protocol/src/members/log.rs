@@ -1,7 +1,10 @@
 //! The stored operations of a store, and the rules by which others are let in.
 
 use alloc::{sync::Arc, vec::Vec};
-use core::fmt;
+use core::{
+    cell::{Cell, RefCell},
+    fmt,
+};
 
 use super::{
     Body, Credential, Identity, Invitation, LogBug, Member, Operation, OperationId, PackHash, Role,
@@ -28,6 +31,10 @@ pub const MEMBERS_MAX: usize = 1_000;
 /// How often one merge lets in newcomers that earlier ones have invited. Each round evaluates the
 /// log. The next merge continues.
 const ROUNDS_MAX: usize = 16;
+
+/// By how many joins relays and writers may exceed the uses of an invitation. They let newcomers in
+/// without knowing of each other.
+const SURPLUS_JOINS_MAX: usize = 64;
 
 /// Stands for a set of operations.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -102,15 +109,27 @@ impl Log {
 
     /// Encodes all operations, except those in `known`. They stay in their order.
     pub fn encode(&self, known: &[OperationId], with_names: bool) -> Vec<u8> {
-        let mut is_known = alloc::vec![false; self.operations.len()];
-        known.iter().filter_map(|id| self.index.first(id)).for_each(|at| is_known[at] = true);
         let mut bytes = Vec::new();
-        for (operation, is_known) in self.operations.iter().zip(is_known) {
-            if !is_known && (with_names || !operation.is_name()) {
-                bytes.extend_from_slice(operation.bytes());
-            }
+        for operation in self
+            .missing_in(known)
+            .filter(|operation| with_names || !operation.is_name())
+        {
+            bytes.extend_from_slice(operation.bytes());
         }
         bytes
+    }
+
+    /// Iterates over the operations that a list lacks.
+    pub fn missing_in(&self, known: &[OperationId]) -> impl Iterator<Item = &Arc<Operation>> {
+        let mut is_known = alloc::vec![false; self.operations.len()];
+        known
+            .iter()
+            .filter_map(|id| self.index.first(id))
+            .for_each(|at| is_known[at] = true);
+        self.operations
+            .iter()
+            .zip(is_known)
+            .filter_map(|(operation, is_known)| (!is_known).then_some(operation))
     }
 
     /// Returns the identity of the owner, which is the id of the store.
@@ -125,7 +144,10 @@ impl Log {
 
     /// Returns the ids of the stored operations.
     pub fn ids(&self, with_names: bool) -> Vec<OperationId> {
-        let listed = self.operations.iter().filter(|operation| with_names || !operation.is_name());
+        let listed = self
+            .operations
+            .iter()
+            .filter(|operation| with_names || !operation.is_name());
         listed.map(|operation| operation.id).collect()
     }
 
@@ -154,11 +176,13 @@ impl Log {
         self.roles.member(identity)
     }
 
-    /// Returns the member whose identity begins with these bytes.
-    pub fn find_member(&self, prefix: &[u8]) -> Option<&Member> {
+    /// Returns the members whose identities begin with these bytes. An attacker can make two of its
+    /// own identities begin alike.
+    pub fn find_members<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = &'a Member> {
         let members = self.members();
-        let first = members.get(members.partition_point(|member| member.identity.0[..] < *prefix));
-        first.filter(|member| member.identity.0.starts_with(prefix))
+        let from = &members[members.partition_point(|member| member.identity.0[..] < *prefix)..];
+        from.iter()
+            .take_while(move |member| member.identity.0.starts_with(prefix))
     }
 
     /// Returns the role of a member, or `None` if it is none.
@@ -190,7 +214,9 @@ impl Log {
             Some(Refusal::Expired)
         } else if invitation.is_closed {
             Some(Refusal::Revoked)
-        } else if !invitation.terms.is_public() && (room(&self.roles, MEMBERS_MAX) == 0 || self.bytes() >= OWNER_ONLY_BYTES) {
+        } else if !invitation.terms.is_public()
+            && (room(&self.roles, MEMBERS_MAX) == 0 || self.bytes() >= OWNER_ONLY_BYTES)
+        {
             Some(Refusal::TooManyMembers)
         } else {
             None
@@ -216,7 +242,16 @@ impl Log {
             // listed, because they are not shown to everybody.
             let is_present = |id| index.first(id).is_some_and(|at| !operations[at].is_name());
             let is_complete = operation.act().is_none() || operation.draft.seen.iter().all(is_present);
-            if !index.contains(&operation.id) && (is_complete || self.bugs.has(LogBug::SeenNotRequired)) {
+            // Otherwise a member could stay out of sight until its inviter is removed.
+            let is_key = |id| {
+                index
+                    .first(&id)
+                    .is_some_and(|at| matches!(operations[at].draft.body, Body::Key(_)))
+            };
+            if !index.contains(&operation.id)
+                && operation.subject().is_none_or(is_key)
+                && (is_complete || self.bugs.has(LogBug::SeenNotRequired))
+            {
                 index.add(operation.id, operations.len());
                 operations.push(Arc::clone(operation));
             }
@@ -224,14 +259,21 @@ impl Log {
         if operations.len() == self.operations.len() {
             return Ok(None);
         }
-        let mut merged = self.admit(&operations, &index, sender, now);
+        let verifier = Verifier {
+            log: self,
+            verified: RefCell::default(),
+            has_forgery: Cell::new(false),
+        };
+        let mut merged = self.admit(&operations, &index, &verifier, sender, now);
         // A new device takes the log as it is.
         if self.operations.len() > 1 && merged.bytes() > OWNER_ONLY_BYTES.max(self.bytes()) {
-            let is_allowed = |operation: &Arc<Operation>| self.contains(&operation.id) || operation.draft.member == self.owner && operation.act().is_some();
+            let is_allowed = |operation: &Arc<Operation>| {
+                self.contains(&operation.id) || operation.draft.member == self.owner && operation.act().is_some()
+            };
             let mut marks: Vec<bool> = operations.iter().map(is_allowed).collect();
             mark_listed(&operations, &index, &mut marks);
             let operations = marked(&operations, &marks);
-            merged = self.admit(&operations, &index_of(&operations), sender, now);
+            merged = self.admit(&operations, &index_of(&operations), &verifier, sender, now);
             if merged.digests == self.digests {
                 return Err(LogError::Full);
             }
@@ -240,8 +282,7 @@ impl Log {
             return Err(LogError::Full);
         }
         // Only now, so that operations which nobody would store cost no verification.
-        let mut new = merged.operations.iter().filter(|operation| !self.contains(&operation.id));
-        if !self.bugs.has(LogBug::SignatureUnchecked) && !new.all(|operation| operation.verify(self.owner)) {
+        if verifier.has_forgery.get() || !merged.operations.iter().all(|operation| verifier.is_signed(operation)) {
             return Err(LogError::Signature);
         }
         Ok((merged.digests != self.digests).then_some(merged))
@@ -254,10 +295,19 @@ impl Log {
     }
 
     /// Lets in the new joins that are in order, and returns the log of all that is to be stored.
-    fn admit(&self, operations: &[Arc<Operation>], index: &Groups, sender: Sender, now: u64) -> Self {
-        let is_new_join = |operation: &Arc<Operation>| matches!(operation.draft.body, Body::Join(_)) && !self.contains(&operation.id);
+    fn admit(
+        &self,
+        operations: &[Arc<Operation>],
+        index: &Groups,
+        verifier: &Verifier<'_>,
+        sender: Sender,
+        now: u64,
+    ) -> Self {
+        let is_new_join =
+            |operation: &Arc<Operation>| matches!(operation.draft.body, Body::Join(_)) && !self.contains(&operation.id);
         let mut waiting: Vec<bool> = operations.iter().map(is_new_join).collect();
-        let evaluate = |waiting: &[bool]| Roles::new(self.owner, operations, index, waiting, self.bugs);
+        let is_signed = |at: usize| verifier.is_signed(&operations[at]);
+        let evaluate = |waiting: &[bool]| Roles::new(self.owner, operations, index, waiting, &is_signed, self.bugs);
         let mut roles = evaluate(&waiting);
         for _ in 0..ROUNDS_MAX {
             let is_trusted = match sender {
@@ -269,13 +319,28 @@ impl Log {
             let (mut entered, before) = (Groups::default(), waiting.clone());
             for (at, join) in operations.iter().enumerate().filter(|(at, _)| before[*at]) {
                 let Body::Join(id) = &join.draft.body else { continue };
-                let is_listed = roles.is_kept[at] || self.bugs.has(LogBug::JoinListsItself) && operations.iter().any(|other| other.has_seen(join));
-                let is_open = |invitation: &Invitation| {
-                    invitation.is_open(now) && invitation.joins.len() + entered.get(id).len() < invitation.terms.uses as usize
+                let is_listed = roles.is_kept[at]
+                    || self.bugs.has(LogBug::JoinListsItself) && operations.iter().any(|other| other.has_seen(join));
+                let lets_in = |invitation: &Invitation| {
+                    let (used, uses) = (
+                        invitation.joins.len() + entered.get(id).len(),
+                        invitation.terms.uses as usize,
+                    );
+                    join.signer == invitation.keys.signing
+                        && match is_trusted {
+                            true => !invitation.is_closed && used < uses.saturating_add(SURPLUS_JOINS_MAX),
+                            false => invitation.is_open(now) && used < uses,
+                        }
                 };
-                if is_listed || room > 0 && (is_trusted || roles.invitation(id).is_some_and(is_open)) {
+                // A join may make its sender trusted, and be dropped afterwards. So verify it now.
+                if (is_listed || room > 0 && roles.invitation(id).is_some_and(lets_in)) && is_signed(at) {
                     waiting[at] = false;
-                    room = room.saturating_sub(usize::from(!is_listed));
+                    room = room.saturating_sub(usize::from(
+                        !is_listed
+                            && roles
+                                .member(&join.draft.member)
+                                .is_none_or(|member| member.role.is_none()),
+                    ));
                     entered.add(*id, at);
                 }
             }
@@ -291,7 +356,10 @@ impl Log {
         let index = index_of(&operations);
         let digests = [false, true].map(|with_names| {
             let mut hasher = blake3::Hasher::new_derive_key("gossipstore 1 log");
-            for (id, _) in index.iter().filter(|(_, at)| with_names || !operations[at[0]].is_name()) {
+            for (id, _) in index
+                .iter()
+                .filter(|(_, at)| with_names || !operations[at[0]].is_name())
+            {
                 hasher.update(&id.0);
             }
             let hash = hasher.finalize();
@@ -299,12 +367,37 @@ impl Log {
         });
         Self {
             owner,
-            roles: Roles::new(owner, &operations, &index, &[], bugs),
+            roles: Roles::new(owner, &operations, &index, &[], &|_| true, bugs),
             operations,
             index,
             digests,
             bugs,
         }
+    }
+}
+
+/// Verifies each new operation of a merge once, and none after the first forgery.
+struct Verifier<'a> {
+    log: &'a Log,
+    verified: RefCell<Groups>,
+    has_forgery: Cell<bool>,
+}
+
+impl Verifier<'_> {
+    fn is_signed(&self, operation: &Operation) -> bool {
+        let mut verified = self.verified.borrow_mut();
+        if self.log.contains(&operation.id)
+            || verified.contains(&operation.id)
+            || self.log.bugs.has(LogBug::SignatureUnchecked)
+        {
+            return true;
+        }
+        if self.has_forgery.get() || !operation.verify(self.log.owner) {
+            self.has_forgery.set(true);
+            return false;
+        }
+        verified.add(operation.id, 0);
+        true
     }
 }
 
@@ -320,22 +413,30 @@ impl fmt::Display for LogError {
 impl core::error::Error for LogError {}
 
 fn role_in(roles: &Roles, credential: &Credential) -> Option<Role> {
-    roles.member(&credential.identity).filter(|member| member.keys.signing == credential.key)?.role
+    roles
+        .member(&credential.identity)
+        .filter(|member| member.keys.signing == credential.key)?
+        .role
 }
 
 /// Returns how many more may join.
 fn room(roles: &Roles, max: usize) -> usize {
     let members = roles.members.iter().filter(|member| member.role.is_some()).count();
-    max.saturating_sub(members.max(roles.standing_joins))
+    max.saturating_sub(members)
 }
 
 fn index_of(operations: &[Arc<Operation>]) -> Groups {
     let mut index = Groups::default();
-    operations.iter().enumerate().for_each(|(at, operation)| index.add(operation.id, at));
+    operations
+        .iter()
+        .enumerate()
+        .for_each(|(at, operation)| index.add(operation.id, at));
     index
 }
 
 fn marked(operations: &[Arc<Operation>], marks: &[bool]) -> Vec<Arc<Operation>> {
     let all = operations.iter().zip(marks);
-    all.filter(|(_, is_marked)| **is_marked).map(|(operation, _)| Arc::clone(operation)).collect()
+    all.filter(|(_, is_marked)| **is_marked)
+        .map(|(operation, _)| Arc::clone(operation))
+        .collect()
 }

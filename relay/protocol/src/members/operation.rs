@@ -159,7 +159,9 @@ impl Terms {
 impl Role {
     /// Returns the role with this number.
     pub fn from_byte(byte: u8) -> Option<Self> {
-        [Self::Reader, Self::Writer, Self::Admin].into_iter().find(|role| *role as u8 == byte)
+        [Self::Reader, Self::Writer, Self::Admin]
+            .into_iter()
+            .find(|role| *role as u8 == byte)
     }
 }
 
@@ -293,7 +295,8 @@ impl Operation {
     /// Returns whether [`Self::signer`] has signed it for this store.
     pub fn verify(&self, store: Identity) -> bool {
         self.bytes.split_last_chunk().is_some_and(|(signed, signature)| {
-            self.signer.verify(Purpose::Operation, store, signed, &Signature(*signature))
+            self.signer
+                .verify(Purpose::Operation, store, signed, &Signature(*signature))
         })
     }
 
@@ -313,6 +316,14 @@ impl Operation {
         match self.draft.body {
             Body::Change(_, target, _) => target,
             _ => None,
+        }
+    }
+
+    /// Returns the member that it gives a role, or takes one from.
+    pub(super) fn subject(&self) -> Option<Identity> {
+        match self.draft.body {
+            Body::Join(_) => Some(self.draft.member),
+            _ => Some(self.target()?.member),
         }
     }
 
@@ -382,7 +393,13 @@ pub fn read_operations(bytes: &[u8]) -> Result<Vec<Arc<Operation>>, DecodeError>
 /// If they are too many, or cut off.
 pub fn read_ids(reader: &mut Reader<'_>) -> Result<Vec<OperationId>, DecodeError> {
     let count = reader.length("operations", OPERATIONS_MAX)?;
-    Ok(reader.take(16 * count)?.as_chunks().0.iter().map(|id| OperationId(*id)).collect())
+    Ok(reader
+        .take(16 * count)?
+        .as_chunks()
+        .0
+        .iter()
+        .map(|id| OperationId(*id))
+        .collect())
 }
 
 fn read_keys(reader: &mut Reader<'_>) -> Result<PublicKeys, DecodeError> {

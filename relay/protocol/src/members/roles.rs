@@ -6,9 +6,7 @@
 
 use alloc::{sync::Arc, vec, vec::Vec};
 
-use super::{
-    Body, Identity, LogBug, Operation, OperationId, PublicKeys, Role, Terms, bug::Bugs, groups::Groups,
-};
+use super::{Body, Identity, LogBug, Operation, OperationId, PublicKeys, Role, Terms, bug::Bugs, groups::Groups};
 
 /// A member, or a former one.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -60,8 +58,6 @@ pub(super) struct Roles {
     pub(super) is_valid: Vec<bool>,
     /// Whether an operation is valid, or needed by a valid one.
     pub(super) is_kept: Vec<bool>,
-    /// The number of valid joins that no later change about their member overrides.
-    pub(super) standing_joins: usize,
 }
 
 impl Invitation {
@@ -78,17 +74,20 @@ impl Invitation {
 
 impl Roles {
     /// Evaluates operations, of which each follows all that it lists. `index` has their positions.
-    /// Joins that are `waiting` are present, but not let in.
+    /// Joins that are `waiting` are present, but not let in. `is_signed` is asked for each
+    /// appointment and each act before it counts, so forged ones cause no further work.
     pub(super) fn new(
         owner: Identity,
         operations: &[Arc<Operation>],
         index: &Groups,
         waiting: &[bool],
+        is_signed: &dyn Fn(usize) -> bool,
         bugs: Bugs,
     ) -> Self {
         let mut evaluation = Evaluation {
             operations,
             index,
+            is_signed,
             bugs,
             acts: Groups::default(),
             joins: Groups::default(),
@@ -132,6 +131,7 @@ impl Roles {
 struct Evaluation<'a> {
     operations: &'a [Arc<Operation>],
     index: &'a Groups,
+    is_signed: &'a dyn Fn(usize) -> bool,
     bugs: Bugs,
     /// All invitations and changes by their appointment, and all joins by their invitation.
     acts: Groups,
@@ -152,13 +152,15 @@ impl<'a> Evaluation<'a> {
     fn examine(&mut self, rank: usize, at: usize, owner: Identity) {
         let operations = self.operations;
         let appointment = &operations[at];
-        if let Body::Join(invitation) = &appointment.draft.body
-            && !self.survives(appointment, invitation)
+        if matches!(&appointment.draft.body, Body::Join(invitation) if !self.survives(appointment, invitation))
+            || !(self.is_signed)(at)
         {
             return;
         }
         self.roles.is_valid[at] = true;
-        let member = appointment.target().map_or(appointment.draft.member, |target| target.member);
+        let member = appointment
+            .target()
+            .map_or(appointment.draft.member, |target| target.member);
         let is_end = |end: &usize| {
             let change = &operations[*end];
             let lowers = |target: super::Target| target.member == member && target.role < Some(Role::Admin);
@@ -176,9 +178,16 @@ impl<'a> Evaluation<'a> {
         for &at in self.acts.get(&appointment.id) {
             let act = &operations[at];
             let is_seen = ends.iter().all(|end| operations[*end].has_seen(act));
-            if act.draft.member == member && Some(act.signer) == key && (is_seen || self.bugs.has(LogBug::UnseenActCounts)) {
+            if act.draft.member == member
+                && Some(act.signer) == key
+                && (is_seen || self.bugs.has(LogBug::UnseenActCounts))
+                && (self.is_signed)(at)
+            {
                 let order = |act: &Operation| (act.act().map(|act| act.number), act.id);
-                acts.insert(acts.partition_point(|other| order(&operations[*other]) < order(act)), at);
+                acts.insert(
+                    acts.partition_point(|other| order(&operations[*other]) < order(act)),
+                    at,
+                );
             }
         }
         for at in acts {
@@ -192,7 +201,9 @@ impl<'a> Evaluation<'a> {
         let operation = &self.operations[at];
         match &operation.draft.body {
             Body::Invite(act, terms, keys) => {
-                self.roles.invitation_index.add(operation.id, self.roles.invitations.len());
+                self.roles
+                    .invitation_index
+                    .add(operation.id, self.roles.invitations.len());
                 self.roles.invitations.push(Invitation {
                     id: operation.id,
                     inviter: operation.draft.member,
@@ -218,14 +229,18 @@ impl<'a> Evaluation<'a> {
             Body::Change(_, target, closes) => {
                 for id in closes {
                     // Otherwise an admin could end the appointment of one above it.
-                    let is_above = |invitation: &Invitation| invitation.terms.role == Role::Admin && invitation.rank <= rank;
-                    if !self.roles.invitation(id).is_some_and(is_above) || self.bugs.has(LogBug::LowerClosesAdminInvitation) {
+                    let is_above =
+                        |invitation: &Invitation| invitation.terms.role == Role::Admin && invitation.rank <= rank;
+                    if !self.roles.invitation(id).is_some_and(is_above)
+                        || self.bugs.has(LogBug::LowerClosesAdminInvitation)
+                    {
                         self.closers.add(*id, at);
                     }
                 }
                 if let Some(target) = target {
                     self.changes.add(target.member, at);
-                    self.appointments.extend((target.role == Some(Role::Admin)).then_some(at));
+                    self.appointments
+                        .extend((target.role == Some(Role::Admin)).then_some(at));
                 }
             }
             Body::Key(_) | Body::Join(_) | Body::Name(..) => {}
@@ -239,65 +254,74 @@ impl<'a> Evaluation<'a> {
     }
 
     fn find_members(&mut self) {
-        // By member, the invitations that give it a role at present, and all that it has used.
-        let (mut standing, mut used) = (Groups::default(), Groups::default());
+        // The valid joins by their member.
+        let mut used = Groups::default();
         let mut invitations = core::mem::take(&mut self.roles.invitations);
-        for (number, invitation) in invitations.iter_mut().enumerate() {
+        for invitation in &mut invitations {
             invitation.is_closed = self.closers.contains(&invitation.id);
             for &at in self.joins.get(&invitation.id) {
                 let join = &self.operations[at];
                 if invitation.terms.role < Role::Admin && !invitation.terms.is_public() {
-                    self.roles.is_valid[at] = join.signer == invitation.keys.signing && self.survives(join, &invitation.id);
+                    self.roles.is_valid[at] =
+                        join.signer == invitation.keys.signing && self.survives(join, &invitation.id);
                 }
                 if self.roles.is_valid[at] {
                     invitation.joins.push(Arc::clone(join));
-                    used.add(join.draft.member, number);
+                    used.add(join.draft.member, at);
                 }
             }
         }
         for (identity, positions) in self.index.iter() {
             let Some(keys) = self.keys_of(identity) else { continue };
             let latest = latest(self.operations, self.changes.get(identity));
-            let roles = latest.iter().filter_map(|change| change.target()).map(|target| target.role);
-            let changed = if self.bugs.has(LogBug::HigherRoleWins) { roles.max() } else { roles.min() };
+            let roles = latest
+                .iter()
+                .filter_map(|change| change.target())
+                .map(|target| target.role);
+            let changed = if self.bugs.has(LogBug::HigherRoleWins) {
+                roles.max()
+            } else {
+                roles.min()
+            };
             let mut role = changed.flatten();
-            for &number in used.get(identity) {
-                let mut joins = invitations[number].joins.iter().filter(|join| join.draft.member == *identity);
-                if standing.get(identity).last() == Some(&number)
-                    || joins.any(|join| latest.iter().all(|change| join.has_seen(change)))
-                {
-                    standing.add(*identity, number);
-                    role = role.max(Some(invitations[number].terms.role));
-                }
+            let mut came_by = None;
+            for join in used.get(identity).iter().map(|at| &self.operations[*at]) {
+                let Body::Join(id) = &join.draft.body else { continue };
+                let invitation = self.roles.invitation_index.first(id).map(|number| &invitations[number]);
+                let stands = latest.iter().all(|change| join.has_seen(change));
+                role = role.max(invitation.filter(|_| stands).map(|invitation| invitation.terms.role));
+                came_by = if stands { invitation } else { came_by.or(invitation) };
             }
-            let appointment = self.admins.first(identity).map(|rank| (rank, self.operations[self.appointments[rank]].id));
+            let appointment = self
+                .admins
+                .first(identity)
+                .map(|rank| (rank, self.operations[self.appointments[rank]].id));
             if appointment.is_none() && latest.is_empty() && !used.contains(identity) {
                 continue;
             }
             self.roles.is_valid[positions[0]] = true;
-            let came_by = standing.get(identity).last().or(used.get(identity).last());
+
             self.roles.members.push(Member {
                 identity: *identity,
                 keys,
                 role: appointment.map_or(role.min(Some(Role::Writer)), |_| Some(Role::Admin)),
-                invited_by: came_by.map(|number| invitations[*number].inviter),
+                invited_by: came_by.map(|invitation| invitation.inviter),
                 name: None,
                 appointment,
             });
         }
-        // A join whose member has published no keys takes room, too.
-        let counts = used.iter().map(|(identity, all)| match self.changes.contains(identity) {
-            true => standing.get(identity).len(),
-            false => all.len(),
-        });
-        self.roles.standing_joins = counts.sum();
         self.roles.invitations = invitations;
     }
 
     /// Finds each member's last name. That of a former member is the one that its removal names.
     fn find_names(&mut self) {
         let mut names = Groups::default();
-        for (at, operation) in self.operations.iter().enumerate().filter(|(_, operation)| operation.is_name()) {
+        for (at, operation) in self
+            .operations
+            .iter()
+            .enumerate()
+            .filter(|(_, operation)| operation.is_name())
+        {
             names.add(operation.draft.member, at);
         }
         for member in &mut self.roles.members {
@@ -321,7 +345,12 @@ impl<'a> Evaluation<'a> {
 
     fn mark_kept(&mut self) {
         let keeps_all = self.bugs.has(LogBug::InvalidStored);
-        let mut is_kept: Vec<bool> = self.roles.is_valid.iter().map(|is_valid| *is_valid || keeps_all).collect();
+        let mut is_kept: Vec<bool> = self
+            .roles
+            .is_valid
+            .iter()
+            .map(|is_valid| *is_valid || keeps_all)
+            .collect();
         mark_listed(self.operations, self.index, &mut is_kept);
         self.roles.is_kept = is_kept;
     }
@@ -338,14 +367,24 @@ impl<'a> Evaluation<'a> {
 pub(super) fn latest<'a>(operations: &'a [Arc<Operation>], changes: &[usize]) -> Vec<&'a Operation> {
     let changes = changes.iter().map(|at| &*operations[*at]);
     // A change is mostly listed by the last one.
-    changes.clone().filter(|change| !changes.clone().rev().any(|other| other.has_seen(change))).collect()
+    changes
+        .clone()
+        .filter(|change| !changes.clone().rev().any(|other| other.has_seen(change)))
+        .collect()
 }
 
-/// Also marks all that marked invitations and changes list, directly or through others.
+/// Also marks all that marked invitations and changes list, directly or through others, and
+/// the keys of the members that marked operations are about.
 pub(super) fn mark_listed(operations: &[Arc<Operation>], index: &Groups, marks: &mut [bool]) {
     for (at, operation) in operations.iter().enumerate().rev() {
-        if marks[at] && operation.act().is_some() {
-            for listed in operation.draft.seen.iter().filter_map(|id| index.first(id)) {
+        if marks[at] {
+            let seen = operation
+                .draft
+                .seen
+                .iter()
+                .copied()
+                .filter(|_| operation.act().is_some());
+            for listed in seen.chain(operation.subject()).filter_map(|id| index.first(&id)) {
                 marks[listed] = true;
             }
         }

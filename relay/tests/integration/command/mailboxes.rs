@@ -7,8 +7,12 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
-use gossipstore_core::mailbox::{
-    AccessKey, Action, AnswerChecksum, Listing, PackId, Part, Request, STATUS_OUTDATED, read_list,
+use gossipstore_core::{
+    mailbox::{
+        AccessKey, Action, AnswerChecksum, CLOCK_TOLERANCE, ListHead, Listing, LogOffer, PackId, Part, Request,
+        STATUS_OUTDATED, read_list,
+    },
+    membership::{Keys, Secret},
 };
 use gossipstore_net::mailbox::{HttpClient as _, NativeHttpClient};
 
@@ -24,6 +28,12 @@ struct Mailbox {
     http: NativeHttpClient,
     url: String,
     access: u8,
+    /// The keys of the store's owner.
+    keys: Keys,
+}
+
+fn owner() -> Keys {
+    Keys::of_member(&Secret::new([1; 32]), None)
 }
 
 fn id(number: u128) -> PackId {
@@ -31,20 +41,38 @@ fn id(number: u128) -> PackId {
 }
 
 impl Mailbox {
-    fn at(relay: &RelayProcess, access: u8) -> Self {
-        Self {
+    /// Returns a mailbox that has the log of its store.
+    async fn at(relay: &RelayProcess, access: u8) -> Self {
+        let mailbox = Self {
+            keys: owner(),
             http: NativeHttpClient::default(),
             url: format!("http://127.0.0.1:{}/mailbox", relay.port()),
             access,
+        };
+        let key = mailbox.keys.key_operation(mailbox.keys.identity());
+        let offer = LogOffer {
+            ids: Vec::new(),
+            operations: key.bytes(),
+        };
+        mailbox.send(Action::List(None, Some(offer))).await.unwrap();
+        mailbox
+    }
+
+    fn request<'a>(&self, action: Action<'a>) -> Request<'a> {
+        Request {
+            access: AccessKey([self.access; 32]),
+            store: self.keys.identity(),
+            signer: self.keys.identity(),
+            time: SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs(),
+            action,
         }
     }
 
     async fn send(&self, action: Action<'_>) -> Result<Vec<u8>, Refused> {
-        let request = Request {
-            access: AccessKey([self.access; 32]),
-            action,
-        };
-        let request = request.encode();
+        self.post(self.request(action).encode(&self.keys.pair.signing)).await
+    }
+
+    async fn post(&self, request: Vec<u8>) -> Result<Vec<u8>, Refused> {
         let checksum = AnswerChecksum::new(&request);
         let answer = self
             .http
@@ -71,8 +99,7 @@ impl Mailbox {
 
     /// Sends a request on a new connection, and returns that without reading from it.
     fn send_unread(&self, relay: &RelayProcess, action: Action<'_>, headers: &str) -> TcpStream {
-        let access = AccessKey([self.access; 32]);
-        let body = Request { access, action }.encode();
+        let body = self.request(action).encode(&self.keys.pair.signing);
         let head = format!(
             "POST /mailbox HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Length: {}\r\n{headers}\r\n",
             body.len()
@@ -103,7 +130,8 @@ impl Mailbox {
     /// Returns the listed packs. Checks that each is complete, and follows its parent.
     async fn list(&self) -> Vec<u128> {
         let mut packs = Vec::new();
-        for pack in read_list(&self.send(Action::List(None)).await.unwrap()[1..]).unwrap() {
+        let answer = self.send(Action::List(None, None)).await.unwrap();
+        for pack in read_list(ListHead::split(&answer).unwrap().1).unwrap() {
             assert!(
                 pack.parent
                     .is_none_or(|parent| packs.contains(&u128::from_be_bytes(parent.0)))
@@ -120,7 +148,7 @@ impl Mailbox {
 async fn the_parent_of_a_listed_pack_stays_listed() {
     let data = tempfile::tempdir().unwrap();
     let relay = RelayProcess::with_data(data.path(), &[]);
-    let mailbox = Mailbox::at(&relay, 1);
+    let mailbox = Mailbox::at(&relay, 1).await;
     for (pack, parent) in [(1, None), (2, Some(1)), (2, Some(1))] {
         mailbox.put(pack, parent, &[]).await.unwrap();
     }
@@ -133,10 +161,36 @@ async fn the_parent_of_a_listed_pack_stays_listed() {
     let replaced = Action::Get { id: id(1), offset: 0 };
     assert!(mailbox.send(replaced.clone()).await.is_ok(), "a reader is not cut off");
     assert_eq!(
-        Mailbox::at(&relay, 2).send(replaced).await,
+        Mailbox::at(&relay, 2).await.send(replaced).await,
         Err(Some(STATUS_OUTDATED)),
         "a stranger"
     );
+}
+
+#[tokio::test]
+async fn a_request_needs_the_signature_of_its_signer_and_the_present_time() {
+    let data = tempfile::tempdir().unwrap();
+    let relay = RelayProcess::with_data(data.path(), &[]);
+    let mailbox = Mailbox::at(&relay, 1).await;
+    mailbox.put(1, None, &[]).await.unwrap();
+    let (erase, stranger) = (
+        mailbox.request(Action::Erase),
+        Keys::of_member(&Secret::new([2; 32]), None),
+    );
+    let at = |time| Request { time, ..erase.clone() }.encode(&mailbox.keys.pair.signing);
+    for request in [
+        erase.encode(&stranger.pair.signing),
+        Request {
+            signer: stranger.identity(),
+            ..erase.clone()
+        }
+        .encode(&stranger.pair.signing),
+        at(erase.time - CLOCK_TOLERANCE - 1),
+        at(erase.time + 2 * CLOCK_TOLERANCE),
+    ] {
+        assert_eq!(mailbox.post(request).await, Err(Some(403)));
+    }
+    assert_eq!(mailbox.list().await, [1]);
 }
 
 #[tokio::test]
@@ -146,7 +200,7 @@ async fn a_killed_relay_loses_no_acknowledged_pack() {
     let mut next = 1;
     for round in 0..100 {
         let relay = RelayProcess::with_data(data.path(), &[]);
-        let mailbox = Mailbox::at(&relay, 1);
+        let mailbox = Mailbox::at(&relay, 1).await;
         // Each pack builds on all earlier ones, or replaces them.
         let mut listed = mailbox.list().await;
         assert!(listed.last().copied() >= acknowledged, "round {round}");
@@ -181,15 +235,15 @@ async fn a_mailbox_expires_unless_it_is_visited() {
     let data = tempfile::tempdir().unwrap();
     let relay = RelayProcess::with_data(data.path(), &[]);
     let folder = |access| {
-        let name = blake3::hash(&[access; 32]).to_hex();
+        let name = blake3::keyed_hash(&[access; 32], &owner().identity().0).to_hex();
         data.path().join("mailboxes").join(&name[..2]).join(&name[2..])
     };
     for access in [1, 2] {
-        Mailbox::at(&relay, access).put(1, None, &[]).await.unwrap();
+        Mailbox::at(&relay, access).await.put(1, None, &[]).await.unwrap();
         let long_ago = SystemTime::now() - Duration::from_secs(10 * 24 * 60 * 60);
         fs::File::open(folder(access)).unwrap().set_modified(long_ago).unwrap();
     }
-    Mailbox::at(&relay, 2).list().await;
+    Mailbox::at(&relay, 2).await.list().await;
     drop(relay);
     let mut relay = RelayProcess::with_data(data.path(), &["--mailbox-days", "9", "-v"]);
     let mut log = BufReader::new(relay.child.stderr.as_mut().unwrap()).lines();
@@ -201,7 +255,7 @@ async fn a_mailbox_expires_unless_it_is_visited() {
 async fn a_full_mailbox_can_be_merged() {
     let data = tempfile::tempdir().unwrap();
     let relay = RelayProcess::with_data(data.path(), &["--max-mailbox-mib", "1"]);
-    let mailbox = Mailbox::at(&relay, 1);
+    let mailbox = Mailbox::at(&relay, 1).await;
     for pack in 1..50 {
         let expected = if pack <= 17 { Ok(()) } else { Err(Some(507)) };
         assert_eq!(mailbox.put(pack, None, &[]).await, expected);
@@ -214,12 +268,12 @@ async fn a_full_mailbox_can_be_merged() {
 async fn replaced_packs_take_no_more_room_than_a_mailbox() {
     let data = tempfile::tempdir().unwrap();
     let relay = RelayProcess::with_data(data.path(), &["--max-mailbox-mib", "1"]);
-    let mailbox = Mailbox::at(&relay, 1);
+    let mailbox = Mailbox::at(&relay, 1).await;
     for pack in 1..=20 {
         mailbox.put_whole(pack + 1, &[pack], &[7; 400_000], b"").await;
     }
-    // One listed pack, two replaced ones, and the folder.
-    relay.until("/metrics", &format!("mailbox_bytes {}\n", 3 * 401_408 + 4_096));
+    // One listed pack, two replaced ones, the log and the folder.
+    relay.until("/metrics", &format!("mailbox_bytes {}\n", 3 * 401_408 + 2 * 4_096));
 }
 
 #[cfg(target_os = "linux")]
@@ -227,13 +281,13 @@ async fn replaced_packs_take_no_more_room_than_a_mailbox() {
 async fn clients_that_do_not_read_a_long_list_hold_little_memory() {
     let data = tempfile::tempdir().unwrap();
     let relay = RelayProcess::with_data(data.path(), &[]);
-    let mailbox = Mailbox::at(&relay, 1);
+    let mailbox = Mailbox::at(&relay, 1).await;
     let summary = Vec::from_iter((0..1 << 20).map(|at: u32| (at % 251) as u8));
     for pack in 1..=12 {
         mailbox.put_whole(pack, &[], b"pack", &summary).await;
     }
-    let list = mailbox.send(Action::List(None)).await.unwrap();
-    let list = read_list(&list[1..]).unwrap();
+    let list = mailbox.send(Action::List(None, None)).await.unwrap();
+    let list = read_list(ListHead::split(&list).unwrap().1).unwrap();
     assert!(
         list.len() == 12
             && list
@@ -241,7 +295,7 @@ async fn clients_that_do_not_read_a_long_list_hold_little_memory() {
                 .all(|pack| pack.summary == summary && pack.pack == Some(b"pack"))
     );
     let before = super::peak_memory(relay.child.id());
-    let sockets = [(); 100].map(|()| mailbox.send_unread(&relay, Action::List(None), ""));
+    let sockets = [(); 100].map(|()| mailbox.send_unread(&relay, Action::List(None, None), ""));
     assert!(sockets.iter().all(|socket| socket.peek(&mut [0]).unwrap() == 1));
     let each = (super::peak_memory(relay.child.id()) - before) / sockets.len() as u64;
     assert!(each < 400, "{each} KiB per connection");
@@ -252,7 +306,7 @@ async fn downloads_of_another_address_or_of_a_foreign_page_are_throttled() {
     let data = tempfile::tempdir().unwrap();
     let arguments = ["--trusted-proxy=127.0.0.1", "--max-address-kib-per-second=16"];
     let relay = RelayProcess::with_data(data.path(), &arguments);
-    let mailbox = Mailbox::at(&relay, 1);
+    let mailbox = Mailbox::at(&relay, 1).await;
     // The burst of 32 seconds, and one more second.
     let pack = vec![7; 33 * 16 * 1024];
     mailbox.put_whole(1, &[], &pack, b"").await;

@@ -1,0 +1,66 @@
+//! The commands for members and invitations.
+
+use std::{
+    io::{self, Write as _},
+    time::SystemTime,
+};
+
+use gossipstore_core::id::MemberId;
+use gossipstore_net::{InviteOptions, MemberError, MemberRole};
+
+use crate::{
+    Result,
+    arguments::{MembersCommand, Role},
+    member::Member,
+};
+
+pub(crate) async fn execute(command: MembersCommand, member: &Member) -> Result<()> {
+    let members = member.store.members();
+    let id_of = |text: &str| MemberId::parse(text).ok_or(MemberError::NoSuchMember);
+    member.sync().await?;
+    let mut output = None;
+    match command {
+        MembersCommand::Members => {
+            return Ok(writeln!(
+                io::stdout(),
+                "{}",
+                serde_json::to_string_pretty(&members.list())?
+            )?);
+        }
+        MembersCommand::Invite {
+            role,
+            uses,
+            expires,
+            public,
+        } => {
+            let now = SystemTime::UNIX_EPOCH.elapsed()?;
+            let expires = expires.map(|time| now.saturating_add(time).as_secs().saturating_add(1));
+            let options = InviteOptions {
+                role: role.map(Into::into),
+                uses,
+                expires,
+                is_public: public,
+            };
+            output = Some(members.invite(options).await?);
+        }
+        MembersCommand::SetRole { member, role, force } => {
+            members
+                .set_role(id_of(&member)?, Some(role.into()), force.force)
+                .await?
+        }
+        MembersCommand::Remove { member, force } => members.set_role(id_of(&member)?, None, force.force).await?,
+        MembersCommand::Revoke { id, force } => members.revoke(&id, force.force).await?,
+    }
+    member.sync_log().await?;
+    Ok(output.map_or(Ok(()), |invitation| writeln!(io::stdout(), "{invitation}"))?)
+}
+
+impl From<Role> for MemberRole {
+    fn from(role: Role) -> Self {
+        match role {
+            Role::Reader => Self::Reader,
+            Role::Writer => Self::Writer,
+            Role::Admin => Self::Admin,
+        }
+    }
+}

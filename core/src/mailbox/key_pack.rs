@@ -1,0 +1,149 @@
+//! Key packs: the keys of a mailbox, encrypted to each member and each open invitation.
+//!
+//! ```text
+//! key pack  = ephemeral X25519 key (32), count, count x recipient, sealed contents
+//! recipient = the first bytes of its encryption key (4), the new key, sealed (48)
+//! contents  = count, count x older key (32), the membership log without names
+//! ```
+//!
+//! The key for a recipient is HKDF of the X25519 result. The contents are sealed with the new key,
+//! so nobody learns a key without the removals that its maker knew.
+
+use alloc::{sync::Arc, vec::Vec};
+use core::fmt;
+
+use zeroize::Zeroizing;
+
+use super::{PackId, cipher::PackCipher};
+use crate::{
+    membership::{EncryptionKey, KeyPair, Log, Operation, read_operations, secret::derive},
+    wire::bytes::{DecodeError, Reader, Writer as _},
+};
+
+const HINT_BYTES: usize = 4;
+const RECIPIENT_BYTES: usize = HINT_BYTES + 32 + 16;
+
+/// Names a [`PackKey`]: the beginning of its hash.
+pub type KeyId = [u8; 8];
+
+/// A key that encrypts packs.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct PackKey(pub(super) Zeroizing<[u8; 32]>);
+
+/// The contents of a key pack.
+pub(super) struct KeyPack {
+    /// The new key first.
+    pub(super) keys: Vec<PackKey>,
+    pub(super) operations: Vec<Arc<Operation>>,
+}
+
+/// Encrypts keys to their recipients, a few at a time.
+#[derive(Debug)]
+pub(super) struct KeyPackWriter {
+    id: PackId,
+    ephemeral: KeyPair,
+    key: PackKey,
+    recipients: Vec<EncryptionKey>,
+    bytes: Vec<u8>,
+    contents: Vec<u8>,
+}
+
+impl PackKey {
+    pub(super) fn id(&self) -> KeyId {
+        let hash = blake3::keyed_hash(&self.0, b"gossipstore 1 key id");
+        core::array::from_fn(|at| hash.as_bytes()[at])
+    }
+}
+
+impl fmt::Debug for PackKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("PackKey(..)")
+    }
+}
+
+impl KeyPackWriter {
+    /// `seed` must be random.
+    pub(super) fn new(
+        id: PackId,
+        seed: &[u8; 32],
+        older: &[PackKey],
+        recipients: Vec<EncryptionKey>,
+        log: &Log,
+    ) -> Self {
+        let (ephemeral, key) = (
+            KeyPair::new(seed),
+            PackKey(Zeroizing::new(derive(seed, b"gossipstore 1 pack key"))),
+        );
+        let mut bytes = Vec::from(ephemeral.public.encryption.0);
+        bytes.varint(recipients.len() as u64);
+        let mut contents = Zeroizing::new(Vec::new());
+        contents.varint(older.len() as u64);
+        older.iter().for_each(|key| contents.put(&*key.0));
+        contents.put(&log.encode(&[], false));
+        Self {
+            contents: PackCipher::new(&key.0, id, None).seal_summary(&contents),
+            id,
+            ephemeral,
+            key,
+            recipients,
+            bytes,
+        }
+    }
+
+    pub(super) fn key(&self) -> &PackKey {
+        &self.key
+    }
+
+    /// Encrypts the key to so many more recipients. Returns the key pack after the last.
+    pub(super) fn step(&mut self, count: usize) -> Option<Vec<u8>> {
+        for recipient in self.recipients.split_off(self.recipients.len().saturating_sub(count)) {
+            self.bytes.put(&recipient.0[..HINT_BYTES]);
+            match self.ephemeral.agree(&recipient) {
+                Some(shared) => self
+                    .bytes
+                    .put(&cipher(&shared, &recipient, self.id).seal_summary(&*self.key.0)),
+                // With a weak key, everybody could read it.
+                None => self.bytes.put(&[0; RECIPIENT_BYTES - HINT_BYTES]),
+            }
+        }
+        self.recipients
+            .is_empty()
+            .then(|| [&self.bytes[..], &self.contents].concat())
+    }
+}
+
+impl KeyPack {
+    /// Opens a key pack with one of these keys. Returns `None` if it is for none of them.
+    pub(super) fn open(id: PackId, bytes: &[u8], own: &[KeyPair]) -> Result<Option<Self>, DecodeError> {
+        let mut reader = Reader::new(bytes);
+        let ephemeral = EncryptionKey(reader.array()?);
+        let count = reader.length("recipients", bytes.len() / RECIPIENT_BYTES)?;
+        let recipients = reader.take(count * RECIPIENT_BYTES)?.as_chunks::<RECIPIENT_BYTES>().0;
+        let unseal = |pair: &KeyPair| {
+            let public = &pair.public.encryption;
+            let mut hinted = recipients
+                .iter()
+                .filter(|entry| entry.starts_with(&public.0[..HINT_BYTES]))
+                .peekable();
+            let cipher = cipher(&*hinted.peek().and_then(|_| pair.agree(&ephemeral))?, public, id);
+            // Trying a recipient is cheap, and a member may have copied the own hint.
+            hinted.find_map(|entry| cipher.open_summary(&entry[HINT_BYTES..])?.try_into().ok())
+        };
+        let Some(key) = own.iter().find_map(unseal).map(|key| PackKey(Zeroizing::new(key))) else {
+            return Ok(None);
+        };
+        let contents = PackCipher::new(&key.0, id, None).open_summary(reader.rest());
+        let contents = Zeroizing::new(contents.ok_or(DecodeError::OutOfRange("sealed keys"))?);
+        let (mut reader, mut keys) = (Reader::new(&contents), Vec::from([key]));
+        for _ in 0..reader.length("keys", super::keyring::KEYS_MAX)? {
+            keys.push(PackKey(Zeroizing::new(reader.array()?)));
+        }
+        let operations = read_operations(reader.rest())?;
+        Ok(Some(Self { keys, operations }))
+    }
+}
+
+fn cipher(shared: &[u8; 32], recipient: &EncryptionKey, id: PackId) -> PackCipher {
+    let key = Zeroizing::new(derive(shared, &[b"gossipstore 1 recipient", &recipient.0[..]].concat()));
+    PackCipher::new(&key, id, None)
+}

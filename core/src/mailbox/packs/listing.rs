@@ -1,0 +1,133 @@
+//! Reads the list of a mailbox: decides which packs are valid, and which can be read here.
+//!
+//! A pack is *valid* if a present writer has signed it or vouches for it in the log, or if a valid
+//! pack builds on it. So the removal of a writer needs no upload of its packs.
+
+use alloc::{sync::Arc, vec::Vec};
+
+use super::{Health, Pack, PackId, Packs, read_summary, rotation::ListedKeys};
+use crate::{
+    causality::VersionVector,
+    mailbox::{
+        Keyring, Listed,
+        cipher::PackCipher,
+        header::{self, Contents, Header},
+        keyring::Opened,
+    },
+    membership::{Log, PackHash, Role},
+    mutation::{Mutated, Mutation},
+    wire::WireError,
+};
+
+impl Packs {
+    /// Evaluates a list, after its key packs were read and their logs merged. Packs that cannot be
+    /// read are not an error. Call [`Self::choose_key`] before an upload is planned.
+    pub fn new(list: &[Listed<'_>], keyring: &Keyring, log: &Log, mutated: Mutated) -> Self {
+        let mut packs = Self {
+            log: log.digest(false),
+            keys: keyring.keys(),
+            mutated,
+            ..Self::default()
+        };
+        let mut events = Vec::new();
+        // The newest first, so that only the tips cost a verification.
+        for listed in list.iter().rev() {
+            let Some(header) = Header::parse(listed.summary)
+                .ok()
+                .filter(|header| header.bytes.length == listed.length)
+            else {
+                packs.void.push(listed.id);
+                continue;
+            };
+            let role = Some(Role::Writer).filter(|_| !mutated.is(Mutation::FormerWritersPackRead));
+            let is_signed = || header.is_signed(listed.summary, listed.id, listed.parent, log, role);
+            if let Contents::Keys { log, expires, keys } = header.contents {
+                let opened = keyring.opened(listed.id);
+                let is_damaged = matches!(opened, Some(Opened::Damaged));
+                let (key, is_intact) = match opened {
+                    Some(Opened::Keys(ring, is_intact)) => {
+                        (ring.first().filter(|key| key.id() == header.key), *is_intact)
+                    }
+                    _ => (None, !is_damaged),
+                };
+                let listed = ListedKeys {
+                    id: listed.id,
+                    keys: if is_damaged { Vec::new() } else { keys.into() },
+                    log,
+                    expires,
+                    is_valid: is_intact && is_signed(),
+                    key: key.cloned(),
+                };
+                packs.key_packs.insert(0, listed);
+                continue;
+            }
+            let hash = header::hash(listed.id, listed.parent, listed.summary);
+            let is_built_on = events
+                .iter()
+                .any(|(_, child, _): &(_, Header<'_>, _)| child.parent == hash);
+            match is_built_on || log.vouches_for(&hash) || is_signed() {
+                true => events.push((listed, header, hash)),
+                false => packs.void.push(listed.id),
+            }
+        }
+        let mut reports = Vec::new();
+        for (listed, header, hash) in events.into_iter().rev() {
+            packs.add(listed, &header, hash, &mut reports);
+        }
+        reports.into_iter().for_each(|id| packs.mark_reported(id));
+        packs.update_vector();
+        packs
+    }
+
+    /// Adds a valid pack, after its parent.
+    fn add(&mut self, listed: &Listed<'_>, header: &Header<'_>, hash: PackHash, reports: &mut Vec<PackId>) {
+        let since = match listed.parent {
+            None => Some(Arc::default()),
+            Some(id) => self
+                .find(id)
+                .filter(|parent| parent.hash == header.parent)
+                .map(|parent| Arc::clone(&parent.vector)),
+        };
+        let key = self.key(&header.key).cloned();
+        let summary = match (&key, &header.contents) {
+            (Some(key), Contents::Events(sealed)) => {
+                PackCipher::new(&key.0, listed.id, listed.parent).open_summary(sealed)
+            }
+            _ => None,
+        };
+        let summary = summary.map(|summary| read_summary(&summary));
+        let is_newer = matches!(summary, Some(Err(WireError::Version(_))));
+        let is_locked = key.is_none()
+            && self.key_packs.iter().any(|pack| pack.keys.contains(&header.key))
+            && !self.mutated.is(Mutation::LockedPackReplaced);
+        let has_unread_parent = self.unread.iter().any(|(id, _)| Some(*id) == listed.parent);
+        match (since, key, summary) {
+            _ if is_newer || is_locked || has_unread_parent => {
+                self.has_newer |= is_newer;
+                self.unread.push((listed.id, listed.parent));
+                self.unread_hashes.push(hash);
+            }
+            (Some(since), Some(key), Some(Ok(mut counts))) => {
+                reports.extend(counts.extract_if(.., |(_, n)| *n == 0).map(|(id, _)| PackId(id.0)));
+                let mut vector = VersionVector::clone(&since);
+                vector.advance_all(&counts);
+                self.packs.push(Pack {
+                    id: listed.id,
+                    parent: listed.parent,
+                    since,
+                    vector: Arc::new(vector),
+                    bytes: listed.pack.map(Into::into),
+                    length: listed.length,
+                    health: Health::Sound,
+                    expected: header.bytes,
+                    hash,
+                    key,
+                });
+            }
+            _ => return self.void.push(listed.id),
+        }
+        if !self.used_keys.contains(&header.key) {
+            self.used_keys.push(header.key);
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! Key rotation: a writer encrypts only with a key that was given to exactly the members and open
+//! invitations of its own log. If the mailbox has no such key pack, it uploads one.
+
+use alloc::vec::Vec;
+
+use super::{PackId, Packs};
+use crate::{
+    mailbox::{
+        KeyId, Keyring,
+        header::{Contents, Header, PackBytes},
+        key_pack::{KeyPackWriter, PackKey},
+        keyring::{Opened, RECENT_KEYS},
+    },
+    membership::{Keys, Log, LogDigest},
+    mutation::Mutation,
+};
+
+/// To how many recipients a key is encrypted in one step. That takes a tab about 5 ms.
+const RECIPIENTS_PER_STEP: usize = 16;
+
+/// A listed key pack.
+#[derive(Clone, Debug)]
+pub(super) struct ListedKeys {
+    pub(super) id: PackId,
+    pub(super) keys: Vec<KeyId>,
+    pub(super) log: LogDigest,
+    pub(super) expires: u64,
+    /// Whether a writer has signed it, and nobody has found it damaged.
+    pub(super) is_valid: bool,
+    /// Its new key, if this device can read it.
+    pub(super) key: Option<PackKey>,
+}
+
+/// A new key pack that is being made.
+#[derive(Debug)]
+pub struct Rotation {
+    writer: KeyPackWriter,
+    listed: ListedKeys,
+    ring: Vec<PackKey>,
+    /// The key packs that it replaces.
+    pub replaces: Vec<PackId>,
+}
+
+impl Packs {
+    /// Chooses the key for new packs. Returns `false` if none is current by this log, at a time in
+    /// seconds since 1970. No pack can be planned then, until a [`Rotation`] is uploaded.
+    pub fn choose_key(&mut self, log: &Log, now: u64) -> bool {
+        let needed = self.used_keys.iter().filter(|id| self.key(id).is_some());
+        let is_current = |listed: &&ListedKeys| {
+            listed.is_valid
+                && (listed.log == log.digest(false)
+                    || self.mutated.is(Mutation::NoRotation) && self.is_newest(listed, log))
+                && (now < listed.expires || self.mutated.is(Mutation::ExpiryKeepsKey))
+                && needed.clone().all(|id| listed.keys.contains(id))
+        };
+        let mut current = self.key_packs.iter().rev().filter(is_current);
+        self.current = current.find_map(|listed| Some((listed.key.clone()?, listed.expires)));
+        self.current.is_some()
+    }
+
+    /// Returns whether the chosen key may still be used with this log and at this time. Nothing may
+    /// be recorded otherwise.
+    pub fn has_current_key(&self, log: &Log, now: u64) -> bool {
+        self.is_of(log)
+            && self
+                .current
+                .as_ref()
+                .is_some_and(|(_, expires)| now < *expires || self.mutated.is(Mutation::ExpiryKeepsKey))
+    }
+
+    /// Begins a key pack for the members and open invitations of a log. `seed` must be random.
+    pub fn rotate(&self, id: PackId, seed: &[u8; 32], log: &Log, now: u64) -> Rotation {
+        let members = log.members().iter().filter(|member| member.role.is_some());
+        let open = log.invitations().iter().filter(|invitation| invitation.is_open(now));
+        let recipients = members
+            .map(|member| member.keys)
+            .chain(open.clone().map(|invitation| invitation.keys));
+        let is_kept = |(at, (id, _)): &(usize, &(KeyId, PackKey))| {
+            (*at < RECENT_KEYS || self.used_keys.contains(id)) && !self.mutated.is(Mutation::OldKeysDropped)
+        };
+        let mut ring: Vec<PackKey> = self
+            .keys
+            .iter()
+            .enumerate()
+            .filter(is_kept)
+            .map(|(_, (_, key))| key.clone())
+            .collect();
+        let writer = KeyPackWriter::new(id, seed, &ring, recipients.map(|keys| keys.encryption).collect(), log);
+        ring.insert(0, writer.key().clone());
+        // Another writer may be uploading under a key that this device cannot read.
+        let is_replaced = |listed: &&ListedKeys| {
+            let is_lost = |id: &KeyId| self.used_keys.contains(id) && self.key(id).is_none();
+            listed.key.is_some() || !listed.is_valid && !listed.keys.iter().any(is_lost)
+        };
+        Rotation {
+            listed: ListedKeys {
+                id,
+                keys: ring.iter().map(PackKey::id).collect(),
+                log: log.digest(false),
+                expires: open
+                    .map(|invitation| invitation.terms.expires)
+                    .min()
+                    .unwrap_or(u64::MAX),
+                is_valid: true,
+                key: Some(writer.key().clone()),
+            },
+            replaces: self
+                .key_packs
+                .iter()
+                .filter(is_replaced)
+                .map(|listed| listed.id)
+                .collect(),
+            writer,
+            ring,
+        }
+    }
+
+    /// Notes that the mailbox has accepted a key pack. Call [`Self::choose_key`] afterwards.
+    pub fn on_rotated(&mut self, rotation: Rotation, keyring: &mut Keyring) {
+        keyring.insert(rotation.listed.id, Opened::Keys(rotation.ring, true));
+        self.keys = keyring.keys();
+        self.key_packs.retain(|listed| !rotation.replaces.contains(&listed.id));
+        self.key_packs.push(rotation.listed);
+    }
+
+    /// For a deliberate bug: returns whether no member or invitation was added since a key pack.
+    fn is_newest(&self, listed: &ListedKeys, log: &Log) -> bool {
+        let last = log.operations().iter().rfind(|operation| !operation.is_name());
+        self.key_packs.last().is_some_and(|last| last.id == listed.id)
+            && last.is_some_and(|last| matches!(last.draft.body, crate::membership::Body::Change(..)))
+    }
+}
+
+impl Rotation {
+    /// Returns the id of the key pack.
+    pub fn id(&self) -> PackId {
+        self.listed.id
+    }
+
+    /// Does some milliseconds of work. Returns the bytes and the header once they are complete.
+    pub fn step(&mut self, keys: &Keys, log: &Log) -> Option<(Vec<u8>, Vec<u8>)> {
+        let bytes = self.writer.step(RECIPIENTS_PER_STEP)?;
+        let header = Header {
+            signer: keys.identity(),
+            key: self.writer.key().id(),
+            parent: [0; 16],
+            bytes: PackBytes::of(blake3::Hasher::new().update(&bytes)),
+            contents: Contents::Keys {
+                log: self.listed.log,
+                expires: self.listed.expires,
+                keys: &self.listed.keys,
+            },
+        };
+        let header = header.sign(self.listed.id, None, keys, log.owner());
+        Some((bytes, header))
+    }
+}

@@ -1,0 +1,163 @@
+//! All that a device has to keep in order to stay a member.
+//!
+//! ```text
+//! membership = secret (32), discovery secret (32), store (16), 0 | ticket, count,
+//!              count x (length, address of a relay)
+//! ```
+
+use alloc::{string::String, vec::Vec};
+use core::fmt;
+
+use data_encoding::BASE64URL_NOPAD;
+use zeroize::Zeroize as _;
+
+use super::{DiscoverySecret, Identity, Invitation, KeyPair, Keys, OperationId, Role, Secret};
+use crate::{
+    id::StoreId,
+    wire::{
+        WireError,
+        bytes::{Reader, Writer as _},
+    },
+};
+
+/// Stands for a public link in the place of a role.
+const PUBLIC: u8 = 4;
+
+/// The secrets of a member in one store, and the relays of that store.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Membership {
+    /// The member's secret.
+    pub secret: Secret,
+    /// Finds the other members.
+    pub discovery: DiscoverySecret,
+    /// The store.
+    pub store: StoreId,
+    /// The invitation that the device was given. `None` for the owner.
+    pub ticket: Option<Ticket>,
+    /// The addresses of the relays with which the store was last opened.
+    pub relays: Vec<String>,
+}
+
+/// The private part of an invitation.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Ticket {
+    /// The role that the invitation claims to give. The log decides.
+    pub role: Role,
+    /// Whether its holders read without joining.
+    pub is_public: bool,
+    /// The seed of its keys.
+    pub seed: [u8; 16],
+}
+
+impl Membership {
+    /// Returns the membership in the store that a secret owns.
+    pub fn of_owner(secret: Secret) -> Self {
+        Self {
+            discovery: secret.discovery(),
+            store: secret.store(),
+            secret,
+            ticket: None,
+            relays: Vec::new(),
+        }
+    }
+
+    /// Returns the membership of a newcomer with this secret. The owner needs no ticket.
+    pub fn by_invitation(secret: Secret, invitation: Invitation) -> Self {
+        Self {
+            ticket: Some(invitation.ticket).filter(|_| secret.store() != invitation.store),
+            secret,
+            discovery: invitation.discovery,
+            store: invitation.store,
+            relays: invitation.relays,
+        }
+    }
+
+    /// Returns whether an invitation leads to this store.
+    pub fn matches(&self, invitation: &Invitation) -> bool {
+        invitation.store == self.store && invitation.discovery == self.discovery
+    }
+
+    /// Derives the member's keys.
+    pub fn keys(&self) -> Keys {
+        Keys::of_member(&self.secret, self.ticket.as_ref().map(|_| self.store))
+    }
+
+    /// Returns the identity of the store's owner.
+    pub fn owner(&self) -> Identity {
+        OperationId(self.store.0)
+    }
+
+    /// Encodes the membership as text, for a copy outside the storage.
+    pub fn to_text(&self) -> String {
+        BASE64URL_NOPAD.encode(&self.encode())
+    }
+
+    /// Reads the result of [`Self::to_text`].
+    pub fn from_text(text: &str) -> Option<Self> {
+        Self::decode(&BASE64URL_NOPAD.decode(text.as_bytes()).ok()?).ok()
+    }
+
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let mut out = [&self.secret.bytes()[..], &self.discovery.0, &self.store.0].concat();
+        Ticket::write(self.ticket.as_ref(), &mut out);
+        out.varint(self.relays.len() as u64);
+        self.relays.iter().for_each(|relay| out.text(relay));
+        out
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, WireError> {
+        let mut reader = Reader::new(bytes);
+        let mut membership = Self {
+            secret: Secret::new(reader.array()?),
+            discovery: DiscoverySecret(reader.array()?),
+            store: StoreId(reader.array()?),
+            ticket: Ticket::read(&mut reader)?,
+            relays: Vec::new(),
+        };
+        // Each relay takes bytes, so the end of the record limits them.
+        for _ in 0..reader.length("relays", usize::MAX)? {
+            membership.relays.push(reader.text(usize::MAX)?.into());
+        }
+        reader.finish()?;
+        Ok(membership)
+    }
+}
+
+impl Ticket {
+    /// Derives the keys of the invitation.
+    pub fn keys(&self) -> KeyPair {
+        KeyPair::new(&self.seed)
+    }
+
+    pub(crate) fn write(ticket: Option<&Self>, out: &mut Vec<u8>) {
+        let Some(ticket) = ticket else { return out.byte(0) };
+        out.byte(if ticket.is_public { PUBLIC } else { ticket.role as u8 });
+        out.put(&ticket.seed);
+    }
+
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Option<Self>, WireError> {
+        let kind = reader.byte()?;
+        let role = match kind {
+            0 => return Ok(None),
+            PUBLIC => Role::Reader,
+            role => Role::from_byte(role).ok_or(WireError::OutOfRange("role"))?,
+        };
+        Ok(Some(Self {
+            role,
+            is_public: kind == PUBLIC,
+            seed: reader.array()?,
+        }))
+    }
+}
+
+impl Drop for Ticket {
+    fn drop(&mut self) {
+        self.seed.zeroize();
+    }
+}
+
+impl fmt::Debug for Ticket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Ticket(..)")
+    }
+}

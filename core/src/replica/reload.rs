@@ -1,0 +1,152 @@
+//! The consequences of a removal for the data (PROTOCOL.md, section 10).
+//!
+//! Nobody takes events from a reader. So a reader may hold the last gossip or the lies of a removed
+//! writer for ever, although no writer has them. It cannot take single events back, because they
+//! have superseded others. So it *reloads*: it deletes its data, and gets that of the writers.
+
+use alloc::{sync::Arc, vec::Vec};
+use core::time::Duration;
+
+use super::{
+    Event, Origin, Output, Replica, Rights, VersionVector, empty_store,
+    link::{Link, PeerKind},
+};
+use crate::{id::Dot, mutation::Mutation, store::Batch, time::Timestamp};
+
+/// How long a writer may lack events that a reader has, because they are still on their way.
+const GRACE_PERIOD: Duration = Duration::from_secs(30);
+
+/// Whether a reader may hold events that no writer has.
+#[derive(Debug, Default)]
+pub(super) enum Doubt {
+    #[default]
+    None,
+    /// A writer was removed, and there was no comparison since.
+    Raised,
+    /// A writer lacked some of these events. It is asked again at a time.
+    Waiting(Arc<VersionVector>, Timestamp),
+    /// That time is over, so the next comparison decides.
+    Overdue(Arc<VersionVector>),
+    /// The next tick reloads.
+    Confirmed,
+}
+
+impl Doubt {
+    pub(super) fn is_due(&self) -> bool {
+        matches!(self, Self::Confirmed)
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Timestamp> {
+        match self {
+            Self::Waiting(_, until) => Some(*until),
+            _ => None,
+        }
+    }
+}
+
+impl Replica {
+    /// Handles [`Input::WriterRemoved`](super::Input::WriterRemoved).
+    pub(super) fn on_writer_removed(&mut self, now: Timestamp) {
+        if self.commands.rights != Rights::Write && !self.config.mutated.is(Mutation::ReaderNeverReloads) {
+            self.upkeep.doubt = Doubt::Raised;
+        }
+        if !self.config.mutated.is(Mutation::StageSurvivesRemoval) {
+            self.restart_sessions(now);
+        }
+    }
+
+    /// Handles the end of a complete sync with a writer or a mailbox. `theirs` is `None` if it is
+    /// only known to be behind.
+    pub(super) fn compare_with_writer(&mut self, theirs: Option<&VersionVector>, now: Timestamp) {
+        let (doubted, is_overdue) = match &self.upkeep.doubt {
+            Doubt::None | Doubt::Confirmed => return,
+            Doubt::Raised => (self.snapshot(), false),
+            Doubt::Waiting(doubted, until) => (Arc::clone(doubted), *until <= now),
+            Doubt::Overdue(doubted) => (Arc::clone(doubted), true),
+        };
+        if self.commands.rights == Rights::Write || theirs.is_some_and(|theirs| theirs.dominates(&doubted)) {
+            self.upkeep.doubt = Doubt::None;
+            return self.outputs.push_back(Output::Emit(Event::Agreed));
+        }
+        let mut own = self.store.own_authors().iter().map(|(author, _)| author);
+        let lacks_own =
+            own.any(|author| theirs.map_or(0, |theirs| theirs.get(&author)) < self.store.vector().get(&author));
+        // Events that have never left this device are not on their way.
+        let is_overdue = is_overdue || self.store.own_authors().unsent().next().is_some();
+        match self.upkeep.doubt {
+            Doubt::Raised if !is_overdue => self.upkeep.doubt = Doubt::Waiting(doubted, now + GRACE_PERIOD),
+            _ if !is_overdue => {}
+            _ if !lacks_own => self.upkeep.doubt = Doubt::Confirmed,
+            // Own writes are never deleted. The next opening has the same doubt.
+            _ if theirs.is_some() || self.unconfirmed() > 0 => {
+                self.upkeep.doubt = Doubt::None;
+                self.outputs.push_back(Output::Emit(Event::WritesRejected));
+            }
+            _ => {}
+        }
+    }
+
+    /// Asks a writer again, or reloads, if that is due.
+    pub(super) fn review_doubt(&mut self, now: Timestamp) {
+        if let Doubt::Waiting(doubted, until) = &self.upkeep.doubt
+            && *until <= now
+        {
+            self.upkeep.doubt = Doubt::Overdue(Arc::clone(doubted));
+            self.request_session(None, now);
+        }
+        if self.commands.rights == Rights::Read && (self.upkeep.doubt.is_due() || self.was_lied_to()) {
+            self.reload(now);
+        } else if self.upkeep.doubt.is_due() {
+            self.upkeep.doubt = Doubt::None;
+        }
+    }
+
+    /// Returns whether this reader lacks entries of a writer with the same vector. An audit removes
+    /// entries, but cannot bring any back.
+    pub(super) fn was_lied_to(&self) -> bool {
+        let has_diverged = |link: &Link| {
+            link.kind == PeerKind::Writer && self.audit_state(link).is_some_and(|state| link.audit.has_failed(state))
+        };
+        self.commands.rights == Rights::Read
+            && self.links.values().any(has_diverged)
+            && !self.config.mutated.is(Mutation::ReaderKeepsLies)
+    }
+
+    fn reload(&mut self, now: Timestamp) {
+        let dots: Vec<Dot> = self.live_dots().collect();
+        let mut edit = self.store.edit();
+        dots.iter().for_each(|dot| edit.remove(dot));
+        let (Batch { removed, .. }, changes) = edit.finish(Origin::Remote);
+        self.report_changes(changes);
+        self.store = empty_store(&self.config, &mut self.random);
+        self.indexes.take();
+        self.fetcher = Default::default();
+        self.admission = Default::default();
+        self.commands.author = None;
+        self.upkeep.doubt = Doubt::None;
+        for link in self.links.values_mut() {
+            link.audit = Default::default();
+            link.wants_session = true;
+        }
+        let reset = Batch {
+            removed,
+            is_reset: true,
+            ..Batch::default()
+        };
+        self.commit(reset, Vec::new(), now);
+        self.outputs.push_back(Output::Emit(Event::Agreed));
+        self.restart_sessions(now);
+    }
+
+    /// Drops all events that are not applied, and asks for them again.
+    fn restart_sessions(&mut self, now: Timestamp) {
+        self.pending_txns.clear();
+        self.sessions.stages.discard_kept();
+        // A pack has no stage of another session, and its reader decides whether it stays valid.
+        for link in self.links.values_mut().filter(|link| link.replay.is_none()) {
+            link.wants_session |= link.incoming.is_some() || self.commands.rights != Rights::Write;
+            self.sessions.stages.discard(link.incoming.take());
+        }
+        self.open_sessions(now);
+    }
+}

@@ -1,0 +1,199 @@
+//! Envelopes: gossip messages with the signature of the member that has made them.
+//!
+//! ```text
+//! ENVELOPE  35, version (1), signature (64), member (8), generation = 0 (1),
+//!           messages to the end, each with its length
+//! ```
+//!
+//! The signature covers all that follows it. `version` is that of the last LOG of the peer that
+//! forwards the envelope. Gossip has a stream of its own, and must not overtake a removal.
+
+use alloc::{collections::VecDeque, vec::Vec};
+
+use super::Roster;
+use crate::{
+    id::{MemberId, Peer},
+    membership::{Identity, Purpose, Role, Signature, SigningKey},
+    mutation::Mutation,
+    wire::{
+        Frame, Gossip, WireError,
+        bytes::{Reader, Writer as _},
+    },
+};
+
+const ENVELOPE: u8 = 35;
+
+/// The bytes before the signed part.
+const UNSIGNED_BYTES: usize = 2 + size_of::<Signature>();
+
+/// A parsed envelope. Its signature may be wrong.
+#[derive(Clone, Debug)]
+pub struct Envelope<'a> {
+    version: u8,
+    signature: Signature,
+    signed: &'a [u8],
+    /// The member that is said to have signed it.
+    pub member: MemberId,
+    /// Its messages, which are not decoded.
+    pub messages: Vec<&'a [u8]>,
+}
+
+/// Why the messages of an envelope are not used.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum EnvelopeError {
+    /// Its signer lacks the right by the own log. The peer may have another log.
+    Unauthorized,
+    /// No correct peer sends or forwards it.
+    Invalid(WireError),
+}
+
+impl<'a> Envelope<'a> {
+    /// Returns whether bytes are an envelope and not a frame. Looks only at their kind.
+    pub fn is_envelope(bytes: &[u8]) -> bool {
+        bytes.first() == Some(&ENVELOPE)
+    }
+
+    /// Parses an envelope.
+    ///
+    /// # Errors
+    /// If it is malformed.
+    pub fn parse(bytes: &'a [u8]) -> Result<Self, WireError> {
+        let mut reader = Reader::new(bytes);
+        let [kind, version] = reader.array()?;
+        let signature = Signature(reader.array()?);
+        let signed = reader.clone().rest();
+        let member = MemberId(reader.array()?);
+        if kind != ENVELOPE || reader.byte()? != 0 {
+            return Err(WireError::UnknownFrame(kind));
+        }
+        let mut messages = Vec::new();
+        while !reader.is_empty() {
+            let length = reader.length("gossip message", bytes.len())?;
+            messages.push(reader.take(length)?);
+        }
+        Ok(Self {
+            version,
+            signature,
+            signed,
+            member,
+            messages,
+        })
+    }
+
+    /// Signs messages as this member.
+    pub fn seal<'m>(
+        messages: impl IntoIterator<Item = &'m [u8]>,
+        member: MemberId,
+        key: &SigningKey,
+        store: Identity,
+    ) -> Vec<u8> {
+        let mut signed = [&member.0[..], &[0]].concat();
+        for message in messages {
+            signed.varint(message.len() as u64);
+            signed.put(message);
+        }
+        [
+            &[ENVELOPE, 0][..],
+            &key.sign(Purpose::Gossip, store, &signed).0,
+            &signed,
+        ]
+        .concat()
+    }
+
+    /// Returns the part of an envelope that is the same at each hop, to recognise copies.
+    pub fn invariant(bytes: &[u8]) -> &[u8] {
+        bytes.get(2..).unwrap_or_default()
+    }
+
+    /// Returns whether it has presences.
+    pub fn has_presences(&self) -> bool {
+        self.messages.iter().any(|message| Gossip::is_presence(message))
+    }
+}
+
+impl Roster {
+    /// Signs the first of the replica's messages, as many as fit one envelope. Presences get their
+    /// own, because they have their own rate limit. Returns `None` if there are none.
+    pub fn seal(&self, waiting: &mut VecDeque<Vec<u8>>) -> Option<Vec<u8>> {
+        let is_presence = Gossip::is_presence(waiting.front()?);
+        let mut bytes = UNSIGNED_BYTES;
+        let fitting = waiting.iter().take_while(|message| {
+            bytes += message.len() + 3;
+            bytes <= Frame::PAYLOAD_BYTES_MAX - 64 && Gossip::is_presence(message) == is_presence
+        });
+        let messages: Vec<_> = waiting.drain(..fitting.count().max(1)).collect();
+        let messages = messages.iter().map(Vec::as_slice);
+        let mut envelope = Envelope::seal(messages, self.me(), &self.keys.pair.signing, self.log.owner());
+        self.stamp(&mut envelope);
+        Some(envelope)
+    }
+
+    /// Prepares an envelope to be forwarded.
+    pub fn stamp(&self, envelope: &mut [u8]) {
+        if let Some(version) = envelope.get_mut(1) {
+            *version = self.version;
+        }
+    }
+
+    /// Returns whether an envelope of a peer may be looked at. If not, another peer or a session
+    /// brings its events.
+    pub fn is_in_turn(&self, peer: Peer, envelope: &Envelope<'_>) -> bool {
+        let link = self.links.get(&peer).filter(|link| link.admitted.is_some());
+        link.and_then(|link| link.received).is_some_and(|last| {
+            last.version.wrapping_sub(envelope.version) < 128 || self.mutated.is(Mutation::GossipOvertakesLog)
+        })
+    }
+
+    /// Returns the messages of an envelope, if its signer may send them. An envelope that is not
+    /// forwarded needs no verification if `peer` has signed it.
+    ///
+    /// # Errors
+    /// If it must be neither used nor forwarded.
+    pub fn open_envelope(
+        &self,
+        peer: Peer,
+        envelope: &Envelope<'_>,
+        is_forwarded: bool,
+    ) -> Result<Vec<Gossip>, EnvelopeError> {
+        let signer = self
+            .log
+            .find_members(&envelope.member.0)
+            .max_by_key(|signer| signer.role)
+            .filter(|signer| signer.role.is_some());
+        let signer = signer.ok_or(EnvelopeError::Unauthorized)?;
+        let is_direct = self
+            .links
+            .get(&peer)
+            .is_some_and(|link| link.admitted.is_some() && link.credential.identity == signer.identity);
+        let invalid = |field| EnvelopeError::Invalid(WireError::OutOfRange(field));
+        if (is_forwarded || !is_direct)
+            && !self.mutated.is(Mutation::GossipUnverified)
+            && !signer
+                .keys
+                .signing
+                .verify(Purpose::Gossip, self.log.owner(), envelope.signed, &envelope.signature)
+        {
+            return Err(invalid("signature"));
+        }
+        let may_write = signer.role >= Some(Role::Writer) || self.mutated.is(Mutation::ReaderGossipApplied);
+        let open = |bytes: &&[u8]| {
+            let mut message = Gossip::decode(bytes).map_err(EnvelopeError::Invalid)?;
+            let author = match &mut message {
+                Gossip::Txn(txn) => txn.author,
+                Gossip::Announce(last) => last.author,
+                Gossip::Present(presences) => {
+                    presences.iter_mut().for_each(|presence| presence.by = envelope.member);
+                    return Ok(message);
+                }
+            };
+            if !may_write {
+                Err(EnvelopeError::Unauthorized)
+            } else if author.member() != envelope.member && !self.mutated.is(Mutation::ForeignAuthorGossiped) {
+                Err(invalid("author"))
+            } else {
+                Ok(message)
+            }
+        };
+        envelope.messages.iter().map(open).collect()
+    }
+}

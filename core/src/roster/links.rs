@@ -1,0 +1,294 @@
+//! Links: merges logs with peers, and admits those that are members to the replica.
+//!
+//! Each end reports the two roles as it sees them. A link is *admitted* while both reports are
+//! equal. Frames arrive in order, so neither end gets data before it is ready, and both begin anew
+//! when a role changes.
+
+use alloc::vec::Vec;
+
+use super::{
+    Roster, RosterOutput,
+    log_frame::{LogFrame, LogState, PartKind},
+};
+use crate::{
+    id::{MemberId, Peer},
+    membership::{
+        Credential, LOG_BYTES_MAX, Log, LogDigest, LogError, OperationId, Role, Sender, read_ids, read_operations,
+    },
+    mutation::Mutation,
+    replica::Input,
+    time::Timestamp,
+    wire::{WireError, bytes::Reader},
+};
+
+/// How often a peer is sent operations on request while the log stays the same. A correct one needs
+/// two answers: one before it is a member, and one with the names.
+const ANSWERS_MAX: u8 = 4;
+
+/// The exchange of logs with one peer.
+#[derive(Debug)]
+pub(super) struct Link {
+    pub(super) credential: Credential,
+    /// The last LOG in each direction.
+    sent: Option<LogState>,
+    pub(super) received: Option<LogState>,
+    /// Whether the peer's log was merged once. It pushes its later changes.
+    is_merged: bool,
+    /// The digests of both logs when the peer was last asked, and whether its answer is missing.
+    asked: Option<[LogDigest; 2]>,
+    is_asking: bool,
+    answers: u8,
+    /// The first parts of a message.
+    buffer: Vec<u8>,
+    /// The own role and the peer's, while the link is admitted.
+    pub(super) admitted: Option<[Role; 2]>,
+}
+
+impl Roster {
+    /// Returns a frame that may open a link before the peer is known. That saves half a round trip.
+    pub fn greeting(&self) -> Vec<u8> {
+        self.log_state().encode()
+    }
+
+    /// Handles a new link with a peer that has proved to have a key.
+    pub fn connect(&mut self, peer: Peer, credential: Credential, now: Timestamp) {
+        let link = Link {
+            credential,
+            sent: None,
+            received: None,
+            is_merged: false,
+            asked: None,
+            is_asking: false,
+            answers: 0,
+            buffer: Vec::new(),
+            admitted: None,
+        };
+        self.links.insert(peer, link);
+        self.offer_application(peer);
+        self.advance(peer, now);
+    }
+
+    /// Handles the end of a link. `has_left` says whether the peer has closed it.
+    pub fn disconnect(&mut self, peer: Peer, has_left: bool) {
+        if self.links.remove(&peer).is_some_and(|link| link.admitted.is_some()) {
+            self.feed(if has_left {
+                Input::PeerLeft { peer }
+            } else {
+                Input::PeerDown { peer }
+            });
+        }
+    }
+
+    /// Takes a frame. It goes on to the replica if it is not about the log, and its link is
+    /// admitted.
+    pub fn receive(&mut self, peer: Peer, frame: Vec<u8>, now: Timestamp) {
+        if LogFrame::kind_name(&frame).is_none() {
+            if self.peer_role(peer).is_some() {
+                self.feed(Input::Received { peer, frame });
+            }
+        } else if self.on_log_frame(peer, &frame, now).is_err() {
+            self.outputs.push_back(RosterOutput::Violation(peer));
+        }
+    }
+
+    /// Returns the role of a peer, if data may be exchanged with it.
+    pub fn peer_role(&self, peer: Peer) -> Option<Role> {
+        self.links.get(&peer)?.admitted.map(|[_, role]| role)
+    }
+
+    /// Returns the member that a peer has proved to be.
+    pub fn peer_member(&self, peer: Peer) -> Option<MemberId> {
+        Some(MemberId::of(&self.links.get(&peer)?.credential.identity))
+    }
+
+    /// Returns whether a writer is linked, and has the same log.
+    pub fn is_level_with_writer(&self) -> bool {
+        self.links.values().any(|link| {
+            link.admitted.is_some_and(|[_, role]| role >= Role::Writer)
+                && link
+                    .received
+                    .is_some_and(|state| state.digests[0] == self.log.digest(false))
+        })
+    }
+
+    /// Lets new links wait for the log of a relay, or not any more.
+    pub fn set_awaiting_relay(&mut self, is_awaiting: bool, now: Timestamp) {
+        if core::mem::replace(&mut self.is_awaiting_relay, is_awaiting) != is_awaiting {
+            self.peers().into_iter().for_each(|peer| self.advance(peer, now));
+        }
+    }
+
+    /// Sends all peers the operations that an earlier log lacked. They precede all later data, so
+    /// whoever gets a write knows the removals that its writer knew.
+    pub(super) fn announce(&mut self, before: &Log, source: Option<Peer>, now: Timestamp) {
+        let known = before.ids(true);
+        for peer in self.peers() {
+            let Some(link) = self.links.get_mut(&peer) else {
+                continue;
+            };
+            link.answers = 0;
+            let is_level = link
+                .received
+                .is_some_and(|state| state.digests[1] == self.log.digest(true));
+            let new = self.log.encode(&known, self.log.role_of(&link.credential).is_some());
+            if source != Some(peer) && !is_level && !new.is_empty() {
+                self.send_parts(peer, PartKind::Push, &new);
+            }
+            self.offer_application(peer);
+            self.advance(peer, now);
+        }
+    }
+
+    fn on_log_frame(&mut self, peer: Peer, frame: &[u8], now: Timestamp) -> Result<(), WireError> {
+        let Some(link) = self.links.get_mut(&peer) else {
+            return Ok(());
+        };
+        match LogFrame::parse(frame)? {
+            LogFrame::Log(state) => {
+                link.received = Some(state);
+                self.ask(peer);
+            }
+            LogFrame::Part(_, bytes, _) if link.buffer.len() + bytes.len() > LOG_BYTES_MAX => {
+                link.buffer = Vec::new();
+                return Err(WireError::OutOfRange("length of a log"));
+            }
+            LogFrame::Part(kind, bytes, has_more) => {
+                link.buffer.extend_from_slice(bytes);
+                if has_more {
+                    return Ok(());
+                }
+                let message = core::mem::take(&mut link.buffer);
+                match kind {
+                    PartKind::Ids => self.answer(peer, &read_ids(&mut Reader::new(&message))?),
+                    kind => self.on_operations(peer, &message, kind == PartKind::Answer, now)?,
+                }
+            }
+        }
+        self.advance(peer, now);
+        Ok(())
+    }
+
+    /// Asks a peer for its other operations, once for each pair of different logs.
+    fn ask(&mut self, peer: Peer) {
+        let Some(link) = self.links.get_mut(&peer).filter(|link| !link.is_asking) else {
+            return;
+        };
+        let Some(theirs) = link.received else { return };
+        let pair = [self.log.digest(true), theirs.digests[1]];
+        if pair[0] != pair[1] && link.asked.replace(pair) != Some(pair) {
+            link.is_asking = true;
+            let (ids, mut message) = (self.log.ids(self.log.role_of(&link.credential).is_some()), Vec::new());
+            OperationId::write_all(&ids, &mut message);
+            self.send_parts(peer, PartKind::Ids, &message);
+        }
+    }
+
+    fn answer(&mut self, peer: Peer, known: &[OperationId]) {
+        let Some(link) = self.links.get_mut(&peer) else { return };
+        let missing = self.log.encode(known, self.log.role_of(&link.credential).is_some());
+        link.answers = link.answers.saturating_add((!missing.is_empty()).into());
+        let is_allowed = link.answers <= ANSWERS_MAX;
+        self.send_parts(peer, PartKind::Answer, if is_allowed { &missing } else { &[] });
+        self.offer_application(peer);
+        // An operation that was dropped here may have become valid.
+        if known.iter().any(|id| !self.log.contains(id)) {
+            self.ask(peer);
+        }
+    }
+
+    fn on_operations(&mut self, peer: Peer, message: &[u8], is_answer: bool, now: Timestamp) -> Result<(), WireError> {
+        let Some(credential) = self.links.get(&peer).map(|link| link.credential) else {
+            return Ok(());
+        };
+        // A newcomer learns from the echo that it is accepted.
+        let operations = read_operations(message)?;
+        let is_application = !is_answer && operations.first().is_some_and(|first| first.id == credential.identity);
+        let source = (!is_application).then_some(peer);
+        let merged = self.merge_from(&operations, Sender::Peer(credential), source, now);
+        if let Some(link) = self.links.get_mut(&peer).filter(|link| is_answer && link.is_asking) {
+            link.is_asking = false;
+            link.is_merged = true;
+            self.ask(peer);
+        }
+        match merged {
+            Err(LogError::Signature) => Err(WireError::OutOfRange("signature")),
+            Ok(()) | Err(LogError::Full) => Ok(()),
+        }
+    }
+
+    /// Sends a LOG if its contents have changed, and admits the link or ends that.
+    fn advance(&mut self, peer: Peer, now: Timestamp) {
+        let (own, state) = (self.role(), self.log_state());
+        let Some(link) = self.links.get_mut(&peer) else { return };
+        link.is_merged |= link
+            .received
+            .is_some_and(|state| state.digests[0] == self.log.digest(false));
+        let is_waiting = !link.is_merged || self.is_awaiting_relay && link.sent.is_none_or(|sent| sent.roles.is_none());
+        let stays = link.admitted.filter(|_| self.mutated.is(Mutation::RemovedStaysLinked));
+        let roles = own.zip(self.log.role_of(&link.credential)).map(<[Role; 2]>::from);
+        let state = LogState {
+            roles: roles.filter(|_| !is_waiting).or(stays),
+            ..state
+        };
+        let theirs = link
+            .received
+            .and_then(|state| state.roles)
+            .map(|[theirs, own]| [own, theirs]);
+        let admitted = state.roles.filter(|roles| theirs == Some(*roles));
+        let before = core::mem::replace(&mut link.admitted, admitted);
+        let member = MemberId::of(&link.credential.identity);
+        if before.is_some() && before != admitted {
+            self.outputs.push_back(RosterOutput::Feed(Input::PeerDown { peer }));
+        }
+        if link.sent.replace(state) != Some(state) {
+            self.outputs.push_back(RosterOutput::Send(peer, state.encode()));
+        }
+        if let Some([_, role]) = admitted.filter(|_| before != admitted) {
+            let is_writer = role >= Role::Writer;
+            self.feed(Input::PeerUp {
+                peer,
+                member,
+                is_writer,
+            });
+        }
+        if self.is_level_with_writer() {
+            self.on_log_copied(now);
+        }
+    }
+
+    fn log_state(&self) -> LogState {
+        LogState {
+            version: self.version,
+            digests: [false, true].map(|with_names| self.log.digest(with_names)),
+            roles: None,
+        }
+    }
+
+    fn offer_application(&mut self, peer: Peer) {
+        // Only members may see the name.
+        let is_member = self
+            .links
+            .get(&peer)
+            .is_some_and(|link| self.log.role_of(&link.credential).is_some());
+        let offered = self
+            .application
+            .iter()
+            .filter(|operation| is_member || !operation.is_name());
+        let message: Vec<u8> = offered.flat_map(|operation| operation.bytes()).copied().collect();
+        if !message.is_empty() {
+            self.send_parts(peer, PartKind::Push, &message);
+        }
+    }
+
+    fn send_parts(&mut self, peer: Peer, kind: PartKind, message: &[u8]) {
+        self.outputs.extend(
+            kind.frames(message)
+                .into_iter()
+                .map(|frame| RosterOutput::Send(peer, frame)),
+        );
+    }
+
+    fn peers(&self) -> Vec<Peer> {
+        self.links.keys().copied().collect()
+    }
+}

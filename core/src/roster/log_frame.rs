@@ -1,0 +1,106 @@
+//! The frames by which the two ends of a link merge their logs.
+//!
+//! ```text
+//! LOG         32, version (1), digest without names (16), digest (16), own role (1), your role (1)
+//! IDS         33, flags (1), a part of: count, count x id
+//! OPERATIONS  34, flags (1), a part of: operations
+//! flags       1 more parts follow   2 these operations answer IDS
+//! ```
+
+use alloc::vec::Vec;
+
+use crate::{
+    membership::{LogDigest, Role},
+    wire::{Frame, WireError, bytes::Reader},
+};
+
+const LOG: u8 = 32;
+const IDS: u8 = 33;
+const OPERATIONS: u8 = 34;
+
+/// A frame about the membership log.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum LogFrame<'a> {
+    /// The state of the sender's log.
+    Log(LogState),
+    /// A part of a longer message, and whether more follow.
+    Part(PartKind, &'a [u8], bool),
+}
+
+/// The contents of a LOG frame.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct LogState {
+    pub(super) version: u8,
+    /// The digests without and with names.
+    pub(super) digests: [LogDigest; 2],
+    /// The roles of the sender and the receiver, if the sender is ready to exchange data.
+    pub(super) roles: Option<[Role; 2]>,
+}
+
+/// The kind of a message that may take several frames.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum PartKind {
+    /// The ids of the sender's operations. It asks for the others.
+    Ids,
+    /// The operations that were asked for.
+    Answer,
+    /// New operations.
+    Push,
+}
+
+impl<'a> LogFrame<'a> {
+    /// Returns the name that PROTOCOL.md gives such a frame. `None` for any other frame.
+    pub fn kind_name(frame: &[u8]) -> Option<&'static str> {
+        match *frame.first()? {
+            LOG => Some("LOG"),
+            IDS => Some("IDS"),
+            OPERATIONS => Some("OPERATIONS"),
+            _ => None,
+        }
+    }
+
+    pub(super) fn parse(frame: &'a [u8]) -> Result<Self, WireError> {
+        let mut reader = Reader::new(frame);
+        let [kind, second] = reader.array()?;
+        let part = match (kind, second & !1) {
+            (LOG, _) => {
+                let digests = [LogDigest(reader.array()?), LogDigest(reader.array()?)];
+                let [own, yours] = reader.array()?.map(Role::from_byte);
+                reader.finish()?;
+                return Ok(Self::Log(LogState {
+                    version: second,
+                    digests,
+                    roles: own.zip(yours).map(Into::into),
+                }));
+            }
+            (IDS, 0) => PartKind::Ids,
+            (OPERATIONS, 0) => PartKind::Push,
+            (OPERATIONS, 2) => PartKind::Answer,
+            _ => return Err(WireError::UnknownFrame(kind)),
+        };
+        Ok(Self::Part(part, reader.rest(), second & 1 != 0))
+    }
+}
+
+impl LogState {
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let roles = self.roles.map_or([0; 2], |roles| roles.map(|role| role as u8));
+        [&[LOG, self.version][..], &self.digests[0].0, &self.digests[1].0, &roles].concat()
+    }
+}
+
+impl PartKind {
+    /// Cuts a message into frames, at least one.
+    pub fn frames(self, mut message: &[u8]) -> Vec<Vec<u8>> {
+        let mut frames = Vec::new();
+        loop {
+            let (part, rest) = message.split_at(message.len().min(Frame::PAYLOAD_BYTES_MAX));
+            let flags = u8::from(!rest.is_empty()) | u8::from(self == Self::Answer) << 1;
+            frames.push([&[if self == Self::Ids { IDS } else { OPERATIONS }, flags], part].concat());
+            if rest.is_empty() {
+                return frames;
+            }
+            message = rest;
+        }
+    }
+}

@@ -1,0 +1,52 @@
+// Sharing read-only, promoting and removing, with three browsers.
+import { expect, expectAccessible, test, type Visitor } from '../../board.ts';
+
+async function choose(admin: Visitor, name: string, option: string): Promise<void> {
+  await admin.button('People and boards').click();
+  await admin.page.getByLabel(`Role of ${name}`).selectOption(option);
+}
+
+test('a viewer cannot edit until it is promoted, and a removed person gets nothing new', async ({
+  pair: [ada, cleo],
+  visit,
+}) => {
+  const viewer = await visit({ path: await ada.invite('Can view') });
+  await expect(viewer.root).toContainText('You can view this board.');
+  await expect(viewer.likes('Pack')).toBeDisabled();
+  await expect(viewer.root.getByRole('button', { name: /^Add a card/ })).toHaveCount(0);
+  await expectAccessible(viewer.page);
+  await viewer.button('People and boards').click();
+  await viewer.page.getByLabel('Your name').fill('Vera');
+  await viewer.page.keyboard.press('Escape');
+  await cleo.rename('Pack', 'Pack light');
+  await expect(viewer.card('Pack light')).toBeVisible();
+
+  await choose(ada, 'Vera', 'Can edit');
+  await expectAccessible(ada.page);
+  await ada.page.keyboard.press('Escape');
+  await expect(viewer.likes('Pack light')).toBeEnabled();
+  await viewer.rename('Pack light', 'Pack snacks');
+  await expect(cleo.card('Pack snacks')).toBeVisible();
+
+  await choose(ada, 'Cleo', 'Remove…');
+  await ada.button('Remove').click();
+  await expect(ada.page.getByLabel('Role of Cleo')).toHaveCount(0);
+  await ada.page.keyboard.press('Escape');
+  await ada.rename('Pack snacks', 'Pack a surprise');
+  await expect(viewer.card('Pack a surprise')).toBeVisible();
+  await cleo.page.reload();
+  await expect(cleo.root).toContainText('You were removed from this board.');
+  await expect(cleo.likes('Pack snacks')).toBeDisabled();
+});
+
+test('a public link shows the board to anybody, until it is ended', { tag: '@long' }, async ({ visit }) => {
+  const ada = await visit();
+  const path = await ada.invite('Public');
+  await expect(ada.whereabouts).toContainText('in the encrypted mailbox');
+  const visitor = await visit({ path });
+  await expect(visitor.likes('Pack')).toBeDisabled();
+  await ada.button('People and boards').click();
+  await ada.button(/^End the link: Anybody/).click();
+  await expect(ada.button(/^End the link: Anybody/)).toHaveCount(0);
+  await expect(visitor.root).toContainText('This link lets nobody in any more.', { timeout: 30_000 });
+});

@@ -1,0 +1,283 @@
+//! Invitations and changes of roles. `gossipstore_core::roster` has the rules. This module adds
+//! what takes time: it reads the mailboxes before a right is taken away, and waits for the disk.
+
+mod closing;
+mod list;
+
+use std::{error::Error, fmt, sync::Arc, time::Duration};
+
+use futures::{
+    StreamExt as _,
+    future::{Either, select},
+    stream::FuturesUnordered,
+};
+use futures_timer::Delay;
+use gossipstore_core::{
+    id::MemberId,
+    membership::{Invitation, InvitationError, PackHash, Role, Terms},
+    replica::CommandError,
+    roster::{MemberError, Roster},
+    time::Timestamp,
+};
+
+pub use self::list::{InvitationInfo, MemberInfo, MemberList, MemberRole};
+use crate::{
+    error::StoreError,
+    replica::{SharedReplica, events::WatchedPrefixes},
+};
+
+/// How long a change waits for the first mailbox, and then for the others. A slow relay must not
+/// hold up a removal.
+const READING_TIMEOUT: Duration = Duration::from_secs(30);
+const STRAGGLER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The members of an open store. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Members {
+    store: Arc<SharedReplica>,
+    /// The name of the store.
+    name: Arc<str>,
+}
+
+/// The conditions of a new invitation.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct InviteOptions {
+    /// The role that it gives. The default is writer, and reader for a public link.
+    pub role: Option<MemberRole>,
+    /// How many may join by it. The default is 1,000, and 1 for an admin.
+    pub uses: Option<u32>,
+    /// When it ends, in seconds since 1970. The default is in seven days, and never for a public
+    /// link.
+    pub expires: Option<u64>,
+    /// Whether anybody can read with it, without joining.
+    pub is_public: bool,
+}
+
+/// Why a member or an invitation was not changed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum MembersError {
+    /// The rules do not allow it. Nothing was changed.
+    Refused(MemberError),
+    /// The store has mailboxes, and none has answered. Nothing was changed.
+    MailboxUnreachable,
+    /// The name of the store or its relays do not fit an invitation. Nothing was changed.
+    Invitation(InvitationError),
+    /// The store is closed, or the change is made but not durable.
+    Store(StoreError),
+}
+
+impl Members {
+    pub(crate) fn new(store: Arc<SharedReplica>, name: Arc<str>) -> Self {
+        Self { store, name }
+    }
+
+    /// Returns the members and the open invitations.
+    /// [`NodeEvent::MembersChanged`](crate::NodeEvent::MembersChanged) reports changes.
+    pub fn list(&self) -> MemberList {
+        self.store.read_roster(MemberList::of)
+    }
+
+    /// Returns an invitation for [`Options::join`](crate::Options::join): text for the fragment of
+    /// a link.
+    ///
+    /// With the default options, it returns the last such invitation while half of its time is
+    /// left. Other members than admins get the one that they came by, while that is open.
+    ///
+    /// # Errors
+    /// Fails if this member is no admin, or if the options do not fit together.
+    pub async fn invite(&self, options: InviteOptions) -> Result<String, MembersError> {
+        self.change(|roster, now| {
+            // A name that is too long must not leave an invitation behind.
+            let terms = options.terms(roster, now)?;
+            let mut invitation = roster.invitation_for(&self.name, roster.keys().ticket(0, terms, &[]));
+            invitation.encode()?;
+            invitation.ticket = match options == InviteOptions::default() {
+                true => roster.invite_by_default(now)?,
+                false => roster.invite(terms, now)?,
+            };
+            Ok(invitation.encode()?)
+        })
+        .await
+    }
+
+    /// Changes the role of a member, or removes it with `None`. A lower role also revokes the
+    /// invitations that it has made or come by.
+    ///
+    /// Before a right is taken away, the mailboxes are read, so that the member's writes in them
+    /// stay. With `force`, the change is also made if none answers.
+    ///
+    /// # Errors
+    /// Fails if this member is no admin above the other, or if no mailbox answers.
+    pub async fn set_role(&self, member: MemberId, role: Option<MemberRole>, force: bool) -> Result<(), MembersError> {
+        let role = role.map(Into::into);
+        // The log of a mailbox may have the member, or another role for it.
+        let checked = self.store.read_roster(|roster, _| roster.check_role(member, role));
+        let packs = match checked {
+            Err(error) if error != MemberError::NoSuchMember => return Err(error.into()),
+            Ok(false) => Vec::new(),
+            _ => self.valid_packs(force).await?,
+        };
+        self.change(|roster, now| Ok(roster.set_role(member, role, &packs, now)?))
+            .await
+    }
+
+    /// Ends an invitation. Those who have joined by it stay. `force` is as for [`Self::set_role`].
+    ///
+    /// # Errors
+    /// Fails if this member is no admin, if there is no such invitation, or if no mailbox answers.
+    pub async fn revoke(&self, invitation: &str, force: bool) -> Result<(), MembersError> {
+        let id = self.store.read_roster(|roster, _| {
+            let mut ids = roster.log().invitations().iter().map(|invitation| invitation.id);
+            let id = ids.find(|id| id.to_string() == invitation).unwrap_or_default();
+            roster.check_revoke(&id).map(|_| id)
+        })?;
+        let packs = self.valid_packs(force).await?;
+        self.change(|roster, now| Ok(roster.revoke(&id, &packs, now)?)).await
+    }
+
+    /// Takes the invitation and the member's name of another call that opens this store; see
+    /// [`Options`](crate::Options). An invitation to another store is left out.
+    ///
+    /// # Errors
+    /// Fails if the store is closed.
+    pub fn introduce(&self, invitation: Option<&Invitation>, name: Option<&str>) -> Result<(), StoreError> {
+        self.store.update_roster(|roster, now| {
+            name.into_iter().for_each(|name| roster.suggest_name(name, now));
+            if let Some(invitation) = invitation.filter(|invitation| roster.membership().matches(invitation)) {
+                roster.use_ticket(&invitation.ticket, now);
+            }
+        })
+    }
+
+    /// Sets the name of this member.
+    ///
+    /// # Errors
+    /// Fails if the name is longer than 128 bytes, or if this device is no member.
+    pub async fn set_name(&self, name: &str) -> Result<(), MembersError> {
+        self.change(|roster, now| Ok(roster.set_name(name, now)?)).await
+    }
+
+    /// Merges the logs of two stores of this process, without linking them. So a newcomer joins at
+    /// once. For tests and simulations.
+    ///
+    /// # Errors
+    /// Fails if one of the stores is closed.
+    pub fn exchange_logs(&self, other: &Self) -> Result<(), StoreError> {
+        for (from, to) in [(self, other), (other, self), (self, other), (other, self)] {
+            let operations = from
+                .store
+                .read_roster(|roster, _| [roster.log().operations(), roster.application()].concat());
+            // The operations of another store are left out.
+            let _ = to.store.update_roster(|roster, now| roster.merge(&operations, now))?;
+        }
+        Ok(())
+    }
+
+    /// Changes the roster, and waits until that is durable.
+    async fn change<T>(
+        &self,
+        change: impl FnOnce(&mut Roster, Timestamp) -> Result<T, MembersError>,
+    ) -> Result<T, MembersError> {
+        self.store.check_disk(CommandError::StorageFails)?;
+        let result = self.store.update_roster(change)??;
+        if let Some(durable) = self.store.durable() {
+            durable.await?;
+            self.store.check_disk(CommandError::NotDurable)?;
+        }
+        Ok(result)
+    }
+
+    /// Returns the valid packs of the mailboxes that answer, after merging their logs.
+    async fn valid_packs(&self, force: bool) -> Result<Vec<PackHash>, MembersError> {
+        match self.read_mailboxes().await {
+            Reading {
+                count: 1.., answers: 0, ..
+            } if !force => Err(MembersError::MailboxUnreachable),
+            reading => Ok(reading.packs),
+        }
+    }
+
+    async fn read_mailboxes(&self) -> Reading {
+        let mut events = self.store.subscribe(Some(WatchedPrefixes::default()));
+        while self.store.is_connecting_to_mailbox() && events.next().await.is_some() {}
+        let (count, connected) = self.store.connected_mailboxes();
+        let mut lists: FuturesUnordered<_> = connected.iter().map(|mailbox| mailbox.valid_packs()).collect();
+        let mut reading = Reading {
+            count,
+            answers: 0,
+            packs: Vec::new(),
+        };
+        let mut deadline = Delay::new(READING_TIMEOUT);
+        while let Either::Left((Some(list), _)) = select(lists.next(), &mut deadline).await {
+            if list.is_some() && reading.answers == 0 {
+                deadline = Delay::new(STRAGGLER_TIMEOUT);
+            }
+            reading.answers += usize::from(list.is_some());
+            reading.packs.extend(list.into_iter().flatten());
+        }
+        reading
+    }
+}
+
+/// The result of asking all mailboxes for their lists.
+struct Reading {
+    /// The number of mailboxes, and of those that have answered.
+    count: usize,
+    answers: usize,
+    packs: Vec<PackHash>,
+}
+
+impl InviteOptions {
+    fn terms(&self, roster: &Roster, now: Timestamp) -> Result<Terms, MemberError> {
+        let defaults = match self.is_public {
+            true => Terms {
+                role: self.role.map_or(Role::Reader, Into::into),
+                uses: 0,
+                expires: u64::MAX,
+            },
+            false => roster.default_terms(self.role.map_or(Role::Writer, Into::into), now),
+        };
+        let terms = Terms {
+            uses: self.uses.unwrap_or(defaults.uses),
+            expires: self.expires.unwrap_or(defaults.expires),
+            ..defaults
+        };
+        (terms.is_public() == self.is_public)
+            .then_some(terms)
+            .ok_or(MemberError::InvalidTerms)
+    }
+}
+
+impl From<MemberError> for MembersError {
+    fn from(error: MemberError) -> Self {
+        Self::Refused(error)
+    }
+}
+
+impl From<InvitationError> for MembersError {
+    fn from(error: InvitationError) -> Self {
+        Self::Invitation(error)
+    }
+}
+
+impl From<StoreError> for MembersError {
+    fn from(error: StoreError) -> Self {
+        Self::Store(error)
+    }
+}
+
+impl fmt::Display for MembersError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Refused(error) => error.fmt(f),
+            Self::MailboxUnreachable => f.write_str(
+                "no mailbox has answered, so writes and newcomers that only a mailbox knows would be lost; try again when online, or pass `force`",
+            ),
+            Self::Invitation(error) => error.fmt(f),
+            Self::Store(error) => error.fmt(f),
+        }
+    }
+}
+
+impl Error for MembersError {}

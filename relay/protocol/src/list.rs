@@ -1,0 +1,160 @@
+//! The part of LIST by which a member and a relay merge their logs, and the relay's decision on a
+//! request.
+//!
+//! ```text
+//! offer = count, count x id, length, operations
+//! head  = flags (1), time, digest of the log (16), [length, the relay's peer id], [offer]
+//! flags   1 the list is unchanged   2 the mailbox has files   4 the request is denied, and the
+//!         peer id follows   8 an offer follows
+//! ```
+
+use alloc::vec::Vec;
+
+use crate::{
+    bytes::{DecodeError, Reader, Writer as _},
+    mailbox::{Request, RequestSignature},
+    members::{
+        Body, Credential, LOG_BYTES_MAX, Log, LogDigest, LogError, OperationId, Role, Sender, read_ids, read_operations,
+    },
+};
+
+/// By how many seconds the time of a request may differ from the relay's. That limits replays.
+pub const CLOCK_TOLERANCE: u64 = 10 * 60;
+
+/// The longest peer id, in bytes.
+const PEER_BYTES_MAX: usize = 64;
+
+/// One side's part of merging two logs.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct LogOffer<'a> {
+    /// The operations that it has.
+    pub ids: Vec<OperationId>,
+    /// Those that the other side lacks, encoded.
+    pub operations: &'a [u8],
+}
+
+/// The beginning of the answer to [`Action::List`](crate::mailbox::Action::List).
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ListHead<'a> {
+    /// Whether the list is the one that the request named. No packs follow then.
+    pub is_unchanged: bool,
+    /// Whether the mailbox has files.
+    pub has_files: bool,
+    /// The relay's time, in seconds since 1970.
+    pub time: u64,
+    /// The digest of the relay's log, with names unless the request is denied.
+    pub log: LogDigest,
+    /// Set if the signer may not read, or its time is wrong: the relay's peer id, from which the
+    /// access key is derived. No packs follow then.
+    pub denied_by: Option<&'a [u8]>,
+    /// The answer to an offer.
+    pub offer: Option<LogOffer<'a>>,
+}
+
+impl<'a> LogOffer<'a> {
+    pub(crate) fn write(&self, out: &mut Vec<u8>) {
+        OperationId::write_all(&self.ids, out);
+        out.varint(self.operations.len() as u64);
+        out.put(self.operations);
+    }
+
+    pub(crate) fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
+        let ids = read_ids(reader)?;
+        let length = reader.length("operations", LOG_BYTES_MAX + 1024)?;
+        Ok(Self {
+            ids,
+            operations: reader.take(length)?,
+        })
+    }
+}
+
+impl<'a> ListHead<'a> {
+    /// Encodes the head.
+    pub fn encode(&self) -> Vec<u8> {
+        let flags = [
+            self.is_unchanged,
+            self.has_files,
+            self.denied_by.is_some(),
+            self.offer.is_some(),
+        ];
+        let mut out = Vec::from([flags.iter().rev().fold(0, |byte, flag| byte << 1 | u8::from(*flag))]);
+        out.varint(self.time);
+        out.put(&self.log.0);
+        if let Some(peer) = self.denied_by {
+            out.varint(peer.len() as u64);
+            out.put(peer);
+        }
+        self.offer.iter().for_each(|offer| offer.write(&mut out));
+        out
+    }
+
+    /// Splits an answer into its head, and the argument of
+    /// [`read_list`](crate::mailbox::read_list).
+    ///
+    /// # Errors
+    /// If the head is malformed.
+    pub fn split(answer: &'a [u8]) -> Result<(Self, &'a [u8]), DecodeError> {
+        let mut reader = Reader::new(answer);
+        let flags = reader.byte()?;
+        let head = Self {
+            is_unchanged: flags & 1 != 0,
+            has_files: flags & 2 != 0,
+            time: reader.varint()?,
+            log: LogDigest(reader.array()?),
+            denied_by: match flags & 4 {
+                0 => None,
+                _ => Some(
+                    reader
+                        .length("peer id", PEER_BYTES_MAX)
+                        .and_then(|length| reader.take(length))?,
+                ),
+            },
+            offer: (flags & 8 != 0).then(|| LogOffer::read(&mut reader)).transpose()?,
+        };
+        Ok((head, reader.rest()))
+    }
+}
+
+impl Log {
+    /// Returns the role with which a relay serves a request at a time, in seconds since 1970. An
+    /// open public link counts as a reader.
+    pub fn role_for(&self, request: &Request<'_>, signature: &RequestSignature, now: u64) -> Option<Role> {
+        let member = self.member(&request.signer).map(|member| (member.keys, member.role));
+        let link = self
+            .invitation(&request.signer)
+            .filter(|link| link.terms.is_public() && link.is_open(now));
+        let (keys, role) = member.or(link.map(|link| (link.keys, Some(Role::Reader))))?;
+        role.filter(|_| request.time.abs_diff(now) <= CLOCK_TOLERANCE && signature.is_by(&keys.signing))
+    }
+
+    /// Merges the operations of a request at a relay, like [`Self::merge`]. Malformed ones count as
+    /// wrongly signed.
+    ///
+    /// # Errors
+    /// As [`Self::merge`].
+    pub fn merge_offer(
+        &self,
+        request: &Request<'_>,
+        signature: &RequestSignature,
+        offered: &[u8],
+        now: u64,
+    ) -> Result<Option<Self>, LogError> {
+        let offered = read_operations(offered).map_err(|_| LogError::Signature)?;
+        // The signer may be new here, as is everybody in a new mailbox.
+        let key = self
+            .operations()
+            .iter()
+            .chain(&offered)
+            .find_map(|operation| match operation.draft.body {
+                Body::Key(keys) if operation.id == request.signer => Some(keys.signing),
+                _ => None,
+            });
+        let identity = request.signer;
+        let proved = key.filter(|key| signature.is_by(key));
+        self.merge(
+            &offered,
+            proved.map_or(Sender::Unknown, |key| Sender::Peer(Credential { identity, key })),
+            now,
+        )
+    }
+}

@@ -1,0 +1,89 @@
+//! Methods for members and invitations. Their promises resolve when the change is durable.
+
+use gossipstore_core::id::MemberId;
+use gossipstore_net::{Invitation, InviteOptions, MemberError, MemberRole, MembersError};
+use js_sys::Promise;
+use serde::Deserialize;
+use tsify::Tsify;
+use wasm_bindgen::prelude::*;
+
+use super::WasmStore;
+use crate::{convert, error::Failure, promise::promise};
+
+/// A change of the membership log. The facade has checked the types.
+#[derive(Deserialize, Tsify)]
+#[serde(rename_all = "camelCase")]
+enum MemberChange {
+    /// The role, the number of uses, the expiry in seconds since 1970, and whether it is public.
+    Invite(Option<MemberRole>, Option<u32>, Option<f64>, bool),
+    /// The member, its role or none, and whether to force it.
+    SetRole(String, Option<MemberRole>, bool),
+    /// The invitation, and whether to force it.
+    Revoke(String, bool),
+    SetName(String),
+}
+
+#[wasm_bindgen]
+impl WasmStore {
+    /// Returns the members and the open invitations.
+    #[wasm_bindgen(unchecked_return_type = "MemberList")]
+    pub fn members(&self) -> Result<JsValue, Failure> {
+        convert::to_js(&match self.partial() {
+            Some(partial) => partial.members(),
+            None => self.handle()?.members().list(),
+        })
+    }
+
+    /// Changes the membership log. Resolves with the text of an invitation, if it has made one.
+    #[wasm_bindgen(js_name = changeMembers, unchecked_return_type = "Promise<string>")]
+    pub fn change_members(
+        &self,
+        #[wasm_bindgen(unchecked_param_type = "MemberChange")] change: JsValue,
+    ) -> Result<Promise, Failure> {
+        let (members, change) = (self.handle()?.members(), serde_wasm_bindgen::from_value(change)?);
+        Ok(promise(async move {
+            match change {
+                MemberChange::Invite(role, uses, expires, is_public) => {
+                    let expires = expires.map(|at| at as u64);
+                    return Ok(members
+                        .invite(InviteOptions {
+                            role,
+                            uses,
+                            expires,
+                            is_public,
+                        })
+                        .await?
+                        .into());
+                }
+                MemberChange::SetRole(member, role, force) => {
+                    let member = MemberId::parse(&member).ok_or(MembersError::Refused(MemberError::NoSuchMember))?;
+                    members.set_role(member, role, force).await?;
+                }
+                MemberChange::Revoke(invitation, force) => members.revoke(&invitation, force).await?,
+                MemberChange::SetName(name) => members.set_name(&name).await?,
+            }
+            Ok("".into())
+        }))
+    }
+
+    /// Takes the invitation and the member's name of another call that opens this store.
+    pub fn introduce(&self, invitation: Option<String>, name: Option<String>) -> Result<(), Failure> {
+        let invitation = invitation.as_deref().map(Invitation::decode).transpose()?;
+        Ok(self
+            .handle()?
+            .members()
+            .introduce(invitation.as_ref(), name.as_deref())?)
+    }
+
+    /// Returns the secrets of this member, for the option `recoveryCopy`.
+    #[wasm_bindgen(js_name = recoveryCopy)]
+    pub fn recovery_copy(&self) -> Result<String, Failure> {
+        Ok(self.handle()?.membership().to_text())
+    }
+
+    /// Merges the membership logs of two stores of this page, for tests.
+    #[wasm_bindgen(js_name = exchangeLogs)]
+    pub fn exchange_logs(&self, other: &WasmStore) -> Result<(), Failure> {
+        Ok(self.handle()?.members().exchange_logs(&other.handle()?.members())?)
+    }
+}

@@ -1,0 +1,42 @@
+/**
+ * The recovery copy: the secrets of the member beside the store's own database. If the browser
+ * loses or deletes the database, the secret of the member is lost with it. Opening the store by its
+ * name would then create another store, which never finds the members of the first.
+ *
+ * The copy is in `localStorage`, which Chromium keeps in other files, and which is deleted with the
+ * rest when the user clears the site's data.
+ */
+const PREFIX = 'gossipstore/';
+
+/**
+ * Returns the recovery copy of the store of this name, as it was when the store was last
+ * open.
+ */
+export function loadRecoveryCopy(name: string): string | undefined {
+  try {
+    return globalThis.localStorage?.getItem(PREFIX + name) ?? undefined;
+  } catch {
+    // A browser that stores nothing for the page throws on access. The store opens without the
+    // copy.
+    return undefined;
+  }
+}
+
+/** Saves the recovery copy of a store. */
+export function saveRecoveryCopy(name: string, copy: string): void {
+  if (loadRecoveryCopy(name) === copy) return;
+  try {
+    globalThis.localStorage?.setItem(PREFIX + name, copy);
+  } catch {
+    // The quota is exhausted. The store works without the copy.
+  }
+}
+
+/** Deletes the recovery copy, so that a later `open` does not restore the store. */
+export function deleteRecoveryCopy(name: string): void {
+  try {
+    globalThis.localStorage?.removeItem(PREFIX + name);
+  } catch {
+    // If `localStorage` cannot be accessed, `loadRecoveryCopy` finds nothing there either.
+  }
+}
