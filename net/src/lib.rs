@@ -44,6 +44,7 @@ mod handle;
 mod limits;
 mod link;
 pub mod mailbox;
+mod member_list;
 mod members;
 mod membership;
 #[cfg(test)]
@@ -67,7 +68,8 @@ pub use gossipstore_core::{
     roster::MemberError,
 };
 pub use handle::{Exported, Handle};
-pub use members::{InvitationInfo, InviteOptions, MemberInfo, MemberList, MemberRole, Members, MembersError};
+pub use member_list::{InvitationInfo, MemberInfo, MemberList, MemberRole};
+pub use members::{InviteOptions, Members, MembersError};
 pub use node::Node;
 pub use open::{Opening, open, open_simulated, open_stored};
 pub use options::{FileLimit, IceServer, Options};

@@ -15,7 +15,7 @@ use gossipstore_core::{
 use crate::{
     error::OpenError,
     handle::Handle,
-    members::MemberList,
+    member_list::MemberList,
     membership,
     node::{Node, start},
     options::Options,

@@ -303,7 +303,7 @@ mod tests {
     #[test]
     fn holds_back_the_end_of_a_pack_with_another_hash() {
         let (events, end) = (vec![2; 70_000], vec![5; 70_000]);
-        let expected = PackBytes::of(blake3::Hasher::new().update(&pack(&[events.clone()])));
+        let expected = PackBytes::of(blake3::Hasher::new().update(&pack(core::slice::from_ref(&events))));
         let (mut reader, mut read) = (PackReader::new(cipher(), Some(expected)), Vec::new());
         assert!(
             reader

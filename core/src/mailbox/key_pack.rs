@@ -14,11 +14,17 @@ use core::fmt;
 
 use zeroize::Zeroizing;
 
-use super::{PackId, cipher::PackCipher};
+use super::{PACKS_MAX, PackId, cipher::PackCipher};
 use crate::{
     membership::{EncryptionKey, KeyPair, Log, Operation, read_operations, secret::derive},
     wire::bytes::{DecodeError, Reader, Writer as _},
 };
+
+/// How many keys a key pack keeps although no listed pack uses them. Uploads under way do.
+pub(super) const RECENT_KEYS: usize = 8;
+
+/// The most older keys in a key pack.
+const KEYS_MAX: usize = PACKS_MAX + RECENT_KEYS;
 
 const HINT_BYTES: usize = 4;
 const RECIPIENT_BYTES: usize = HINT_BYTES + 32 + 16;
@@ -135,7 +141,7 @@ impl KeyPack {
         let contents = PackCipher::new(&key.0, id, None).open_summary(reader.rest());
         let contents = Zeroizing::new(contents.ok_or(DecodeError::OutOfRange("sealed keys"))?);
         let (mut reader, mut keys) = (Reader::new(&contents), Vec::from([key]));
-        for _ in 0..reader.length("keys", super::keyring::KEYS_MAX)? {
+        for _ in 0..reader.length("keys", KEYS_MAX)? {
             keys.push(PackKey(Zeroizing::new(reader.array()?)));
         }
         let operations = read_operations(reader.rest())?;

@@ -4,17 +4,11 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    KeyId, Listed, PACKS_MAX, PackId,
+    KeyId, Listed, PackId,
     header::{Contents, Header, PackBytes},
     key_pack::{KeyPack, PackKey},
 };
 use crate::membership::{KeyPair, LOG_BYTES_MAX, Operation};
-
-/// How many keys a key pack keeps although no listed pack uses them. Uploads under way do.
-pub(super) const RECENT_KEYS: usize = 8;
-
-/// The most older keys in a key pack.
-pub(super) const KEYS_MAX: usize = PACKS_MAX + RECENT_KEYS;
 
 /// The longest key pack: the log, its members and invitations, and the keys.
 const KEY_PACK_BYTES_MAX: u64 = 2 * LOG_BYTES_MAX as u64;

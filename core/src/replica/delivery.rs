@@ -81,7 +81,7 @@ impl Replica {
         }
     }
 
-    /// Handles [`Input::CopiesLost`](super::Input::MailboxErased).
+    /// Handles [`Input::CopiesLost`](super::Input::CopiesLost).
     pub(super) fn on_copies_lost(&mut self) {
         self.update_deliveries(|_, delivery| delivery.confirmed = 0);
         self.confirm_by_members();

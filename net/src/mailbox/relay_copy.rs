@@ -74,7 +74,7 @@ pub(super) struct RelayCopy {
 
 enum Outcome {
     Located(Located),
-    Listed(Packs),
+    Listed(Box<Packs>),
 }
 
 impl RelayCopy {
@@ -155,8 +155,10 @@ impl RelayCopy {
             match (step, packs) {
                 (Step::Locate, _) if client.relay.is_in_cluster => client.locate().await.map(Outcome::Located),
                 (Step::Locate, _) => Ok(Outcome::Located(Vec::new())),
-                (Step::Upload, Some(packs)) => client.upload_missing(packs).await.map(Outcome::Listed),
-                (Step::Read | Step::Upload, packs) => client.read_missing(packs).await.map(Outcome::Listed),
+                (Step::Upload, Some(packs)) => client.upload_missing(packs).await.map(Box::new).map(Outcome::Listed),
+                (Step::Read | Step::Upload, packs) => {
+                    client.read_missing(packs).await.map(Box::new).map(Outcome::Listed)
+                }
             }
         };
         self.step = Some((step, Box::pin(outcome)));
@@ -204,7 +206,7 @@ impl RelayCopy {
                         .own_log()
                         .filter(|_| self.client.as_ref().is_some_and(|client| client.has_log_of(&packs)));
                 }
-                self.set_packs(packs);
+                self.set_packs(*packs);
                 if step == Step::Upload {
                     self.schedule.on_succeeded();
                     // The packs of other members are left to them.

@@ -2,7 +2,6 @@
 //! what takes time: it reads the mailboxes before a right is taken away, and waits for the disk.
 
 mod closing;
-mod list;
 
 use std::{error::Error, fmt, sync::Arc, time::Duration};
 
@@ -20,9 +19,9 @@ use gossipstore_core::{
     time::Timestamp,
 };
 
-pub use self::list::{InvitationInfo, MemberInfo, MemberList, MemberRole};
 use crate::{
     error::StoreError,
+    member_list::{MemberList, MemberRole},
     replica::{SharedReplica, events::WatchedPrefixes},
 };
 

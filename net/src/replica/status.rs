@@ -7,7 +7,7 @@ use libp2p::PeerId;
 
 use super::{SharedReplica, State};
 use crate::{
-    members::MemberRole,
+    member_list::MemberRole,
     replica::events::NodeEvent,
     status,
     status::{PeerPath, PeerStatus, Refusals, RelayStatus, Role, Status, StorageKind, StorageStatus, SyncState},

@@ -14,7 +14,7 @@ pub use self::{
     access::{Access, InvitationRefusal},
     refusals::Refusals,
 };
-use crate::members::MemberRole;
+use crate::member_list::MemberRole;
 
 /// Where the data is stored, which members are connected, and why something does not work. All
 /// fields describe the same moment.

@@ -9,7 +9,7 @@ use gossipstore_core::{
 
 use crate::{
     error::{OpenError, unreadable},
-    members::MemberList,
+    member_list::MemberList,
     status,
     status::{Access, FilesStatus, Refusals, RelayStatus, Role, Status, StorageKind, StorageStatus, SyncState},
     storage::{Record, StorageReader},

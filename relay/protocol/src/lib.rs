@@ -14,6 +14,7 @@ extern crate alloc;
 
 pub mod bytes;
 pub mod list;
+mod log_offer;
 pub mod mailbox;
 pub mod members;
 pub mod relay_url;

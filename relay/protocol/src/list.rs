@@ -10,12 +10,11 @@
 
 use alloc::vec::Vec;
 
+pub use crate::log_offer::LogOffer;
 use crate::{
     bytes::{DecodeError, Reader, Writer as _},
     mailbox::{Request, RequestSignature},
-    members::{
-        Body, Credential, LOG_BYTES_MAX, Log, LogDigest, LogError, OperationId, Role, Sender, read_ids, read_operations,
-    },
+    members::{Body, Credential, Log, LogDigest, LogError, Role, Sender, read_operations},
 };
 
 /// By how many seconds the time of a request may differ from the relay's. That limits replays.
@@ -23,15 +22,6 @@ pub const CLOCK_TOLERANCE: u64 = 10 * 60;
 
 /// The longest peer id, in bytes.
 const PEER_BYTES_MAX: usize = 64;
-
-/// One side's part of merging two logs.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct LogOffer<'a> {
-    /// The operations that it has.
-    pub ids: Vec<OperationId>,
-    /// Those that the other side lacks, encoded.
-    pub operations: &'a [u8],
-}
 
 /// The beginning of the answer to [`Action::List`](crate::mailbox::Action::List).
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -49,23 +39,6 @@ pub struct ListHead<'a> {
     pub denied_by: Option<&'a [u8]>,
     /// The answer to an offer.
     pub offer: Option<LogOffer<'a>>,
-}
-
-impl<'a> LogOffer<'a> {
-    pub(crate) fn write(&self, out: &mut Vec<u8>) {
-        OperationId::write_all(&self.ids, out);
-        out.varint(self.operations.len() as u64);
-        out.put(self.operations);
-    }
-
-    pub(crate) fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
-        let ids = read_ids(reader)?;
-        let length = reader.length("operations", LOG_BYTES_MAX + 1024)?;
-        Ok(Self {
-            ids,
-            operations: reader.take(length)?,
-        })
-    }
 }
 
 impl<'a> ListHead<'a> {

@@ -12,7 +12,7 @@ use zeroize::{Zeroize, ZeroizeOnDrop};
 
 use crate::{
     bytes::{DecodeError, Reader, Writer as _},
-    list::LogOffer,
+    log_offer::LogOffer,
     members::{Identity, OperationId, PublicKey, Purpose, Role, Signature, SigningKey},
 };
 

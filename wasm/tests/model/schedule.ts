@@ -60,7 +60,7 @@ class Schedule {
     try {
       const signal = AbortSignal.timeout(SCHEDULE_TIMEOUT_MS);
       await new Promise((resolve, reject) => {
-        signal.onabort = () => reject(new Error('a call or a view never ends'));
+        signal.onabort = () => reject(new Error(`a call or a view never ends\n${this.#describeTabs()}`));
         this.#play().then(resolve, reject);
       });
       signal.onabort = null;
@@ -73,6 +73,11 @@ class Schedule {
       );
     }
     for (const client of this.#clients) client.close();
+  }
+
+  #describeTabs(): string {
+    const statuses = this.#clients.map(({ store }, tab) => `tab ${tab}: ${JSON.stringify(store.status)}`);
+    return [`at meeting ${this.#barriers}`, ...statuses].join('\n');
   }
 
   async #play(): Promise<void> {
@@ -88,7 +93,8 @@ class Schedule {
   async #backUp(): Promise<() => Promise<void>> {
     const { model } = this.#scene;
     await this.#synchronise();
-    const backup = await this.#client(this.#dice.pick(TABS)).store.export();
+    // A copy, because the methods of a frame's `Blob` never resolve once the frame has crashed.
+    const backup = new Blob([await this.#client(this.#dice.pick(TABS)).store.export()]);
     const rows = new Map(model.rows);
     return async () => {
       this.#scene.isRestoring = true;

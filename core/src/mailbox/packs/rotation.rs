@@ -8,8 +8,8 @@ use crate::{
     mailbox::{
         KeyId, Keyring,
         header::{Contents, Header, PackBytes},
-        key_pack::{KeyPackWriter, PackKey},
-        keyring::{Opened, RECENT_KEYS},
+        key_pack::{KeyPackWriter, PackKey, RECENT_KEYS},
+        keyring::Opened,
     },
     membership::{Keys, Log, LogDigest},
     mutation::Mutation,

@@ -55,7 +55,9 @@ impl World {
     /// Ends all links of a device.
     pub(super) fn cut(&mut self, at: usize) -> Checked {
         let peer = self.devices[at].peer;
-        for ((to, from), _) in Vec::from_iter(self.wires.extract_if(.., |(a, b), _| *a == peer || *b == peer)) {
+        let ends = Vec::from_iter(self.wires.keys().copied().filter(|(a, b)| *a == peer || *b == peer));
+        self.wires.retain(|end, _| !ends.contains(end));
+        for (to, from) in ends {
             match self.device_of(to) {
                 Some(at) => {
                     self.devices[at].roster.disconnect(from, false);

@@ -17,6 +17,9 @@ use super::{Bug, Checked, World, check, oracle::Operations};
 
 const GUEST: Peer = Peer(u64::MAX);
 
+/// The evaluated list of a mailbox, and its packs.
+type ReadList = (Packs, Vec<Rc<StoredPack>>);
+
 pub(super) struct Relay {
     pub(super) is_hostile: bool,
     pub(super) log: Log,
@@ -193,7 +196,7 @@ impl World {
     }
 
     /// Evaluates the list of a mailbox. Returns `None` if the device may not read it.
-    pub(super) fn list(&mut self, at: usize, relay: usize) -> Result<Option<(Packs, Vec<Rc<StoredPack>>)>, String> {
+    pub(super) fn list(&mut self, at: usize, relay: usize) -> Result<Option<ReadList>, String> {
         if !self.exchange_logs(at, relay)? {
             return Ok(None);
         }

@@ -46,6 +46,9 @@ const SCHEDULES_PER_BUG: u64 = 2_000;
 /// Fails with the invariant that is violated.
 type Checked = Result<(), String>;
 
+/// The weight and the name of a step, and its function.
+type Step<'a> = (usize, &'a str, &'a dyn Fn(&mut World) -> Checked);
+
 /// A deliberate bug.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Bug {
@@ -165,7 +168,7 @@ impl World {
             self.random.below(self.relays.len()),
             usize::from(self.profile.has_links),
         );
-        let steps: [(usize, &str, &dyn Fn(&mut Self) -> Checked); 13] = [
+        let steps: [Step<'_>; 13] = [
             (50, "write", &|world| world.write(at)),
             (60, "visit", &|world| world.visit(at, relay)),
             (25 * links, "connect", &|world| world.connect_any(at)),

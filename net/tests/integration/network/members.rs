@@ -322,7 +322,7 @@ async fn a_removed_member_does_not_count_on_an_upload_that_came_too_late() {
     let owner = Person::owner(&relay);
     let writer = Person::invited(&owner.invite(once(MemberRole::Writer)).await, "Ben");
     let id = MemberId::of(&writer.join().await.keys().identity());
-    owner.join().await;
+    owner.visit(async |member| member.put("early", "value").await).await;
     let offline = Member::run(open_stored(owner.options.clone(), owner.disk.clone()).await.unwrap());
     offline.handle.members().set_role(id, None, true).await.unwrap();
     offline.close().await;

@@ -15,10 +15,7 @@ use alloc::{sync::Arc, vec::Vec};
 use core::fmt;
 
 use super::{EncryptionKey, OPERATIONS_MAX, PublicKey, Purpose, Signature, SigningKey};
-use crate::{
-    bytes::{DecodeError, Reader, Writer as _},
-    mailbox::PACKS_MAX,
-};
+use crate::bytes::{DecodeError, Reader, Writer as _};
 
 /// The longest name of a member, in bytes of UTF-8.
 pub const NAME_BYTES_MAX: usize = 128;
@@ -29,8 +26,8 @@ const SEALED_NAME_BYTES_MAX: usize = NAME_BYTES_MAX + 12 + 16;
 /// The most changes that a join lists. They are concurrent changes about one member.
 pub(super) const JOIN_SEEN_MAX: usize = 8;
 
-/// The most packs that a change lists: those of several full mailboxes.
-pub(super) const LISTED_PACKS_MAX: usize = 4 * PACKS_MAX;
+/// The most packs that a change lists: those of four full mailboxes.
+pub(super) const LISTED_PACKS_MAX: usize = 1_024;
 
 const KEY: u8 = 1;
 const INVITE: u8 = 2;
