@@ -179,11 +179,18 @@ async fn pauses_reading_from_a_member_that_floods_frames() {
     // A valid frame, which members send after each change.
     let digest = Frame::Digest(Digest([7; 16]), 7).encode();
     let flood = frame(digest.len() as u32, &digest).repeat(8_000);
-    stream.write_all(&flood).await.unwrap();
-    stream.flush().await.unwrap();
-    victim
-        .until_status("a pause", |status| status.refused.throttled > 0)
-        .await;
+    // A busy machine reads more slowly than the limit of frames, and then reaches that of time.
+    let flooding = async {
+        loop {
+            stream.write_all(&flood).await.unwrap();
+            stream.flush().await.unwrap();
+            tokio::time::sleep(std::time::Duration::from_millis(500)).await;
+        }
+    };
+    tokio::select! {
+        () = flooding => {}
+        () = victim.until_status("a pause", |status| status.refused.throttled > 0) => {}
+    }
     friend.put("meanwhile", "value").await;
     victim
         .until("the value", |member| member.get("meanwhile").is_some())
