@@ -17,6 +17,7 @@ import { status } from './store.ts';
 declare global {
   interface Window {
     gossipstore?: { store: GossipStore };
+    GossipStore: typeof GossipStore;
     /** The page's WebRTC connections. */
     directConnections?: RTCPeerConnection[];
   }
@@ -249,7 +250,10 @@ export interface TestFixtures {
   /** The secret of the list's owner, who is the first person to join. */
   secret: Uint8Array;
   relay: Relay;
-  /** One option of the relay. Tests of the paths between members pass `--no-mailboxes`. */
+  /**
+   * Options of the relay, with spaces between. Tests of paths between members pass
+   * `--no-mailboxes`.
+   */
   relayOption: string | undefined;
 }
 
@@ -295,7 +299,7 @@ export const test = base.extend<TestFixtures, Settings & WorkerFixtures>({
 
   relay: async ({ relayOption }, use, info) => {
     const folder = mkdtempSync(join(tmpdir(), 'gossipstore-relay-'));
-    const relay = new Relay(await freePort(), join(folder, 'relay.key'), relayOption ? [relayOption] : []);
+    const relay = new Relay(await freePort(), join(folder, 'relay.key'), relayOption?.split(' ') ?? []);
     await relay.start();
     await use(relay);
     await relay.stop();

@@ -21,11 +21,14 @@ const RUSTDOC = [
 const BROWSER_ONLY = ['libp2p-webrtc-browser', 'gossipstore-interop'];
 const packages = (...names) => names.flatMap((name) => ['-p', name]);
 
+/** Only the long form tests this code, so it is at least compiled here. */
+const WITH_S3 = ['--features', 'gossipstore-relay/s3'];
+
 const CHECKS = [
   ['rustfmt', 'cargo', ['fmt', '--all', '--check'], 'npm run format'],
   ['rustfmt of fuzz', 'cargo', ['fmt', ...FUZZ, '--check'], 'npm run format'],
   ['biome', npmBin('biome'), ['check', '--error-on-warnings', '.'], 'npm run format'],
-  ['clippy', 'cargo', ['clippy', '--locked', '--workspace', '--all-targets', ...DENY]],
+  ['clippy', 'cargo', ['clippy', '--locked', '--workspace', '--all-targets', ...WITH_S3, ...DENY]],
   ['clippy of fuzz', 'cargo', ['clippy', '--locked', ...FUZZ, '--target-dir', FUZZ_TARGET, '--all-targets', ...DENY]],
   // Code that is only compiled for the browser.
   [

@@ -9,6 +9,7 @@ import { isLong } from './form.mjs';
 import { fuzzBriefly } from './fuzz.mjs';
 import { childEnv, findChromedriver, findFirefox, npmBin, PACKAGE_DIST, ROOT, TOOLS_BIN } from './paths.mjs';
 import { failed, passed, readJUnit, readLibtest, sum } from './results.mjs';
+import { startS3 } from './s3.mjs';
 import { BARE_TARGET } from './versions.mjs';
 
 /** Ends a runner that hangs. Several times the longest duration, with compilation. */
@@ -24,6 +25,7 @@ export const KINDS = {
   scripts: { title: 'scripts', run: () => nodeTests(['scripts', 'wasm/scripts']) },
   bare: { title: 'core without an OS', tools: ['bare'], run: bare },
   rust: { title: 'Rust', parts: ['testPrograms'], takesFilters: true, run: rust },
+  ...(isLong() && { s3: { title: 'relay with a bucket', run: s3 } }),
   fuzz: { title: 'fuzzing', tools: ['fuzz'], run: fuzzBriefly },
   facade: { title: 'API', tools: ['chromium'], parts: ['package'], ...vitest('wasm') },
   demo: { title: 'demo', parts: ['package'], ...vitest('web-demo') },
@@ -101,6 +103,15 @@ async function rust(filters) {
     runner(['cargo', 'test', '--locked', '--workspace', '--no-fail-fast', ...profile, '--', ...args], {}, readLibtest);
   if (filters.length > 0) return test(...filters);
   return sum(await Promise.all([test('network::', '--test-threads=4'), test('--skip', 'network::')]));
+}
+
+/** Runs the tests of the relay's command with their mailboxes in a real S3 server. */
+function s3() {
+  return withFolder(async (folder) => {
+    const server = await startS3(folder);
+    const args = ['-p', 'gossipstore-relay', '--features', 's3', '--test', 'integration', '--', 'command::'];
+    return runner(['cargo', 'test', '--locked', ...args], { env: server.env }, readLibtest).finally(server.stop);
+  });
 }
 
 /**

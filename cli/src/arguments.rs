@@ -42,8 +42,29 @@ pub(crate) struct Arguments {
     pub(crate) file: Option<PathBuf>,
 
     /// A relay to use instead of those in the invitation. May be repeated.
-    #[arg(long, global = true, value_name = "URL")]
+    #[arg(
+        long,
+        global = true,
+        value_name = "URL",
+        env = "GOSSIPSTORE_RELAYS",
+        value_delimiter = ','
+    )]
     pub(crate) relay: Vec<String>,
+
+    /// A JSON Web Token, for relays that require one. Needs --relay, so that it goes to no others.
+    /// Prefer the variable: other users of this machine can see flags.
+    #[arg(long, global = true, env = "GOSSIPSTORE_TOKEN", hide_env_values = true)]
+    pub(crate) token: Option<String>,
+
+    /// A file with such a token. It is read again every ten seconds, so it can be renewed.
+    #[arg(
+        long,
+        global = true,
+        value_name = "FILE",
+        env = "GOSSIPSTORE_TOKEN_FILE",
+        conflicts_with = "token"
+    )]
+    pub(crate) token_file: Option<PathBuf>,
 
     /// A host to which a cluster of relays may refer this member, such as '*.example.org'. May be
     /// repeated.

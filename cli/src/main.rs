@@ -8,6 +8,7 @@ mod member;
 mod members;
 mod output;
 mod rows;
+mod token;
 
 use std::{
     error::Error,

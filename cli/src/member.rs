@@ -14,6 +14,7 @@ use gossipstore_net::{
 use crate::{
     Result,
     arguments::{Arguments, Command},
+    token,
 };
 
 /// The store's name in its file. It is always the same, so that the file alone opens the store.
@@ -65,6 +66,8 @@ impl Member {
         if !arguments.relay.is_empty() {
             options = options.relays(&arguments.relay);
         }
+        let token = token::read(arguments)?;
+        options.needs_token = token.is_some();
         let (node, store) = match file {
             Some(file) => {
                 open_private_file(file).map_err(|error| format!("cannot open {}: {error}", file.display()))?;
@@ -87,6 +90,9 @@ impl Member {
             None => gossipstore_net::open(options)?,
         };
         tokio::spawn(node.run());
+        if let Some(token) = token {
+            token::supply(&store, token, arguments.token_file.clone());
+        }
         let mailboxes = (!arguments.no_mailbox)
             .then(|| store.mailboxes(NativeHttpClient::default(), Referrals::new(&arguments.referral)));
         if let Some(mailboxes) = mailboxes.clone() {

@@ -55,7 +55,13 @@ const SECTIONS = {
     Tabs: 'concepts/tabs',
     Security: 'security',
   },
-  Operate: { Deploy: 'deploy', Relay: 'relay', Networks: 'networks', 'Command line': 'command-line' },
+  Operate: {
+    Deploy: 'deploy',
+    'Before you go live': 'go-live',
+    Relay: 'relay',
+    Networks: 'networks',
+    'Command line': 'command-line',
+  },
   Reference: {
     API: 'api/',
     Errors: 'errors',

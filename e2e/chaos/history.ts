@@ -72,6 +72,8 @@ export interface State {
   rows: Record<string, Contents>;
   /** The ids of the rows that were changed last, by a view with a limit and by sorting all rows. */
   latestRows: { shown: string[]; sorted: string[] };
+  /** The keys of each further store. */
+  neighbours: string[][];
   /** The Yjs document. */
   tokens: string[];
 }

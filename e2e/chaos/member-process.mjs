@@ -15,7 +15,7 @@ process.on('disconnect', () => process.exit());
 const log = (entries) => appendFileSync(historyFile, entries.map((entry) => `${JSON.stringify(entry)}\n`).join(''));
 const secret = new Uint8Array(32).fill(7);
 const store = await GossipStore.open('chaos', { secret, storage: { directory }, relays, cache });
-const workload = await Workload.start(store, settings, log);
+const workload = await Workload.start(store, settings, log, { storage: { directory }, relays });
 
 const calls = {
   skewClock: (ms) => (skewMs = ms),

@@ -77,9 +77,14 @@ export class Run {
     let states: State[] = [];
     const differences = async () => {
       states = await read();
-      return states.flatMap((state) => [...checkAgreement(state, states[0] as State)]);
+      const [first] = states as [State];
+      const differs = ({ neighbours }: State) => JSON.stringify(neighbours) !== JSON.stringify(first.neighbours);
+      const violations = states.flatMap((state) => [...checkAgreement(state, first)]);
+      return [...violations, ...states.filter(differs).map(({ actor }) => `the further stores of ${actor} differ`)];
     };
     await expect.poll(differences, HEALING).toEqual([]);
+    const strays = states[0]?.neighbours.flatMap((keys, n) => keys.filter((key) => !key.startsWith(`${n}/`)));
+    expect(strays).toEqual([]);
     return states;
   }
 

@@ -4,6 +4,7 @@ import { add, assign, GossipStore, increment, StoredFile } from '@gossipstore/co
 import { GossipProvider } from '@gossipstore/core/yjs';
 import { Doc } from 'yjs';
 import { Dice } from '../../scripts/random.mjs';
+import { Neighbours } from './neighbours.mjs';
 import { LATEST_ROWS, Observer } from './observer.mjs';
 
 /** The mean pause between two bursts of a loop. */
@@ -36,6 +37,8 @@ const KINDS = [
   'restore',
 ];
 
+const NEIGHBOUR_PAUSE_MS = 700;
+
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 export class Workload {
@@ -45,7 +48,9 @@ export class Workload {
   #dice;
   #observer;
   #provider;
+  #neighbours;
   #operations = 0;
+  #disturbances = 0;
   #additions;
   #isRunning = false;
   #loops = [];
@@ -54,9 +59,11 @@ export class Workload {
    * @param {import('@gossipstore/core').GossipStore} store
    * @param {import('./history.ts').WorkloadSettings} settings
    * @param {(entries: import('./history.ts').Entry[]) => unknown} log
+   * @param {import('@gossipstore/core').OpenOptions} [options] those of further stores
    */
-  static async start(store, settings, log) {
+  static async start(store, settings, log, options) {
     const workload = new Workload(store, settings, log);
+    workload.#neighbours = options && new Neighbours(options, new Dice(settings.seed + 1));
     await Promise.all([workload.#observer.ready, workload.#provider.whenSynced]);
     return workload;
   }
@@ -80,6 +87,14 @@ export class Workload {
         await sleep(this.#dice.below(2 * PAUSE_MS));
       }
     });
+    if (this.#neighbours) this.#loops.push(this.#disturb());
+  }
+
+  async #disturb() {
+    while (this.#isRunning) {
+      await this.#neighbours.disturb(`${this.#settings.actor}/${this.#disturbances++}`);
+      await sleep(NEIGHBOUR_PAUSE_MS);
+    }
   }
 
   /** Resolves when all operations have ended. */
@@ -124,6 +139,7 @@ export class Workload {
       actor: this.#settings.actor,
       stored,
       size: this.#store.size,
+      neighbours: (await this.#neighbours?.keys()) ?? [],
       views: Object.fromEntries(Object.entries(views).map(([prefix, view]) => [prefix, summarize(view.current)])),
       mirror: summarize(mirror),
       rows: Object.fromEntries(all.map(({ id, tags, ...fields }) => [id, { ...fields, tags: [...(tags ?? [])] }])),

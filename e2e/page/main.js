@@ -5,6 +5,8 @@ import { GossipStore } from '@gossipstore/core';
 /** More entries are stored, but not shown. */
 const ROWS_MAX = 1_000;
 
+window.GossipStore = GossipStore;
+
 const byId = (id) => document.getElementById(id);
 
 function element(tag, properties, ...children) {

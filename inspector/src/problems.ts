@@ -60,9 +60,11 @@ function* lastingProblems({ relays, mailboxes, storage, files, disconnected }: S
     yield { title: 'Writes are not stored on this device', text: storage.problem, page: 'guides/offline.md' };
   if (disconnected) return;
   if (files.problem) yield { title: 'Files get no copy', text: files.problem, page: 'guides/files.md' };
-  for (const { address, state, error, clockAheadMs } of relays) {
+  for (const { address, state, error, refused, clockAheadMs } of relays) {
     const host = hostOf(address);
-    if (error && state !== 'connected') {
+    if (error && (refused || error.includes('`token`'))) {
+      yield { title: `The relay ${host} does not admit this device`, text: error, page: 'go-live.md' };
+    } else if (error && state !== 'connected') {
       const text = `${error.replace('it cannot be reached: ', '')}. Start it with \`npx @gossipstore/relay\`, or correct \`relays\`. Writes are sent when it is back`;
       yield { title: `The relay ${host} cannot be reached`, text: text.replaceAll(address, host), page: 'deploy.md' };
     } else if (error) yield { title: `The relay ${host} refuses this device`, text: error, page: 'relay.md' };

@@ -20,6 +20,7 @@ use crate::{
     files::Files,
     mailbox::{HttpClient, Mailboxes, Referrals},
     members::Members,
+    options::Token,
     replica::{
         Executed, SharedReplica,
         events::{Events, NodeEvent, WatchedPrefixes},
@@ -483,13 +484,19 @@ impl Handle {
     /// then checks at once whether its connections still work, and retries immediately instead of
     /// waiting for the backoff. Without this call it notices some seconds later.
     pub fn network_changed(&self) {
-        self.replica.network_changed();
+        self.replica.update_settings(|settings| settings.network_changes += 1);
     }
 
     /// Switches the network off or on again. While it is off, the node has no connection to a relay
     /// or a member, and uses no mailbox. Later writes stay here. Links by [`Self::connect`] remain.
     pub fn set_disconnected(&self, is_disconnected: bool) {
         self.replica.set_disconnected(is_disconnected);
+    }
+
+    /// Sets the token for the relays, or the reason why there is none, which the status shows. A
+    /// failure does not take the last token away. Call it again before the token expires.
+    pub fn set_token(&self, token: Result<Token, String>) {
+        self.replica.set_token(token);
     }
 
     /// Returns the last event written here. Once this store is closed, one other opening of the

@@ -7,13 +7,14 @@
 //!
 //! | module | owns |
 //! |---|---|
-//! | `node` | the event loop, which joins the replica, the swarm and the clock |
+//! | `node` | the event loop of one store, which joins the replica, the storage and the clock |
+//! | `endpoint` | the swarm that the stores of a page or process share, and a driver for each |
 //! | `replica` | the replica behind its lock, its subscribers, and the import of files |
 //! | `members` | invitations and changes of roles, for callers |
 //! | [`storage`] | the storage interface, loading a store from it, and writing to it |
 //! | [`mailbox`] | encrypted copies of the store at relays, for members who are never online together |
 //! | `discovery` | relays, members found there or introduced by others, upgrades to direct connections |
-//! | `link` | connections to members: handshake, frames, flow control, rate limits, keep-alive |
+//! | `link` | connections to other devices: a channel for each store, frames, flow control, rate limits, keep-alive |
 //! | `transport` | WebSocket, TCP, relay circuits and WebRTC, and the addresses for them |
 //! | `runtime` | clock, timers, backoff and yielding |
 //!
@@ -21,22 +22,23 @@
 //! sees it. The node gossips the transaction to every linked member, and the storage writer
 //! persists it.
 //!
-//! A new link: the node connects to a relay and reserves a slot there. It registers under the
+//! A new link: the endpoint connects to a relay and reserves a slot there. It registers under the
 //! store's name of the day, finds other members, and dials one through a relay circuit. Both open a
-//! `/gossipstore/sync/1` stream and authenticate (`link::handshake`, `link::identity`). They merge
+//! `/gossipstore/sync/1` stream, and on it a channel for the store (`link::channels`,
+//! `link::identity`). They merge
 //! their membership logs. Only if both are members by it do they see each other's gossip and
 //! exchange sessions. Two browsers also try a direct WebRTC connection, which then replaces the
 //! circuit.
 //!
-//! Architecture invariant: only `transport`, `storage`, `node::swarm`, `runtime::yield_now` and the
-//! HTTP client of `mailbox` depend on the platform.
-//! Architecture invariant: the state machines of `discovery`, `gossip`, `link::multipath`,
-//! `link::liveness`, `link::rate_limit` and `mailbox::schedule` read no clock and draw no random
-//! numbers; their callers pass both in.
+//! Architecture invariant: only `transport`, `storage`, `endpoint::swarm`, `runtime::yield_now` and
+//! the HTTP client of `mailbox` depend on the platform. Architecture invariant: the state machines
+//! of `discovery`, `gossip`, `link::multipath`, `link::liveness`, `link::rate_limit` and
+//! `mailbox::schedule` read no clock and draw no random numbers; their callers pass both in.
 //! Architecture invariant: being offline is no error. Only an `OpenError` keeps a replica from
 //! working.
 
 mod discovery;
+mod endpoint;
 mod error;
 mod files;
 mod gossip;
@@ -60,6 +62,7 @@ pub mod storage;
 mod transport;
 mod validated_options;
 
+pub use endpoint::Endpoints;
 pub use error::{ImportError, OpenError, StoreError};
 pub use files::{FileWriter, Files};
 pub use gossipstore_core::{
@@ -71,8 +74,8 @@ pub use handle::{Exported, Handle};
 pub use member_list::{InvitationInfo, MemberInfo, MemberList, MemberRole};
 pub use members::{InviteOptions, Members, MembersError};
 pub use node::Node;
-pub use open::{Opening, open, open_simulated, open_stored};
-pub use options::{FileLimit, IceServer, Options};
+pub use open::{Opening, Summary, open, open_simulated, open_stored, summarize};
+pub use options::{FileLimit, IceServer, Options, Token};
 pub use replica::{
     Executed,
     events::{Events, NodeEvent, WatchedPrefixes, is_watched},

@@ -33,16 +33,7 @@ pub(crate) async fn load_or_create(
     storage: &mut dyn Storage,
 ) -> Result<(StoredMembership, bool), OpenError> {
     for _ in 0..ATTEMPTS_MAX {
-        let reader = storage.reader();
-        let [state, last, roster] = StoredMembership::keys().map(|key| reader.last(&key));
-        let records: [_; 3] = try_join3(state, last, roster)
-            .await
-            .map_err(OpenError::Unreachable)?
-            .into();
-        let records = records
-            .each_ref()
-            .map(|record| record.as_ref().map(|(key, record)| (&key[..], &record[..])));
-        let found = StoredMembership::read(records).map_err(|error| unreadable(&error))?;
+        let found = load(storage).await?;
         let before = found.as_ref().map(|found| found.membership.clone());
         let resolved = resolve(options, found)?;
         let transaction = match &before {
@@ -62,6 +53,20 @@ pub(crate) async fn load_or_create(
         }
     }
     Err(OpenError::StorageUnavailable(StorageError::Superseded))
+}
+
+/// Returns the membership of a stored store, or `None` if the storage is empty.
+pub(crate) async fn load(storage: &mut dyn Storage) -> Result<Option<StoredMembership>, OpenError> {
+    let reader = storage.reader();
+    let [state, last, roster] = StoredMembership::keys().map(|key| reader.last(&key));
+    let records: [_; 3] = try_join3(state, last, roster)
+        .await
+        .map_err(OpenError::Unreachable)?
+        .into();
+    let records = records
+        .each_ref()
+        .map(|record| record.as_ref().map(|(key, record)| (&key[..], &record[..])));
+    StoredMembership::read(records).map_err(|error| unreadable(&error))
 }
 
 /// Determines the membership from the stored record, its recovery copy and the options.

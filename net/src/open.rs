@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::{FutureExt as _, future::select};
 use gossipstore_core::{
-    disk::{DiskReader, PreviewStamp, Sizes, StoragePlanner},
+    disk::{DiskReader, PreviewStamp, Sizes, StoragePlanner, StoredMembership},
     files::Catalog,
     id::{Dot, StoreId},
     membership::Secret,
@@ -43,7 +43,7 @@ pub fn open(options: Options) -> Result<(Node, Handle), OpenError> {
     let mut clock = Clock::new();
     let validated = ValidatedOptions::new(options, membership, clock.now())?;
     let replica = Replica::new(validated.config(), clock.now());
-    start(validated, replica, clock, None)
+    Ok(start(validated, replica, clock, None))
 }
 
 /// Opens a store in memory for a simulation. `seed` takes the place of the system's randomness, so
@@ -90,6 +90,48 @@ pub async fn open_stored(options: Options, storage: impl Storage) -> Result<(Nod
     Opening::begin(options, Box::new(storage)).await?.finish().await
 }
 
+/// The state of a store that is not open.
+#[derive(Clone, PartialEq, Eq, Debug, serde::Serialize)]
+#[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
+pub struct Summary {
+    /// The number of writes, files and changes of members that exist only on this device.
+    pub pending: usize,
+    /// The relays that the store was last opened with.
+    pub relays: Vec<String>,
+}
+
+/// Reads the state of the store with this name, without writing. It loads the data only if
+/// there are unsent files.
+/// Returns `None` if the storage is empty.
+///
+/// # Errors
+/// Fails if the stored data cannot be read, also because the store is open and is being written to.
+pub async fn summarize(name: &str, mut storage: Box<dyn Storage>) -> Result<Option<Summary>, OpenError> {
+    let Some(membership) = membership::load(&mut *storage).await? else {
+        return Ok(None);
+    };
+    let relays = membership.membership.relays.clone();
+    let Opening {
+        loading,
+        catalog,
+        validated,
+        mut writer,
+        ..
+    } = Opening::read_journal(Options::new(name), membership, storage).await?;
+    let events = usize::try_from(loading.opening().unconfirmed()).unwrap_or(usize::MAX);
+    let mut others = usize::from(validated.roster.has_unsent_change());
+    // Only the entries tell which files are still in use.
+    if catalog.unsent().next().is_some()
+        && let Some(Opened { replica, .. }) = loading.finish(writer.storage()).await?
+    {
+        others += catalog.unsent().filter(|(id, _)| replica.store().refers_to(id)).count();
+    }
+    Ok(Some(Summary {
+        pending: events.saturating_add(others),
+        relays,
+    }))
+}
+
 /// A store that is being loaded from its storage. The membership record and the journal are read
 /// already. Use it to read single keys while the rest loads; otherwise call [`open_stored`], which
 /// does all steps.
@@ -118,9 +160,24 @@ impl Opening {
     /// # Errors
     /// Fails like [`open_stored`].
     pub async fn begin(options: Options, mut storage: Box<dyn Storage>) -> Result<Self, OpenError> {
-        let (resume_from, takes_over) = (options.resume_from, options.takes_over);
-        let kind = storage.kind();
         let (membership, is_new) = membership::load_or_create(&options, &mut *storage).await?;
+        Ok(Self {
+            is_new,
+            ..Self::read_journal(options, membership, storage).await?
+        })
+    }
+
+    async fn read_journal(
+        options: Options,
+        membership: StoredMembership,
+        mut storage: Box<dyn Storage>,
+    ) -> Result<Self, OpenError> {
+        let Options {
+            resume_from,
+            takes_over,
+            ..
+        } = options;
+        let kind = storage.kind();
         let mut clock = Clock::new();
         let validated = ValidatedOptions::new(options, membership, clock.now())?;
         if takes_over {
@@ -143,7 +200,7 @@ impl Opening {
             kind,
             catalog: loading.take_catalog(),
             loading,
-            is_new,
+            is_new: false,
         })
     }
 
@@ -194,6 +251,11 @@ impl Opening {
             }
             None => Replica::new(self.validated.stored_config(), self.clock.now()),
         };
-        start(self.validated, replica, self.clock, Some((self.writer, self.catalog)))
+        Ok(start(
+            self.validated,
+            replica,
+            self.clock,
+            Some((self.writer, self.catalog)),
+        ))
     }
 }

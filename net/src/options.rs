@@ -1,10 +1,13 @@
 //! The options for opening a store.
 
+use std::{fmt, sync::Arc};
+
 use gossipstore_core::{
     cache::Limits,
     id::Dot,
     membership::{Invitation, Membership, Secret},
 };
+use gossipstore_relay_protocol::admission::TOKEN_BYTES_MAX;
 
 /// The options for one opening of a store.
 #[derive(Clone, Debug, Default)]
@@ -42,6 +45,45 @@ pub struct Options {
     pub recovery: Option<Membership>,
     /// Whether to begin as after [`Handle::set_disconnected`](crate::Handle::set_disconnected).
     pub is_disconnected: bool,
+    /// Whether the relays are not used before [`Handle::set_token`](crate::Handle::set_token).
+    pub needs_token: bool,
+}
+
+/// A token by which relays admit a user of an application. It is shown to all relays of a store, so
+/// they must not come from a stranger's invitation.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Token {
+    text: Arc<str>,
+    pub(crate) subject: Arc<str>,
+}
+
+impl Token {
+    /// Takes an encoded JWT. Stores share connections only if their tokens have the same `subject`,
+    /// which is any text that names the user.
+    ///
+    /// # Errors
+    /// Returns the reason if the token is too long.
+    pub fn new(text: &str, subject: &str) -> Result<Self, String> {
+        if text.len() > TOKEN_BYTES_MAX {
+            return Err(format!(
+                "the token is longer than {TOKEN_BYTES_MAX} bytes; leave out some claims"
+            ));
+        }
+        Ok(Self {
+            text: text.into(),
+            subject: subject.into(),
+        })
+    }
+
+    pub(crate) fn text(&self) -> &str {
+        &self.text
+    }
+}
+
+impl fmt::Debug for Token {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Token(..)")
+    }
 }
 
 /// Which files a device keeps.

@@ -23,6 +23,7 @@ pub(crate) struct ValidatedOptions {
     pub(crate) cache: Limits,
     pub(crate) files: FileLimit,
     pub(crate) is_disconnected: bool,
+    pub(crate) needs_token: bool,
     seed: [u8; 32],
 }
 
@@ -50,6 +51,7 @@ impl ValidatedOptions {
             cache: options.cache,
             files: options.files,
             is_disconnected: options.is_disconnected,
+            needs_token: options.needs_token,
             seed: random_bytes().map_err(|error| system_error(&error))?,
         })
     }
@@ -86,6 +88,7 @@ impl ValidatedOptions {
             address: address.text.clone(),
             state: RelayState::Connecting,
             error: None,
+            refused: false,
             unresponsive: false,
             clock_ahead_ms: None,
             peer: address.peer,

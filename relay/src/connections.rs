@@ -35,6 +35,13 @@ impl Connections {
         }
     }
 
+    /// Counts a connection to another source from now on. Returns false if that has too many.
+    pub(crate) fn move_to(&mut self, connection: ConnectionId, source: Source) -> bool {
+        self.shares.free(&connection);
+        // Nothing is evicted, because a place has just become free.
+        self.peers.contains_key(&connection) && self.shares.take(connection, source).is_ok()
+    }
+
     fn release(&mut self, connection: ConnectionId) {
         self.shares.free(&connection);
         self.peers.remove(&connection);

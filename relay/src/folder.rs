@@ -18,10 +18,3 @@ pub(crate) fn sync(path: &Path) -> io::Result<()> {
         fs::File::open(path)?.sync_all()
     }
 }
-
-/// Sets the modification time of a folder to the present. Fails if it cannot be written.
-pub(crate) fn touch(path: &Path) -> io::Result<()> {
-    let file = path.join("touched");
-    fs::File::create(&file)?;
-    fs::remove_file(file)
-}

@@ -11,7 +11,8 @@
 //!
 //! On the same port it answers HTTP requests: it keeps mailboxes, which are encrypted copies of
 //! stores for members who are never online together, and offers metrics and health checks. It can
-//! also add TLS, answer STUN requests, and form a cluster with other relays.
+//! also admit only the users of one application, keep its mailboxes in a bucket, add TLS, answer
+//! STUN requests, and form a cluster with other relays.
 //!
 //! The relay's code calls every connected client a *member*, although the relay cannot check
 //! membership.
@@ -19,6 +20,7 @@
 //! The library offers the same relay for tests and for embedding: [`Relay::start`], then
 //! [`Relay::run`].
 
+mod admission;
 mod circuits;
 mod cluster;
 mod connections;
@@ -36,11 +38,13 @@ mod server;
 mod shares;
 mod site_buckets;
 mod source;
+mod storage;
 mod stun;
 mod tasks;
 mod tls;
 mod token_bucket;
 
+pub use admission::{AdmissionOptions, AllowedOrigin, InvalidOrigin, TokenKeys, TokenOptions};
 pub use cluster::ClusterOptions;
 pub use identity::{Identity, IdentityError};
 pub use limits::Limits;
@@ -48,4 +52,5 @@ pub use listener::{AddressRange, InvalidRange};
 pub use mailboxes::MailboxOptions;
 pub use options::{Options, StartError};
 pub use server::Relay;
+pub use storage::Storage;
 pub use tls::{AcmeOptions, TlsOptions};

@@ -25,8 +25,8 @@ pub struct Limits {
     /// reserve. Each circuit needs 16 KiB of memory, and up to 512 KiB more while its members do
     /// not read. The circuits of one member share another 2 MiB for large transfers.
     pub circuits: usize,
-    /// Maximum number of circuits of one member, including those that others open to it. A member
-    /// accepts at most 32 links.
+    /// Maximum number of circuits of one member, including those that others open to it. A device
+    /// has at most 128 links for all its stores.
     pub circuits_per_peer: usize,
     /// Maximum number of connections from one IPv4 address or one IPv6 /64 network at the same
     /// time. The relay's own machine is not limited. The number is high because a school or an
@@ -49,7 +49,7 @@ impl Default for Limits {
         Self {
             reservations: 1_024,
             circuits: 8_192,
-            circuits_per_peer: 64,
+            circuits_per_peer: 128,
             connections_per_address: 256,
             circuit_duration: Duration::from_secs(2 * 60 * 60),
             circuit_bytes: 1024 * MIB,
@@ -73,10 +73,10 @@ pub(crate) const REQUEST_RATE_PER_ADDRESS: Rate = Rate {
     per_second: 20,
 };
 
-/// Rate limit for the reservation and circuit requests of one member. A dozen circuits at once are
-/// normal; an endless series of new ones is not.
+/// Rate limit for the reservation and circuit requests of one member. A circuit for each of its
+/// links at once is normal; an endless series of new ones is not.
 pub(crate) const REQUEST_RATE_PER_PEER: Rate = Rate {
-    burst: 128,
+    burst: 256,
     per_second: 1,
 };
 
@@ -90,29 +90,30 @@ pub(crate) const REQUEST_RATE_PER_CONNECTION: Rate = Rate {
 
 /// Shortest and longest lifetime of a registration, in seconds. A request without a lifetime gets
 /// the longest. Short lifetimes are welcome: they make the relay forget members that are still
-/// connected but no longer useful to others. Members ask for five minutes.
+/// connected but no longer useful to others. Members ask for five minutes, or up to 50 if they have
+/// many stores.
 pub(crate) const REGISTRATION_SECONDS_MIN: u64 = 60;
-pub(crate) const REGISTRATION_SECONDS_MAX: u64 = 10 * 60;
+pub(crate) const REGISTRATION_SECONDS_MAX: u64 = 60 * 60;
 
-/// Maximum number of namespaces under which one member is registered: one for each of its open
-/// stores.
-pub(crate) const REGISTRATIONS_PER_PEER: usize = 16;
+/// Maximum number of namespaces under which one member is registered: those of two days, for up to
+/// 256 open stores.
+pub(crate) const REGISTRATIONS_PER_PEER: usize = 512;
 
-/// Maximum size of a member's signed peer record, in bytes. It contains one address of about 100
-/// bytes for each of the member's relays, and about 200 bytes for keys and signature.
-pub(crate) const RECORD_BYTES_MAX: usize = 4 * 1024;
+/// How many registrations there is room for, per member: 32 stores at the turn of a day.
+const REGISTRATIONS_PER_RESERVATION: usize = 64;
 
-/// Maximum number of registration and discovery requests of one member per minute. For each open
-/// store, a member registers every few minutes, asks for others as often, and sends two more
-/// requests when it connects, each time under the namespaces of two days. With 16 stores, that
-/// makes fewer than 150 requests.
-pub(crate) const REQUESTS_PER_MINUTE: u32 = 192;
+/// Maximum size of a member's signed peer record, in bytes. It has about 200 bytes for keys and
+/// signature. Other libp2p clients add about 100 for each address.
+pub(crate) const RECORD_BYTES_MAX: usize = 1024;
 
-/// Maximum number of concurrent rendezvous requests on one connection. A member sends three when
-/// all are due at once, to register and to discover under the namespaces of two days. That leaves
-/// room for ten stores in one process; a tab has one. Each request needs up to 8 KiB until it is
-/// read, and [`DISCOVERED_BYTES_MAX`] until its response is read.
-pub(crate) const CONCURRENT_REQUESTS_MAX: usize = 2 * REGISTRATIONS_PER_PEER;
+/// Maximum number of registration and discovery requests of one member per minute. When it
+/// connects, it registers and searches under each of its namespaces. That may happen twice.
+pub(crate) const REQUESTS_PER_MINUTE: u32 = 4 * REGISTRATIONS_PER_PEER as u32;
+
+/// Maximum number of concurrent rendezvous requests on one connection. Members send half as many.
+/// Each request needs up to 8 KiB until it is read, and [`DISCOVERED_BYTES_MAX`] until its response
+/// is read.
+pub(crate) const CONCURRENT_REQUESTS_MAX: usize = 32;
 
 /// Maximum number of members in one discovery response. Members ask for as many, and connect to far
 /// fewer. To get the rest, a member asks again with the cookie.
@@ -151,16 +152,15 @@ impl Limits {
         self.connections_per_address.saturating_mul(4)
     }
 
-    /// Returns the maximum number of registrations at the same time. It is half of the number that
-    /// all members could make together; most members have a single store open.
+    /// Returns the maximum number of registrations at the same time.
     pub(crate) fn registrations(&self) -> usize {
-        self.reservations.saturating_mul(REGISTRATIONS_PER_PEER / 2)
+        self.reservations.saturating_mul(REGISTRATIONS_PER_RESERVATION)
     }
 
-    /// Returns the maximum number of registrations of one address: one store for each of its
-    /// members, under the namespaces of two days, doubled as a reserve.
+    /// Returns the maximum number of registrations of one address.
     pub(crate) fn registrations_per_address(&self) -> usize {
-        self.connections_per_address.saturating_mul(4)
+        self.connections_per_address
+            .saturating_mul(REGISTRATIONS_PER_RESERVATION)
     }
 
     /// Returns the maximum number of connections at the same time: twice the reservations, because

@@ -57,17 +57,12 @@ impl Default for Metrics {
         let reservations = gauge("reservations", "Members that can be reached through the relay");
         let circuits = gauge("circuits", "Connections between two members through the relay");
         let registrations = gauge("registrations", "Registrations of members under a namespace");
-        let mailboxes = gauge("mailboxes", "Mailboxes on the disk");
+        let mailboxes = gauge("mailboxes", "Mailboxes in the storage");
         let cluster_peers = gauge("cluster_peers", "Other relays in the routing table of the cluster");
         let stun_requests = Counter::default();
         registry.register("stun_requests", "Answered STUN requests", stun_requests.clone());
         let mailbox_bytes = Gauge::default();
-        registry.register_with_unit(
-            "mailbox",
-            "Size of all mailboxes on the disk",
-            Unit::Bytes,
-            mailbox_bytes.clone(),
-        );
+        registry.register_with_unit("mailbox", "Size of all mailboxes", Unit::Bytes, mailbox_bytes.clone());
         let refusals = Family::default();
         registry.register("refusals", "Refused requests of members", refusals.clone());
         let mailbox_requests = Family::default();

@@ -1,12 +1,12 @@
 //! The options of a relay, and the errors that keep it from starting.
 
-use std::{error::Error, fmt, io, net::SocketAddr, path::PathBuf, time::Duration};
+use std::{error::Error, fmt, io, net::SocketAddr, time::Duration};
 
 use libp2p::Multiaddr;
 
 use crate::{
-    cluster::ClusterOptions, identity::Identity, limits::Limits, listener::AddressRange, mailboxes::MailboxOptions,
-    tls::TlsOptions,
+    admission::AdmissionOptions, cluster::ClusterOptions, identity::Identity, limits::Limits, listener::AddressRange,
+    mailboxes::MailboxOptions, storage::Storage, tls::TlsOptions,
 };
 
 /// The configuration of a relay.
@@ -26,6 +26,8 @@ pub struct Options {
     /// Whether any two peers may open a circuit. If false, both must have registered or searched
     /// under a common namespace.
     pub carries_any: bool,
+    /// Who may use the relay.
+    pub admission: AdmissionOptions,
     /// Limits beyond which the relay refuses, closes or throttles.
     pub limits: Limits,
     /// Where and how the relay keeps mailboxes. `None` turns them off.
@@ -52,6 +54,7 @@ impl Options {
             external: Vec::new(),
             trusted_proxies: Vec::new(),
             carries_any: false,
+            admission: AdmissionOptions::default(),
             limits: Limits::default(),
             mailboxes: None,
             public_metrics: false,
@@ -77,11 +80,16 @@ pub enum StartError {
     },
     /// The options contain no address to listen on.
     NoAddress,
-    /// The relay cannot keep mailboxes in the data folder.
+    /// The relay cannot keep mailboxes in its storage.
     Mailboxes {
-        /// The folder from the options.
-        data: PathBuf,
-        /// The error of the operating system, or that another relay uses the folder.
+        /// The storage from the options.
+        storage: Storage,
+        /// The error of the storage, or that another relay uses the folder.
+        error: io::Error,
+    },
+    /// The keys for tokens cannot be read.
+    Tokens {
+        /// The reason, with the path or the URL.
         error: io::Error,
     },
     /// The certificate or its key cannot be used.
@@ -112,7 +120,20 @@ impl fmt::Display for StartError {
             Self::Tls { error } => write!(f, "cannot set up TLS: {error}"),
             Self::Listen { address, error } => write!(f, "cannot listen on {address}: {error}"),
             Self::NoAddress => write!(f, "no address to listen on; give at least one"),
-            Self::Mailboxes { data, error } => write!(
+            Self::Tokens { error } => write!(f, "cannot verify tokens: {error}"),
+            Self::Mailboxes {
+                storage: Storage::Bucket(url),
+                error,
+            } => write!(
+                f,
+                "cannot keep mailboxes in {url}: {}; check --storage, and AWS_ENDPOINT_URL, AWS_REGION, \
+                 AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+                error.to_string().replace('\n', " ")
+            ),
+            Self::Mailboxes {
+                storage: Storage::Folder(data),
+                error,
+            } => write!(
                 f,
                 "cannot keep mailboxes in {}: {error}; choose another folder with --data, or turn mailboxes off with \
                  --no-mailboxes",

@@ -9,6 +9,8 @@ pub(crate) const LOG_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) enum RefusalKind {
     Connection,
+    /// A token or an origin.
+    Admission,
     Reservation,
     Circuit,
     /// A registration or discovery request.
@@ -20,6 +22,7 @@ impl RefusalKind {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Connection => "connection",
+            Self::Admission => "admission",
             Self::Reservation => "reservation",
             Self::Circuit => "circuit",
             Self::Request => "request",
@@ -32,6 +35,8 @@ impl RefusalKind {
 pub(crate) struct Refusals {
     /// Refused connections.
     pub(crate) connections: u64,
+    /// Refused tokens and origins.
+    pub(crate) admissions: u64,
     /// Refused reservations.
     pub(crate) reservations: u64,
     /// Refused circuits.
@@ -44,6 +49,7 @@ impl Refusals {
     pub(crate) fn count(&mut self, kind: RefusalKind) {
         *match kind {
             RefusalKind::Connection => &mut self.connections,
+            RefusalKind::Admission => &mut self.admissions,
             RefusalKind::Reservation => &mut self.reservations,
             RefusalKind::Circuit => &mut self.circuits,
             RefusalKind::Request => &mut self.requests,
@@ -61,13 +67,14 @@ impl fmt::Display for Refusals {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
             connections,
+            admissions,
             reservations,
             circuits,
             requests,
         } = self;
         write!(
             f,
-            "{connections} connections, {reservations} reservations, {circuits} circuits, {requests} requests"
+            "{connections} connections, {admissions} admissions, {reservations} reservations, {circuits} circuits, {requests} requests"
         )
     }
 }
@@ -84,7 +91,7 @@ mod tests {
         let taken = refused.take().expect("something was refused");
         assert_eq!(
             taken.to_string(),
-            "0 connections, 0 reservations, 2 circuits, 0 requests"
+            "0 connections, 0 admissions, 0 reservations, 2 circuits, 0 requests"
         );
         assert_eq!(refused.take(), None);
     }

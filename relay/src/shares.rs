@@ -1,7 +1,12 @@
 //! Fair shares of a limited resource: connections, handshakes, reservations, circuits,
 //! registrations.
 
-use std::{collections::HashMap, error::Error, fmt, hash::Hash};
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    error::Error,
+    fmt,
+    hash::Hash,
+};
 
 use crate::source::{Site, Source};
 
@@ -14,9 +19,13 @@ use crate::source::{Site, Source};
 pub(crate) struct Shares<K> {
     capacity: usize,
     per_source: usize,
-    in_use: HashMap<K, Site>,
-    /// The items of each site, oldest first.
-    sites: HashMap<Site, Vec<(K, Source)>>,
+    /// The source of each item, and its number. Newer items have higher ones.
+    in_use: HashMap<K, (Source, u64)>,
+    next: u64,
+    sources: HashMap<Source, usize>,
+    sites: HashMap<Site, BTreeMap<u64, K>>,
+    /// The sites by the number of their items.
+    ranking: BTreeSet<(usize, Site)>,
 }
 
 /// The error when no item is available for a source. Nothing has changed.
@@ -37,7 +46,10 @@ impl<K: Copy + Eq + Hash> Shares<K> {
             capacity,
             per_source,
             in_use: HashMap::new(),
+            next: 0,
+            sources: HashMap::new(),
             sites: HashMap::new(),
+            ranking: BTreeSet::new(),
         }
     }
 
@@ -49,9 +61,11 @@ impl<K: Copy + Eq + Hash> Shares<K> {
         }
         let evicted = self.room_for(source)?;
         evicted.iter().for_each(|other| self.free(other));
-        let site = source.site();
-        self.in_use.insert(key, site);
-        self.sites.entry(site).or_default().push((key, source));
+        let number = self.next;
+        self.next += 1;
+        self.in_use.insert(key, (source, number));
+        *self.sources.entry(source).or_default() += 1;
+        self.change_site(source.site(), |items| items.insert(number, key));
         Ok(evicted)
     }
 
@@ -59,10 +73,10 @@ impl<K: Copy + Eq + Hash> Shares<K> {
     /// for it, if any.
     pub(crate) fn room_for(&self, source: Source) -> Result<Option<K>, Full> {
         let site = source.site();
-        let site_items = self.sites.get(&site).map_or(&[][..], Vec::as_slice);
-        let source_count = site_items.iter().filter(|(_, other)| *other == source).count();
+        let site_count = self.sites.get(&site).map_or(0, BTreeMap::len);
+        let source_count = self.sources.get(&source).copied().unwrap_or(0);
         let is_over_limit =
-            source_count >= self.per_source || site_items.len() >= self.per_source.saturating_mul(site.shares());
+            source_count >= self.per_source || site_count >= self.per_source.saturating_mul(site.shares());
         if is_over_limit && !source.is_local() {
             return Err(Full);
         }
@@ -71,26 +85,31 @@ impl<K: Copy + Eq + Hash> Shares<K> {
         }
         // Evict the newest item of the site that holds most, but only if that site then still holds
         // at least as many as the newcomer.
-        let largest = self
-            .sites
-            .values()
-            .max_by_key(|site_items| site_items.len())
+        let (_, largest) = self
+            .ranking
+            .last()
+            .filter(|(count, _)| *count > site_count + 1)
             .ok_or(Full)?;
-        let &(newest, _) = largest.last().ok_or(Full)?;
-        if largest.len() > site_items.len() + 1 {
-            Ok(Some(newest))
-        } else {
-            Err(Full)
-        }
+        Ok(self.sites[largest].values().next_back().copied())
     }
 
     pub(crate) fn free(&mut self, key: &K) {
-        let Some(site) = self.in_use.remove(key) else { return };
-        if let Some(site_items) = self.sites.get_mut(&site) {
-            site_items.retain(|(other, _)| other != key);
-            if site_items.is_empty() {
-                self.sites.remove(&site);
-            }
+        let Some((source, number)) = self.in_use.remove(key) else {
+            return;
+        };
+        if let Some(count @ 2..) = self.sources.remove(&source) {
+            self.sources.insert(source, count - 1);
+        }
+        self.change_site(source.site(), |items| items.remove(&number));
+    }
+
+    fn change_site(&mut self, site: Site, change: impl FnOnce(&mut BTreeMap<u64, K>) -> Option<K>) {
+        let mut items = self.sites.remove(&site).unwrap_or_default();
+        self.ranking.remove(&(items.len(), site));
+        change(&mut items);
+        if !items.is_empty() {
+            self.ranking.insert((items.len(), site));
+            self.sites.insert(site, items);
         }
     }
 
@@ -173,6 +192,11 @@ mod tests {
         take(&mut shares, 0, 2, source("198.51.100.7"));
         shares.free(&0);
         shares.free(&1);
-        assert!(shares.in_use.is_empty() && shares.sites.is_empty());
+        assert!(
+            shares.in_use.is_empty()
+                && shares.sources.is_empty()
+                && shares.sites.is_empty()
+                && shares.ranking.is_empty()
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! The source of a connection, to which limits per address apply.
+//! The source of a connection or a request, to which limits apply: the subject of its token, or
+//! else its address.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -12,13 +13,20 @@ const SUBNET_BITS: u32 = 64;
 /// single customers.
 const SITE_BITS: u32 = 48;
 
-/// An IPv4 address, or the /64 network of an IPv6 address.
+/// A subject, an IPv4 address, or the /64 network of an IPv6 address.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(crate) struct Source(IpAddr);
+pub(crate) struct Source(Kind);
 
-/// An IPv4 address, or the /48 network of an IPv6 address.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(crate) struct Site(IpAddr);
+/// A subject, an IPv4 address, or the /48 network of an IPv6 address.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub(crate) struct Site(Kind);
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+enum Kind {
+    Address(IpAddr),
+    /// The hash of its name.
+    Subject([u8; 16]),
+}
 
 /// The limits of a /48 site, as a multiple of the limits of one /64 network.
 const SITE_SHARES: usize = 4;
@@ -26,17 +34,21 @@ const SITE_SHARES: usize = 4;
 impl Site {
     /// Returns the site's limits as a multiple of the limits of one source.
     pub(crate) fn shares(self) -> usize {
-        if self.0.is_ipv6() { SITE_SHARES } else { 1 }
+        if matches!(self.0, Kind::Address(IpAddr::V6(_))) {
+            SITE_SHARES
+        } else {
+            1
+        }
     }
 }
 
 impl Source {
     /// The relay's own machine. Limits per address do not apply to it.
-    pub(crate) const LOCAL: Self = Self(IpAddr::V4(Ipv4Addr::LOCALHOST));
+    pub(crate) const LOCAL: Self = Self(Kind::Address(IpAddr::V4(Ipv4Addr::LOCALHOST)));
 
     /// The pages of other sites that a browser on the relay's machine shows. They share the limits
     /// of one address.
-    pub(crate) const FOREIGN_PAGES: Self = Self(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
+    pub(crate) const FOREIGN_PAGES: Self = Self(Kind::Address(IpAddr::V4(Ipv4Addr::UNSPECIFIED)));
 
     /// Returns the source of an address from the swarm.
     pub(crate) fn of(address: &Multiaddr) -> Self {
@@ -44,14 +56,22 @@ impl Source {
         Self::from(ip_of(address).unwrap_or(Ipv4Addr::UNSPECIFIED.into()))
     }
 
+    pub(crate) fn subject(name: &str) -> Self {
+        let hash = blake3::hash(name.as_bytes());
+        Self(Kind::Subject(std::array::from_fn(|at| hash.as_bytes()[at])))
+    }
+
     pub(crate) fn site(self) -> Site {
-        Site(network(self.0, SITE_BITS))
+        Site(match self.0 {
+            Kind::Address(ip) => Kind::Address(network(ip, SITE_BITS)),
+            subject => subject,
+        })
     }
 
     /// Returns whether this is the relay's own machine. It has no limits per address: without
     /// `--trusted-proxy`, all clients of a proxy on this machine come from it.
     pub(crate) fn is_local(self) -> bool {
-        self.0.is_loopback()
+        matches!(self.0, Kind::Address(ip) if ip.is_loopback())
     }
 }
 
@@ -59,7 +79,11 @@ impl From<IpAddr> for Source {
     fn from(ip: IpAddr) -> Self {
         let ip = ip.to_canonical();
         // Loopback addresses are kept whole. Masking would turn ::1 into ::.
-        Self(if ip.is_loopback() { ip } else { network(ip, SUBNET_BITS) })
+        Self(Kind::Address(if ip.is_loopback() {
+            ip
+        } else {
+            network(ip, SUBNET_BITS)
+        }))
     }
 }
 

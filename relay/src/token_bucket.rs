@@ -26,6 +26,11 @@ impl TokenBucket {
         self.full_at <= now
     }
 
+    /// Returns how many tokens the bucket lacks.
+    pub(crate) fn used(&self, now: Instant) -> u64 {
+        (self.full_at.saturating_duration_since(now).as_secs_f64() * self.rate.per_second as f64) as u64
+    }
+
     /// Takes `count` tokens, even if the bucket contains fewer. Returns how long the caller must
     /// wait before it takes more. Callers that share a bucket each wait for their own tokens and
     /// for all that were taken before.

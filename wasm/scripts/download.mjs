@@ -5,7 +5,7 @@ import { brotliCompressSync, constants } from 'node:zlib';
 import { Failure, kilobytes } from '../../scripts/console.mjs';
 
 /** The guard for the wasm and the JavaScript of a store, in bytes of Brotli. */
-const DOWNLOAD_BYTES_MAX = 700_000;
+const DOWNLOAD_BYTES_MAX = 720_000;
 /**
  * The longest file that a service worker caches if it is configured as `docs/guides/offline.md`
  * says.

@@ -32,7 +32,7 @@ pub mod log;
 #[cfg(target_arch = "wasm32")]
 mod mailbox;
 #[cfg(target_arch = "wasm32")]
-mod opening;
+pub mod opening;
 mod options;
 mod page;
 mod panic;

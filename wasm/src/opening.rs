@@ -1,11 +1,12 @@
 //! Opens a store in IndexedDB.
 
 use futures::future::{Either, select};
-use gossipstore_net::{Opening, Options, StoreError, storage::Storage};
+use gossipstore_net::{Endpoints, OpenError, Opening, Options, StoreError, storage::Storage};
 use wasm_bindgen::prelude::*;
 use web_sys::AbortSignal;
 
 use crate::{
+    convert,
     error::Failure,
     event::EventListener,
     indexed_db::{Creation, IndexedDb},
@@ -28,7 +29,7 @@ impl WasmStore {
         superseded: AbortSignal,
         listener: EventListener,
     ) -> Result<WasmStore, Failure> {
-        let options = options::read(options)?.takes_over(takes_over);
+        let (options, endpoints) = options::read(options)?;
         let (aborted, _listener) = first_of(&superseded, ["abort"]);
         // Not cancelled when `superseded` is aborted: opening the database does not fence anybody,
         // and cancelling it halfway would leave it open.
@@ -39,7 +40,13 @@ impl WasmStore {
         // Cancelled when `superseded` is aborted: a tab that was waiting for the disk must not
         // fence the tab that has taken over meanwhile.
         let creation = storage.creation().cloned();
-        let opening = open_on(Box::new(storage), creation, options, listener);
+        let opening = open_on(
+            Box::new(storage),
+            creation,
+            options.takes_over(takes_over),
+            endpoints,
+            listener,
+        );
         match select(std::pin::pin!(opening), aborted).await {
             Either::Left((opened, _)) => opened,
             Either::Right(_) => Err(StoreError::Superseded.into()),
@@ -54,14 +61,26 @@ impl WasmStore {
         listener: EventListener,
     ) -> Result<WasmStore, Failure> {
         let storage = Box::new(RecordStore::new(records));
-        open_on(storage, None, options::read(options)?, listener).await
+        let (options, endpoints) = options::read(options)?;
+        open_on(storage, None, options, endpoints, listener).await
     }
+}
+
+/// Reads the state of a store in IndexedDB without opening it. Returns `undefined` if nothing is
+/// stored under the name.
+#[wasm_bindgen(unchecked_return_type = "Summary | undefined")]
+pub async fn summarize(name: String) -> Result<JsValue, Failure> {
+    let Some(storage) = IndexedDb::open_existing(&name).await.map_err(OpenError::Unreachable)? else {
+        return Ok(JsValue::UNDEFINED);
+    };
+    convert::to_js(&gossipstore_net::summarize(&name, Box::new(storage)).await?)
 }
 
 async fn open_on(
     storage: Box<dyn Storage>,
     creation: Option<Creation>,
     options: Options,
+    endpoints: Endpoints,
     listener: EventListener,
 ) -> Result<WasmStore, Failure> {
     let recovery = options.recovery.as_ref().map(|copy| copy.store);
@@ -72,10 +91,10 @@ async fn open_on(
         .then(|| describe_loss(creation.as_ref(), recovered.is_some()))
         .flatten();
     if let Some(partial) = opening.partial_store() {
-        return Ok(WasmStore::load(partial, opening, listener, lost));
+        return Ok(WasmStore::load(partial, opening, endpoints, listener, lost));
     }
     let (node, handle) = opening.finish().await?;
-    Ok(WasmStore::start(node, handle, listener, lost))
+    Ok(WasmStore::start(node.sharing(&endpoints), handle, listener, lost))
 }
 
 /// Describes how the stored data was lost, for a store that has none. `is_same` says whether the

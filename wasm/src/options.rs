@@ -1,12 +1,17 @@
 //! The options with which a store is opened.
 
 use gossipstore_core::cache;
-use gossipstore_net::{FileLimit, IceServer, Invitation, Membership, Options};
+use gossipstore_net::{Endpoints, FileLimit, IceServer, Invitation, Membership, Options};
 use serde::Deserialize;
 use tsify::Tsify;
 use wasm_bindgen::JsValue;
 
 use crate::{error::Failure, invitation::secret_of};
+
+thread_local! {
+    /// The endpoints that the stores of this page share.
+    static ENDPOINTS: Endpoints = Endpoints::default();
+}
 
 /// The options of `open` that the engine needs. The facade has checked them.
 #[derive(Deserialize, Tsify)]
@@ -41,6 +46,11 @@ struct StoreOptions {
     /// Whether to begin without the network.
     #[tsify(optional, type = "boolean | undefined")]
     disconnected: Option<bool>,
+    /// Whether to stay offline until `setToken`.
+    #[tsify(optional, type = "boolean | undefined")]
+    needs_token: Option<bool>,
+    #[tsify(optional, type = "'shared' | 'own' | undefined")]
+    connection: Option<String>,
 }
 
 #[derive(Deserialize, Tsify)]
@@ -60,8 +70,8 @@ struct CacheLimits {
     max_memory_bytes: Option<f64>,
 }
 
-/// Converts [`StoreOptions`] to the options of the node.
-pub(crate) fn read(options: JsValue) -> Result<Options, Failure> {
+/// Converts [`StoreOptions`] to the options of the node, and the endpoints that it uses.
+pub(crate) fn read(options: JsValue) -> Result<(Options, Endpoints), Failure> {
     let options: StoreOptions = serde_wasm_bindgen::from_value(options)?;
     let secret = options.secret.map(|bytes| secret_of(&bytes)).transpose()?;
     let ice = options.ice.map(|list| list.into_iter().map(ice_server).collect());
@@ -80,6 +90,7 @@ pub(crate) fn read(options: JsValue) -> Result<Options, Failure> {
         recovery: options.recovery_copy.as_deref().and_then(Membership::from_text),
         relays: options.relays,
         is_disconnected: options.disconnected.unwrap_or_default(),
+        needs_token: options.needs_token.unwrap_or_default(),
         files: options
             .files
             .map_or_else(FileLimit::default, |bytes| match bytes.is_finite() {
@@ -88,10 +99,15 @@ pub(crate) fn read(options: JsValue) -> Result<Options, Failure> {
             }),
         ..Options::new(options.name)
     };
-    Ok(node_options
+    let node_options = node_options
         .ice(ice)
         .resume_from(options.resume_from.and_then(|last| last.parse().ok()))
-        .cache(cache.map_err(Failure::internal)?))
+        .cache(cache.map_err(Failure::internal)?);
+    let endpoints = match options.connection.as_deref() {
+        Some("own") => Endpoints::default(),
+        _ => ENDPOINTS.with(Endpoints::clone),
+    };
+    Ok((node_options, endpoints))
 }
 
 fn ice_server(server: IceServerOptions) -> IceServer {

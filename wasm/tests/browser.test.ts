@@ -374,7 +374,7 @@ it('forgets a store in memory without touching the stored one of the same name',
     const code = await other.get('k').then(String, (error) => error.code);
     await stored.close();
     const again = await GossipStore.open('same', { relays: [] });
-    return [code, await again.get('k'), await GossipStore.list()];
+    return [code, await again.get('k'), (await GossipStore.list()).map(({ name }) => name)];
   });
   expect(found).toEqual(['Closed', 'stored', ['same']]);
 });

@@ -152,3 +152,35 @@ describe('a folder that is restored from a backup with unsent writes', () => {
     expect(await ben.get('k')).toBe(305);
   });
 });
+
+describe('`list` with a directory', () => {
+  it('returns each name as it was given, with its unsent writes, and nothing else', async () => {
+    const storage = { directory };
+    const names = ['..', 'Ä/ö', 'x'.repeat(300)];
+    for (const [n, name] of names.entries()) {
+      const store = await GossipStore.open(name, { storage, relays: [] });
+      for (let key = 0; key < n; key += 1) await store.set(`${key}`, key);
+      await store.close();
+    }
+    mkdirSync(join(directory, 'other'));
+    writeFileSync(join(directory, 'file'), '');
+    const expected = names.map((name, pending) => ({ name, pending, relays: [] }));
+    expect(await GossipStore.list({ storage })).toEqual([expected[0], expected[2], expected[1]]);
+    const failed = [{ name: names[2] }, { name: names[1] }];
+    expect(await GossipStore.upload({ storage })).toMatchObject({ uploaded: [], failed });
+    expect(await GossipStore.list({ storage: { directory: join(directory, 'missing') } })).toEqual([]);
+  });
+
+  it('does not get in the way of an opening', async () => {
+    const options = { storage: { directory }, relays: ['ws://127.0.0.1:1'] };
+    await (await GossipStore.open('notes', options)).close();
+    for (let turns = 0; turns < 20; turns += 1) {
+      const listed = GossipStore.list({ storage: options.storage });
+      for (let turn = 0; turn < turns; turn += 1) await new Promise(setImmediate);
+      const store = await GossipStore.open('notes', options);
+      // An opening that only inspects never tries the relay.
+      await expect.poll(() => store.status.relays[0]?.error).toBeDefined();
+      await Promise.all([listed, store.close()]);
+    }
+  });
+});

@@ -84,7 +84,23 @@ export interface OpenOptions extends EngineOptions {
    * device to other relays on these hosts, and to no others. Default: none.
    */
   referrals?: readonly string[] | undefined;
+  /**
+   * For relays that admit only your users: returns a JSON Web Token of your backend or identity
+   * provider. It is called again before the token expires, and after a refusal. Stores that are
+   * given the same function share its calls. The store works locally while there is no token. Needs
+   * `relays`, so that the token goes to no relay that a stranger's invitation names.
+   */
+  token?: TokenProvider | undefined;
+  /**
+   * `shared` (default): all stores of a page or process use one connection to each relay and to
+   * each other device, so a relay can tell which stores one device has. `own`: this store has
+   * connections and a peer id of its own.
+   */
+  connection?: 'shared' | 'own' | undefined;
 }
+
+/** Returns an encoded JSON Web Token with the claims `sub`, `aud` and `exp`. */
+export type TokenProvider = () => Promise<string> | string;
 
 export interface ForgetOptions extends EngineOptions, Pick<OpenOptions, 'storage'> {
   /** Whether to delete the store even if some of its writes exist only on this device. */
@@ -102,6 +118,8 @@ export const OPEN_OPTIONS = [
   'files',
   'mailbox',
   'referrals',
+  'token',
+  'connection',
   'wasm',
 ] as const;
 
@@ -137,6 +155,8 @@ export interface CheckedOptions {
   readonly files: number | undefined;
   readonly mailbox: boolean | undefined;
   readonly referrals: readonly string[] | undefined;
+  readonly token: TokenProvider | undefined;
+  readonly connection: OpenOptions['connection'];
 }
 
 export interface CheckedIceServer {
@@ -159,6 +179,8 @@ export function checkOpen(name: unknown, options: OpenOptions | undefined): Chec
     files,
     mailbox,
     referrals,
+    token,
+    connection,
     wasm,
   } = checkOptions('open', options, OPEN_OPTIONS);
   const isDirectory = (path: unknown) => typeof path === 'string' && path !== '';
@@ -182,6 +204,15 @@ export function checkOpen(name: unknown, options: OpenOptions | undefined): Chec
   if (referrals !== undefined && !(Array.isArray(referrals) && referrals.every(isHost))) {
     throw invalidOptions('open', "`referrals` must be an array of hosts without ports, such as ['*.example.org']");
   }
+  if (token !== undefined && typeof token !== 'function') {
+    throw invalidOptions('open', '`token` must be a function that returns a token, so that it can be renewed');
+  }
+  if (token && !relays) {
+    throw invalidOptions('open', '`token` needs `relays`, so that it goes to no other relays; name yours');
+  }
+  if (connection !== undefined && connection !== 'shared' && connection !== 'own') {
+    throw invalidOptions('open', '`connection` must be `shared` or `own`');
+  }
   locateWasm('open', wasm);
   if (ice !== undefined && !Array.isArray(ice)) throw invalidOptions('open', '`ice` is not an array of servers');
   return {
@@ -195,6 +226,8 @@ export function checkOpen(name: unknown, options: OpenOptions | undefined): Chec
     files: files === undefined ? undefined : checkFiles(files),
     mailbox,
     referrals: referrals && [...referrals],
+    token,
+    connection,
   };
 }
 

@@ -46,8 +46,18 @@ export type { Range } from './operations/range.js';
 export type { ExpiryOptions, SetOptions, Sibling, Siblings, WriteOptions } from './operations/siblings.js';
 export type { SyncedOptions } from './operations/synced.js';
 export type { Transaction } from './operations/transaction.js';
-export type { CacheOptions, EngineOptions, ForgetOptions, IceServer, OpenOptions, StorageOption } from './options.js';
+export type {
+  CacheOptions,
+  EngineOptions,
+  ForgetOptions,
+  IceServer,
+  OpenOptions,
+  StorageOption,
+  TokenProvider,
+} from './options.js';
+export type { ListedStore, ListOptions } from './storage/list.js';
 export type { Rescued } from './storage/rescue.js';
+export type { UploadOptions, UploadResult } from './storage/upload.js';
 export { GossipStore } from './store.js';
 export type { KeyQuery } from './views/key-views.js';
 export type { ListView, View, ViewChanges } from './views/view.js';

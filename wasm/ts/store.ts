@@ -89,9 +89,10 @@ import { WatchedPrefixes } from './operations/watched-prefixes.js';
 import { type Commit, Writer } from './operations/writer.js';
 import { type CheckedOptions, checkOpen, type EngineOptions, type ForgetOptions, type OpenOptions } from './options.js';
 import { forget } from './storage/forget.js';
-import { list } from './storage/list.js';
+import { type ListedStore, type ListOptions, list } from './storage/list.js';
 import type { Place } from './storage/place.js';
 import { type Rescued, rescue } from './storage/rescue.js';
+import { type UploadOptions, type UploadResult, upload } from './storage/upload.js';
 import { type KeyQuery, KeyViews } from './views/key-views.js';
 import type { ListView, View } from './views/view.js';
 import { Views } from './views/views.js';
@@ -309,9 +310,21 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     return readInvitation(invitation, options);
   }
 
-  /** Returns the names of the stores that are kept in this browser. */
-  static list(): Promise<string[]> {
-    return list();
+  /**
+   * Returns the stores that are kept in this browser or in a directory, in the order of their
+   * names, and how many writes of each exist only here. It uses no network.
+   */
+  static list(options?: ListOptions): Promise<ListedStore[]> {
+    return list(options);
+  }
+
+  /**
+   * Sends the unsent writes of all stores that have relays, whether they are open or not. It opens
+   * a few at a time, and closes each when its writes are saved or have stalled for five seconds.
+   * Such a store is named in the result, and the call does not reject for it.
+   */
+  static upload(options?: UploadOptions): Promise<UploadResult> {
+    return upload(options);
   }
 
   /** @internal What a simulated network needs of this bundle. */

@@ -155,11 +155,6 @@ impl Catalog {
         self.unsent.iter().filter_map(|id| Some((*id, self.get(id)?.size)))
     }
 
-    /// Returns whether a file had no reference at the last [`Self::tidy`].
-    pub fn is_garbage(&self, id: &FileId) -> bool {
-        self.get(id).is_some_and(|record| record.unreferenced_at.is_some())
-    }
-
     /// Iterates over the notes of all files that have one.
     pub fn notes(&self) -> impl Iterator<Item = &[u8]> {
         self.files

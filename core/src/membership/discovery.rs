@@ -20,7 +20,7 @@ const DAY: u64 = 24 * 60 * 60;
 pub struct DiscoverySecret(pub(super) [u8; 32]);
 
 impl DiscoverySecret {
-    /// Returns the key for the first proof of a connection.
+    /// Returns the key for the proofs that open a channel.
     pub fn prover(&self) -> Prover {
         Prover::new(self.derive("proof"))
     }

@@ -22,6 +22,6 @@ pub use gossipstore_relay_protocol::{
 };
 pub use invitation::{Invitation, InvitationError, NAME_BYTES_MAX, RELAY_BYTES_MAX, RELAYS_MAX};
 pub use keys::{KeyPair, Keys};
-pub use proof::{CHALLENGE_BYTES, PROOF_BYTES, Prover, Side};
+pub use proof::{Proof, Prover};
 pub use record::{Membership, Ticket};
 pub use secret::{SECRET_BYTES, Secret};

@@ -6,7 +6,7 @@
 
 use gossipstore_core::{
     mailbox::{Action, Keyring, PackId, Packs, Request},
-    membership::{Membership, Role, Secret, Side},
+    membership::{Membership, Role, Secret},
     mutation::Mutated,
     roster::Roster,
     time::Timestamp,
@@ -48,8 +48,7 @@ fn derived_values() -> Vectors {
         time: TODAY,
         action: Action::List(None, None),
     };
-    let side = |peer, challenge| Side { peer, challenge };
-    let proof = discovery.prover().prove(side(b"ann", &[1; 32]), side(b"ben", &[2; 32]));
+    let proof = discovery.prover().prove(b"ann", b"ben");
     let namespace = |time| discovery.namespace_key().namespace_at(time);
     let actual = [
         (

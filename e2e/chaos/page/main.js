@@ -5,6 +5,6 @@ import { Workload } from '../workload.mjs';
 window.openStore = (options) => GossipStore.open('chaos', { secret: new Uint8Array(32).fill(7), ...options });
 
 window.startWorkload = async (options, settings) => {
-  window.workload = await Workload.start(await window.openStore(options), settings, window.log);
+  window.workload = await Workload.start(await window.openStore(options), settings, window.log, options);
   window.workload.run();
 };

@@ -59,7 +59,7 @@ const FAILURES_MAX: u32 = 6;
 pub(crate) enum MemberAction {
     /// Dial a member through these relays or members.
     Dial { member: PeerId, through: Vec<PeerId> },
-    /// Close the connections to a member, because there are too many links.
+    /// Close the channel to a member, because there are too many.
     Disconnect { member: PeerId },
 }
 
@@ -94,7 +94,7 @@ struct Member {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum State {
     Idle,
-    /// Dialled, or met on a circuit through another member: it will be connected, or fail.
+    /// Dialled, or asked for a channel: it will be connected, or fail.
     Connecting,
     Connected,
 }
@@ -180,12 +180,16 @@ impl Members {
         }
     }
 
-    /// Handles a circuit to a member through another member. The two use it to connect directly.
-    pub(crate) fn on_signalling_circuit(&mut self, member: PeerId, now: Timestamp) {
-        let entry = self.members.entry(member).or_insert_with(|| Member::new(now));
-        if entry.state == State::Idle {
-            entry.state = State::Connecting;
-        }
+    /// Returns whether a member is being dialled.
+    pub(crate) fn is_connecting(&self, member: &PeerId) -> bool {
+        self.members
+            .get(member)
+            .is_some_and(|member| member.state == State::Connecting)
+    }
+
+    /// Forgets a device that does not have the store open. It dials by itself when it opens it.
+    pub(crate) fn on_refused(&mut self, member: &PeerId) {
+        self.members.remove(member);
     }
 
     /// Retries all members that could not be reached, because the network may be back. Members

@@ -9,7 +9,7 @@ pub(crate) mod namespaces;
 pub(crate) mod peer_exchange;
 pub(crate) mod registrations;
 pub(crate) mod relays;
-pub(crate) mod rendezvous;
+pub(crate) mod requests;
 pub(crate) mod reservation_expiry;
 #[cfg(test)]
 mod simulation;

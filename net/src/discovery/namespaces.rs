@@ -11,19 +11,22 @@ use std::time::Duration;
 
 use gossipstore_core::{membership::NamespaceKey, ordered::OrderedMap, time::Timestamp};
 use libp2p::PeerId;
+use rand::{RngExt as _, rngs::SmallRng};
 
 use crate::discovery::{
     registrations::REGISTRATION_TTL_SECONDS,
-    rendezvous::{Cookie, Namespace},
+    requests::{Cookie, Namespace},
 };
 
-/// How long before midnight members also register for the next day. This is the duration of a
-/// registration, within which every member renews its own.
+/// How long before midnight members also register for the next day. This is the shortest duration
+/// of a registration.
 const REGISTER_AHEAD: Duration = Duration::from_secs(REGISTRATION_TTL_SECONDS);
 
 /// How long after midnight members also ask for the previous day's namespace. Twice the duration of
 /// a registration, because some timers fire late.
 const DISCOVER_BEHIND: Duration = Duration::from_secs(2 * REGISTRATION_TTL_SECONDS);
+
+const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// The namespaces, the relays' cookies, and this node's registrations.
 #[derive(Debug)]
@@ -58,6 +61,13 @@ impl Namespaces {
         let before = self.registered.insert(relay, current.clone()).unwrap_or_default();
         let expired = before.into_iter().filter(|name| !current.contains(name)).collect();
         Registration { expired, current }
+    }
+
+    /// Returns how long after `time` a member has to register for the next day: at a random moment
+    /// in the first half of the time for that, so that not all do it at once.
+    pub(crate) fn time_left(time: Timestamp, rng: &mut SmallRng) -> Duration {
+        let ahead = as_millis(REGISTER_AHEAD);
+        Duration::from_millis(DAY_MS - time.0.saturating_add(ahead) % DAY_MS + rng.random_range(..ahead / 2))
     }
 
     /// Returns whether the registrations at a relay are those for `time`.
@@ -151,6 +161,15 @@ mod tests {
         let after = queried(&mut names, relay, MIDNIGHT);
         assert_eq!(after, ahead, "today's namespace first, then yesterday's");
         assert!(after.contains(&before[0]));
+    }
+
+    #[test]
+    fn a_long_registration_is_renewed_shortly_before_midnight() {
+        let rng = &mut <SmallRng as rand::SeedableRng>::seed_from_u64(1);
+        for time in [Timestamp(MIDNIGHT.0 - MINUTE), MIDNIGHT, NOON] {
+            let before = MIDNIGHT.0 + DAY - (time + Namespaces::time_left(time, rng)).0;
+            assert!((2 * MINUTE..=5 * MINUTE).contains(&before), "{before}");
+        }
     }
 
     #[test]

@@ -8,7 +8,8 @@
 use gossipstore_core::ordered::OrderedMap;
 use libp2p::PeerId;
 
-use crate::limits::LINKS_MAX;
+/// The most members in a list. A store keeps at most twelve channels.
+const LISTED_MAX: usize = 32;
 
 /// The first byte of the frame. The replica's frames begin with other numbers.
 const INTRODUCTION_TAG: u8 = 24;
@@ -39,11 +40,14 @@ impl Introductions {
         *reservations == 0 && self.counts.remove(&member).is_some()
     }
 
-    /// Returns the list as a frame.
-    pub(crate) fn frame(&self) -> Vec<u8> {
+    pub(crate) fn contains(&self, member: &PeerId) -> bool {
+        self.counts.contains_key(member)
+    }
+
+    /// Returns the list for one store as a frame. It must not name the members of other stores.
+    pub(crate) fn frame(&self, is_in_store: &dyn Fn(&PeerId) -> bool) -> Vec<u8> {
         let mut bytes = vec![INTRODUCTION_TAG];
-        // There are never more reservations than links, so nothing is cut off here.
-        for member in self.counts.keys().take(LINKS_MAX) {
+        for member in self.counts.keys().filter(|member| is_in_store(member)).take(LISTED_MAX) {
             let member = member.to_bytes();
             bytes.push(u8::try_from(member.len()).expect("a peer id has at most 42 bytes"));
             bytes.extend(member);
@@ -66,7 +70,7 @@ pub(crate) fn decode_introduction(frame: &[u8]) -> Option<Vec<PeerId>> {
         members.push(PeerId::from_bytes(member).ok()?);
         bytes = rest;
     }
-    (members.len() <= LINKS_MAX).then_some(members)
+    (members.len() <= LISTED_MAX).then_some(members)
 }
 
 #[cfg(test)]
@@ -76,27 +80,34 @@ mod tests {
     #[test]
     fn lists_members_as_long_as_they_have_a_reservation() {
         let (mut introductions, one, other) = (Introductions::default(), PeerId::random(), PeerId::random());
-        assert_eq!(decode_introduction(&introductions.frame()), Some(vec![]));
+        assert_eq!(decode_introduction(&introductions.frame(&|_| true)), Some(vec![]));
         assert!(introductions.add(one) && introductions.add(other));
         // The member moves from one connection to another and has two reservations for a moment.
         assert!(!introductions.add(one) && !introductions.remove(one));
         let mut both = [one, other];
         both.sort();
-        assert_eq!(decode_introduction(&introductions.frame()), Some(both.to_vec()));
+        assert_eq!(
+            decode_introduction(&introductions.frame(&|_| true)),
+            Some(both.to_vec())
+        );
+        assert_eq!(
+            decode_introduction(&introductions.frame(&|member| *member == one)),
+            Some(vec![one])
+        );
         assert!(introductions.remove(one));
-        assert_eq!(decode_introduction(&introductions.frame()), Some(vec![other]));
+        assert_eq!(decode_introduction(&introductions.frame(&|_| true)), Some(vec![other]));
         assert!(introductions.remove(other) && !introductions.remove(other));
-        assert_eq!(decode_introduction(&introductions.frame()), Some(vec![]));
+        assert_eq!(decode_introduction(&introductions.frame(&|_| true)), Some(vec![]));
     }
 
     #[test]
     fn lists_no_more_members_than_can_be_linked() {
         let mut introductions = Introductions::default();
-        for _ in 0..LINKS_MAX + 3 {
+        for _ in 0..LISTED_MAX + 3 {
             introductions.add(PeerId::random());
         }
-        let mut frame = introductions.frame();
-        let listed = introductions.counts.keys().take(LINKS_MAX).copied();
+        let mut frame = introductions.frame(&|_| true);
+        let listed = introductions.counts.keys().take(LISTED_MAX).copied();
         assert_eq!(decode_introduction(&frame), Some(listed.collect()));
         let one = PeerId::random().to_bytes();
         frame.push(one.len() as u8);
@@ -108,7 +119,7 @@ mod tests {
     fn refuses_an_invalid_list() {
         let mut introductions = Introductions::default();
         introductions.add(PeerId::random());
-        let good = introductions.frame();
+        let good = introductions.frame(&|_| true);
         for cut in 2..good.len() {
             assert_eq!(decode_introduction(&good[..cut]), None, "cut at {cut}");
         }

@@ -6,7 +6,10 @@ use gossipstore_core::{ordered::OrderedMap, time::Timestamp};
 use libp2p::PeerId;
 use rand::rngs::SmallRng;
 
-use crate::{discovery::rendezvous::Refusal, runtime::backoff::jitter};
+use crate::{
+    discovery::requests::Refusal,
+    runtime::{backoff::jitter, pace::Pace},
+};
 
 /// For how long the node registers, in seconds. Short, because after a crash a relay lists the node
 /// for that long, and so do members that have learnt of it. Not shorter, because timers in a hidden
@@ -16,7 +19,7 @@ pub(crate) const REGISTRATION_TTL_SECONDS: u64 = 5 * 60;
 /// How many members to request from a relay at a time.
 pub(crate) const DISCOVER_LIMIT: u64 = 256;
 
-/// The interval at which the node asks a relay for members. New members dial by themselves.
+/// The interval at which a store asks a relay for members. New members dial by themselves.
 const DISCOVER_INTERVAL: Duration = Duration::from_secs(90);
 
 /// The delay before a request that a relay has refused is repeated.
@@ -37,6 +40,8 @@ pub(crate) enum RegistrationAction {
 /// The registrations at the connected relays.
 #[derive(Debug, Default)]
 pub(crate) struct Registrations {
+    /// Stretches all intervals.
+    pub(crate) pace: Pace,
     relays: OrderedMap<PeerId, Registration>,
     /// While this is set, requests for members wait. In a large group the answers are long.
     has_enough_members: bool,
@@ -47,8 +52,8 @@ pub(crate) struct Registrations {
 struct Registration {
     register_at: Option<Timestamp>,
     discover_at: Option<Timestamp>,
-    seconds: Option<u64>,
-    is_registered: bool,
+    /// Whether the relay has refused the requested duration.
+    lets_relay_choose: bool,
     /// The number of registrations under new namespaces that have no answer yet. A request for
     /// members follows each answer, so one of two that come at the same moment finds the other.
     pending_announcements: u8,
@@ -61,8 +66,7 @@ impl Registrations {
             Registration {
                 register_at: Some(now),
                 discover_at: Some(now),
-                seconds: Some(REGISTRATION_TTL_SECONDS),
-                is_registered: false,
+                lets_relay_choose: false,
                 pending_announcements: 1,
             },
         );
@@ -90,23 +94,21 @@ impl Registrations {
         self.relays.remove(relay);
     }
 
-    /// Returns the relays where this node is registered.
-    pub(crate) fn registered_at(&self) -> Vec<PeerId> {
-        self.relays
-            .iter()
-            .filter(|(_, registration)| registration.is_registered)
-            .map(|(relay, _)| *relay)
-            .collect()
-    }
-
-    /// Handles a successful registration, which is valid for `seconds`.
-    pub(crate) fn on_registered(&mut self, relay: &PeerId, seconds: u64, now: Timestamp, rng: &mut SmallRng) {
+    /// Handles a successful registration, which is valid for `seconds`. After `namespace_left`,
+    /// that of the next day is due.
+    pub(crate) fn on_registered(
+        &mut self,
+        relay: &PeerId,
+        seconds: u64,
+        namespace_left: Duration,
+        now: Timestamp,
+        rng: &mut SmallRng,
+    ) {
         if let Some(registration) = self.relays.get_mut(relay) {
             // Renew after half of the time. That leaves time for a second attempt, and for timers
             // that fire late.
             let renew_after = Duration::from_secs(seconds.clamp(10, 24 * 60 * 60)) / 2;
-            registration.register_at = Some(now + jitter(renew_after, JITTER, rng));
-            registration.is_registered = true;
+            registration.register_at = Some(now + jitter(renew_after, JITTER, rng).min(namespace_left));
             if registration.pending_announcements > 0 {
                 registration.pending_announcements -= 1;
                 registration.discover_at = Some(now);
@@ -126,7 +128,7 @@ impl Registrations {
             return false;
         };
         // The relay demands a longer registration. Let it choose the duration.
-        if refusal == Refusal::InvalidTtl && registration.seconds.take().is_some() {
+        if refusal == Refusal::InvalidTtl && !std::mem::replace(&mut registration.lets_relay_choose, true) {
             registration.register_at = Some(now);
             return false;
         }
@@ -139,7 +141,7 @@ impl Registrations {
         if let Some(registration) = self.relays.get_mut(relay) {
             // Two requests may be in progress. The answer to one must not delay what is planned for
             // the other.
-            let next = now + jitter(DISCOVER_INTERVAL, JITTER, rng);
+            let next = now + jitter(self.pace.stretch(DISCOVER_INTERVAL), JITTER, rng);
             let planned = registration.discover_at.map_or(next, |planned| planned.min(next));
             registration.discover_at = Some(planned);
         }
@@ -168,7 +170,8 @@ impl Registrations {
         let mut actions = Vec::new();
         for (&relay, registration) in &mut self.relays {
             if registration.register_at.take_if(|at| *at <= now).is_some() {
-                let seconds = registration.seconds;
+                let ttl = self.pace.stretch(Duration::from_secs(REGISTRATION_TTL_SECONDS));
+                let seconds = (!registration.lets_relay_choose).then_some(ttl.as_secs());
                 actions.push(RegistrationAction::Register { relay, seconds });
             }
             if registration
@@ -243,8 +246,13 @@ mod tests {
         }
 
         fn on_registered(&mut self) {
-            self.registrations
-                .on_registered(&self.relay, REGISTRATION_TTL_SECONDS, self.now, &mut self.rng);
+            self.registrations.on_registered(
+                &self.relay,
+                REGISTRATION_TTL_SECONDS,
+                Duration::MAX,
+                self.now,
+                &mut self.rng,
+            );
         }
 
         fn on_discovered(&mut self) {

@@ -1,6 +1,6 @@
-//! The connections to the relays. Each relay is dialled and asked for a reservation. After any
-//! failure it is retried with backoff for as long as the node runs, and the status shows the
-//! reason.
+//! The connections to the relays of all stores of an endpoint. Each relay is dialled and asked for
+//! a reservation. After any failure it is retried with backoff for as long as the node runs, and
+//! the status shows the reason.
 //!
 //! ```text
 //! Waiting --time--> Dialling --connected--> Reserving --accepted--> Reserved
@@ -52,6 +52,12 @@ const DUPLICATE_RETRY_DELAY: Duration = Duration::from_secs(5 * 60);
 /// After how many failures a referred relay that has never answered is tried only as seldom.
 const REFERRAL_FAILURES_MAX: u32 = 3;
 
+/// The pause after a relay has not admitted this device. A new token ends it.
+const REFUSAL_BACKOFF: Backoff = Backoff {
+    base: Duration::from_secs(2),
+    cap: Duration::from_secs(60),
+};
+
 /// How many relays serve as STUN servers. Each further one slows down the search for a path.
 const STUN_SERVERS_MAX: usize = 2;
 
@@ -67,9 +73,9 @@ pub(crate) enum RelayAction {
     /// Close the connection to the relay, which ends the listener. Do not remove the listener:
     /// libp2p panics if its reservation still arrives.
     Disconnect(PeerId),
-    /// The relay is connected: members can be dialled through it, and it can be asked for members.
+    /// The relay is connected. Show it the token.
     Connected(PeerId),
-    /// The relay has granted a reservation: members can dial this node through it.
+    /// The relay has granted a reservation, and has named its services.
     Ready(PeerId),
     /// The relay can no longer be used.
     Lost(PeerId),
@@ -80,8 +86,6 @@ pub(crate) enum RelayAction {
 pub(crate) struct Relays {
     /// In the order of `known`, which has their identities.
     relays: Vec<Relay>,
-    /// How many relays the options name. The others follow them; see [`Self::set_referred`].
-    configured_count: usize,
     known: KnownRelays,
     actions: VecDeque<RelayAction>,
 }
@@ -89,8 +93,12 @@ pub(crate) struct Relays {
 #[derive(Debug)]
 struct Relay {
     address: RelayAddress,
+    /// Whether the options of a store name it, and not only a cluster.
+    is_configured: bool,
     state: State,
     error: Option<String>,
+    /// Whether `error` is the reason why the relay does not admit this device.
+    is_refused: bool,
     /// The number of consecutive failures.
     failures: u32,
 }
@@ -118,39 +126,75 @@ impl Relay {
     fn new(address: RelayAddress, now: Timestamp) -> Self {
         Self {
             address,
+            is_configured: false,
             state: State::Waiting { until: now },
             error: None,
+            is_refused: false,
             failures: 0,
         }
+    }
+
+    fn is_connected(&self) -> bool {
+        matches!(self.state, State::Reserving { .. } | State::Reserved { .. })
     }
 }
 
 impl Relays {
-    /// Makes the state for these relays. All of them are dialled at once.
-    pub(crate) fn new(addresses: Vec<RelayAddress>, known: KnownRelays, now: Timestamp) -> Self {
+    pub(crate) fn new(known: KnownRelays) -> Self {
         Self {
-            configured_count: addresses.len(),
-            relays: addresses.into_iter().map(|address| Relay::new(address, now)).collect(),
+            relays: Vec::new(),
             known,
             actions: VecDeque::new(),
         }
     }
 
-    /// Sets the relays that a cluster has named for this store, beside those of the options.
-    pub(crate) fn set_referred(&mut self, referred: Vec<RelayAddress>, now: Timestamp, rng: &mut SmallRng) {
-        for index in (self.configured_count..self.relays.len()).rev() {
-            if !referred.contains(&self.relays[index].address) {
-                self.fail(index, "it no longer serves this store".into(), now, rng);
-                self.relays.remove(index);
-                self.known.remove(index);
+    /// Sets the relays that the options of the stores name, and those that clusters have named. New
+    /// ones are dialled at once, and all others are disconnected.
+    pub(crate) fn set_wanted(
+        &mut self,
+        configured: &[RelayAddress],
+        referred: &[RelayAddress],
+        now: Timestamp,
+        rng: &mut SmallRng,
+    ) {
+        let mut is_wanted = vec![false; self.relays.len()];
+        for index in configured
+            .iter()
+            .chain(referred)
+            .filter_map(|address| self.position(address))
+        {
+            is_wanted[index] = true;
+            is_wanted[self.owner(index)] |= self.relays[self.owner(index)].is_connected();
+        }
+        for index in (0..self.relays.len()).rev().filter(|index| !is_wanted[*index]) {
+            self.fail(index, "no store uses it".into(), now, rng);
+            self.relays.remove(index);
+            self.known.remove(index);
+        }
+        for address in configured.iter().chain(referred) {
+            if self.position(address).is_none() {
+                self.known.push(address);
+                self.relays.push(Relay::new(address.clone(), now));
             }
         }
-        for address in referred {
-            if self.relays.iter().all(|relay| relay.address != address) {
-                self.known.push(&address);
-                self.relays.push(Relay::new(address, now));
-            }
+        for relay in &mut self.relays {
+            relay.is_configured = configured.iter().any(|address| address.is_equivalent(&relay.address));
         }
+    }
+
+    /// Returns the identity of the relay at an address, while members can be dialled through it and
+    /// it can be asked for members.
+    pub(crate) fn connected_at(&self, address: &RelayAddress) -> Option<PeerId> {
+        let owner = self.owner(self.position(address)?);
+        self.known.peer(owner).filter(|_| self.relays[owner].is_connected())
+    }
+
+    /// Returns the identities of all relays that [`Self::connected_at`] returns.
+    pub(crate) fn connected(&self) -> Vec<PeerId> {
+        self.relays
+            .iter()
+            .filter_map(|relay| self.connected_at(&relay.address).filter(|_| relay.is_connected()))
+            .collect()
     }
 
     /// Returns the STUN servers of the connected relays.
@@ -204,8 +248,12 @@ impl Relays {
     /// Starts the attempts that are due, and aborts those that have timed out.
     pub(crate) fn tick(&mut self, now: Timestamp, rng: &mut SmallRng) {
         for index in 0..self.relays.len() {
+            let is_duplicate = self.owner(index) != index && self.relays[self.owner(index)].is_connected();
             let relay = &mut self.relays[index];
             match relay.state {
+                State::Waiting { until } if until <= now && is_duplicate => {
+                    self.mark_duplicate(index, self.owner(index), now)
+                }
                 State::Waiting { until } if until <= now => {
                     relay.state = State::Dialling {
                         dial: None,
@@ -262,11 +310,7 @@ impl Relays {
     pub(crate) fn on_connected(&mut self, peer: &PeerId, connection: ConnectionId, now: Timestamp) {
         let Some(index) = self.known.position(peer) else { return };
         if let Some(other) = self.dialled_by(connection).filter(|other| *other != index) {
-            let error = format!("it leads to the same relay as `{}`", self.relays[index].address.text);
-            self.relays[other].error = Some(error);
-            self.relays[other].state = State::Waiting {
-                until: now + DUPLICATE_RETRY_DELAY,
-            };
+            self.mark_duplicate(other, index, now);
         }
         let relay = &mut self.relays[index];
         // The relay may also have been dialled for a circuit during the backoff. That connection
@@ -278,8 +322,8 @@ impl Relays {
             };
             let circuit = relay.address.circuit(*peer);
             self.actions.extend([
-                RelayAction::Reserve { relay: *peer, circuit },
                 RelayAction::Connected(*peer),
+                RelayAction::Reserve { relay: *peer, circuit },
             ]);
         }
     }
@@ -308,15 +352,6 @@ impl Relays {
         Some(self.relays[self.known.position(peer)?].address.address.clone())
     }
 
-    /// Returns the addresses of a member through all connected relays.
-    pub(crate) fn circuits_to(&self, member: PeerId) -> Vec<Multiaddr> {
-        let relays = (0..self.relays.len()).filter_map(|index| self.known.peer(index));
-        relays
-            .filter(|relay| self.is_reserved(relay))
-            .filter_map(|relay| self.circuit_to(relay, member))
-            .collect()
-    }
-
     /// Handles a granted reservation. Renewals are reported in the same way and change nothing.
     pub(crate) fn on_reserved(&mut self, peer: &PeerId, now: Timestamp) {
         let Some(index) = self.known.position(peer) else { return };
@@ -328,7 +363,7 @@ impl Relays {
         {
             tracing::info!(relay = %relay.address.text, "connected to a relay");
             relay.state = State::Reserved { listener, since: now };
-            relay.error = None;
+            (relay.error, relay.is_refused) = (None, false);
             self.actions.push_back(RelayAction::Ready(*peer));
         }
     }
@@ -368,6 +403,17 @@ impl Relays {
         }
     }
 
+    /// Handles a relay that does not admit this device.
+    pub(crate) fn on_refused(&mut self, peer: &PeerId, reason: String, now: Timestamp, rng: &mut SmallRng) {
+        let Some(index) = self.known.position(peer) else { return };
+        self.fail(index, reason, now, rng);
+        let relay = &mut self.relays[index];
+        relay.is_refused = true;
+        relay.state = State::Waiting {
+            until: now + REFUSAL_BACKOFF.delay(relay.failures, rng),
+        };
+    }
+
     /// Sets or clears a note about a service that a relay refuses although it has granted a
     /// reservation.
     pub(crate) fn set_error(&mut self, peer: &PeerId, error: Option<String>) {
@@ -378,23 +424,58 @@ impl Relays {
         }
     }
 
-    /// Returns the status of the relays at a time of this device's clock, which is read at
-    /// `instant`.
-    pub(crate) fn status(&self, wall: Timestamp, instant: Instant) -> Vec<RelayStatus> {
-        let status = |(index, relay): (usize, &Relay)| RelayStatus {
-            address: relay.address.text.clone(),
-            state: match relay.state {
-                State::Waiting { .. } => RelayState::Waiting,
-                State::Dialling { .. } | State::Reserving { .. } => RelayState::Connecting,
-                State::Reserved { .. } => RelayState::Connected,
-            },
-            error: relay.error.clone(),
-            unresponsive: false,
-            clock_ahead_ms: (self.known.peer(index)).and_then(|peer| self.known.clock_skew_ms(&peer, wall, instant)),
-            peer: self.known.peer(index),
-            services: self.known.services(index),
+    /// Returns the status of the relays of one store, at a time of this device's clock, which is
+    /// read at `instant`.
+    pub(crate) fn status(&self, addresses: &[RelayAddress], wall: Timestamp, instant: Instant) -> Vec<RelayStatus> {
+        let positions = Vec::from_iter(addresses.iter().map(|address| self.position(address)));
+        let status = |(address, position): (&RelayAddress, &Option<usize>)| {
+            // Another store may have connected to the relay by another address.
+            let own = (*position)?;
+            let index = Some(self.owner(own))
+                .filter(|owner| !positions.contains(&Some(*owner)))
+                .unwrap_or(own);
+            let (relay, peer) = (&self.relays[index], self.known.peer(index));
+            Some(RelayStatus {
+                address: address.text.clone(),
+                state: match relay.state {
+                    State::Waiting { .. } if relay.error.is_some() => RelayState::Waiting,
+                    State::Waiting { .. } | State::Dialling { .. } | State::Reserving { .. } => RelayState::Connecting,
+                    State::Reserved { .. } => RelayState::Connected,
+                },
+                error: relay.error.clone(),
+                refused: relay.is_refused,
+                unresponsive: false,
+                clock_ahead_ms: peer.and_then(|peer| self.known.clock_skew_ms(&peer, wall, instant)),
+                peer,
+                services: self.known.services(index),
+            })
         };
-        self.relays.iter().enumerate().map(status).collect()
+        addresses.iter().zip(&positions).filter_map(status).collect()
+    }
+
+    fn position(&self, address: &RelayAddress) -> Option<usize> {
+        self.relays
+            .iter()
+            .position(|relay| relay.address.is_equivalent(address))
+    }
+
+    /// Returns the entry that has the connection of another. Several addresses may lead to one
+    /// relay.
+    fn owner(&self, index: usize) -> usize {
+        self.known
+            .peer(index)
+            .and_then(|peer| self.known.position(&peer))
+            .unwrap_or(index)
+    }
+
+    fn mark_duplicate(&mut self, index: usize, owner: usize, now: Timestamp) {
+        self.relays[index].error = Some(format!(
+            "it leads to the same relay as `{}`",
+            self.relays[owner].address.text
+        ));
+        self.relays[index].state = State::Waiting {
+            until: now + DUPLICATE_RETRY_DELAY,
+        };
     }
 
     /// Returns which relay was dialled by this connection.
@@ -410,20 +491,20 @@ impl Relays {
             relay.failures = 0;
         }
         // A relay that was connected has an identity.
-        if matches!(relay.state, State::Reserving { .. } | State::Reserved { .. })
+        if relay.is_connected()
             && let Some(peer) = self.known.peer(index)
         {
             self.actions
                 .extend([RelayAction::Lost(peer), RelayAction::Disconnect(peer)]);
         }
         relay.failures = relay.failures.saturating_add(1);
-        relay.error = Some(printable(&error));
+        (relay.error, relay.is_refused) = (Some(printable(&error)), false);
         let backoff = if relay.failures < OUTAGE_FAILURES {
             BACKOFF
         } else {
             OUTAGE_BACKOFF
         };
-        let is_unproven = index >= self.configured_count && self.known.services(index).is_none();
+        let is_unproven = !relay.is_configured && self.known.services(index).is_none();
         let delay = match is_unproven && relay.failures >= REFERRAL_FAILURES_MAX {
             true => DUPLICATE_RETRY_DELAY,
             false => backoff.delay(relay.failures, rng),

@@ -13,7 +13,8 @@ pub(super) struct Connection {
     /// The relay, if the connection is a circuit.
     pub(super) relay: Option<PeerId>,
     pub(super) is_outbound: bool,
-    pub(super) is_authenticated: bool,
+    /// Whether the id of the other end's link has arrived.
+    pub(super) is_open: bool,
     /// Whether the answer to a ping is overdue.
     pub(super) is_unresponsive: bool,
     /// The shortest round trip of a ping.
@@ -36,7 +37,7 @@ impl Connection {
             id,
             relay,
             is_outbound,
-            is_authenticated: false,
+            is_open: false,
             is_unresponsive: false,
             rtt: None,
             window: Window::new(path_through(relay)),

@@ -1,9 +1,27 @@
-//! The frames by which a link keeps the others in order. See section 6 of core/PROTOCOL.md.
+//! The frames of a link itself, and the channel number in front of all frames. See section 6 of
+//! core/PROTOCOL.md.
+
+use gossipstore_core::{
+    membership::Proof,
+    wire::bytes::{Reader, Writer as _},
+};
 
 const RECEIVED: u8 = 25;
 const RESUME: u8 = 26;
+const OPEN: u8 = 28;
+const ACCEPT: u8 = 29;
+const CLOSE: u8 = 30;
 
-/// A frame for the link itself. All other frames are numbered, from 0 in each direction.
+/// The number of a channel within its link.
+pub(super) type ChannelId = u64;
+
+/// The channel of the frames in this module.
+pub(super) const CONTROL: ChannelId = 0;
+
+/// The longest encoding of a [`ChannelId`], in bytes.
+pub(super) const CHANNEL_BYTES_MAX: usize = 10;
+
+/// Keeps the other frames in order. All but these are numbered, from 0 in each direction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Control {
     /// This many frames have arrived, over any connection.
@@ -12,18 +30,26 @@ pub(super) enum Control {
     Resume(u64),
 }
 
+/// Begins or ends a channel.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum ChannelControl {
+    Open(ChannelId, Proof),
+    Accept(ChannelId, Proof),
+    Close(ChannelId),
+}
+
 impl Control {
     pub(super) fn encode(self) -> Vec<u8> {
         let (kind, number) = match self {
             Self::Received(count) => (RECEIVED, count),
             Self::Resume(number) => (RESUME, number),
         };
-        [&[kind][..], &number.to_le_bytes()].concat()
+        [&[CONTROL as u8, kind][..], &number.to_le_bytes()].concat()
     }
 
     /// Returns `None` for all other frames.
     pub(super) fn decode(frame: &[u8]) -> Option<Self> {
-        let (kind, number) = frame.split_first()?;
+        let (kind, number) = frame.strip_prefix(&[CONTROL as u8])?.split_first()?;
         let number = u64::from_le_bytes(number.try_into().ok()?);
         match *kind {
             RECEIVED => Some(Self::Received(number)),
@@ -33,6 +59,46 @@ impl Control {
     }
 }
 
+impl ChannelControl {
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let (kind, id, proof) = match self {
+            Self::Open(id, proof) => (OPEN, id, &proof[..]),
+            Self::Accept(id, proof) => (ACCEPT, id, &proof[..]),
+            Self::Close(id) => (CLOSE, id, &[][..]),
+        };
+        [&[CONTROL as u8, kind][..], &with_channel(*id, proof)].concat()
+    }
+
+    /// Reads a frame of the channel [`CONTROL`], without that number.
+    pub(super) fn decode(frame: &[u8]) -> Option<Self> {
+        let mut reader = Reader::new(frame);
+        let (kind, id) = (reader.byte().ok()?, reader.varint().ok()?);
+        match (kind, reader.rest()) {
+            (OPEN, proof) => Some(Self::Open(id, proof.try_into().ok()?)),
+            (ACCEPT, proof) => Some(Self::Accept(id, proof.try_into().ok()?)),
+            (CLOSE, []) => Some(Self::Close(id)),
+            _ => None,
+        }
+    }
+}
+
+/// Puts the number of its channel in front of a frame or a gossip message.
+pub(super) fn with_channel(id: ChannelId, bytes: &[u8]) -> Vec<u8> {
+    let mut prefixed = Vec::with_capacity(CHANNEL_BYTES_MAX + bytes.len());
+    prefixed.varint(id);
+    prefixed.put(bytes);
+    prefixed
+}
+
+/// Reverses [`with_channel`].
+pub(super) fn split_channel(mut bytes: Vec<u8>) -> Option<(ChannelId, Vec<u8>)> {
+    let mut reader = Reader::new(&bytes);
+    let id = reader.varint().ok()?;
+    let prefix = bytes.len() - reader.rest().len();
+    bytes.drain(..prefix);
+    Some((id, bytes))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -40,10 +106,20 @@ mod tests {
     #[test]
     fn has_the_bytes_of_the_specification() {
         for (control, kind) in [(Control::Received(258), 25), (Control::Resume(258), 26)] {
-            let bytes = [kind, 2, 1, 0, 0, 0, 0, 0, 0];
+            let bytes = [0, kind, 2, 1, 0, 0, 0, 0, 0, 0];
             assert_eq!(control.encode(), bytes);
             assert_eq!(Control::decode(&bytes), Some(control));
-            assert_eq!(Control::decode(&bytes[..8]), None);
+            assert_eq!(Control::decode(&bytes[..9]), None);
+        }
+        for (control, kind, proof) in [
+            (ChannelControl::Open(129, [7; 32]), 28, &[7; 32][..]),
+            (ChannelControl::Accept(129, [7; 32]), 29, &[7; 32]),
+            (ChannelControl::Close(129), 30, &[]),
+        ] {
+            let bytes = [&[0, kind, 0x81, 1], proof].concat();
+            assert_eq!(control.encode(), bytes);
+            assert_eq!(ChannelControl::decode(&bytes[1..]), Some(control));
+            assert!((1..bytes.len()).all(|end| ChannelControl::decode(&bytes[1..end]).is_none()));
         }
     }
 }

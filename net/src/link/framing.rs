@@ -64,11 +64,6 @@ impl<S: AsyncWrite + Unpin> Writer<S> {
         &mut self.stream
     }
 
-    /// Returns the number of frames that have not been written completely.
-    pub(crate) fn len(&self) -> usize {
-        self.queue.len()
-    }
-
     /// Adds a frame to the queue. [`Self::poll`] writes it.
     pub(crate) fn push(&mut self, frame: &[u8]) {
         // Length and frame share one buffer, because each write becomes a separate encrypted
@@ -85,16 +80,19 @@ impl<S: AsyncWrite + Unpin> Writer<S> {
         self.queue.push_back(bytes);
     }
 
-    /// Drops the waiting frames between the first, which may be written in part, and the last.
-    pub(crate) fn skip_to_last(&mut self) {
-        if self.queue.len() > 2 {
-            self.queue.drain(1..self.queue.len() - 1);
+    /// Writes and flushes the waiting frames. Resolves with the number of frames sent since the
+    /// last result, once none is waiting.
+    pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        ready!(self.poll_write(cx))?;
+        if self.unreported == 0 {
+            return Poll::Pending;
         }
+        ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
+        Poll::Ready(Ok(std::mem::take(&mut self.unreported)))
     }
 
-    /// Writes the waiting frames. Resolves with the number of frames sent since the last result,
-    /// once none is waiting.
-    pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
+    /// Writes the waiting frames, without a flush.
+    pub(crate) fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         while let Some(first) = self.queue.front() {
             let count = ready!(Pin::new(&mut self.stream).poll_write(cx, &first[self.written..]))?;
             if count == 0 {
@@ -107,11 +105,7 @@ impl<S: AsyncWrite + Unpin> Writer<S> {
                 self.unreported += 1;
             }
         }
-        if self.unreported == 0 {
-            return Poll::Pending;
-        }
-        ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
-        Poll::Ready(Ok(std::mem::take(&mut self.unreported)))
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -208,21 +202,6 @@ mod tests {
             let count = buffer.len().min(1);
             Pin::new(&mut self.0).poll_read(cx, &mut buffer[..count])
         }
-    }
-
-    #[test]
-    fn skipping_keeps_the_first_and_the_last_frame() {
-        let mut writer = Writer::new(Vec::new());
-        for frame in 5..10 {
-            writer.push(&[frame]);
-            writer.skip_to_last();
-        }
-        assert!(
-            writer
-                .poll(&mut Context::from_waker(std::task::Waker::noop()))
-                .is_ready()
-        );
-        assert_eq!(writer.stream, [1, 5, 1, 9]);
     }
 
     #[test]

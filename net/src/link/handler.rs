@@ -1,7 +1,6 @@
 //! The protocols `/gossipstore/sync/1` and `/gossipstore/gossip/1` on one connection. Each end
 //! opens one stream of each to send its frames and its gossip messages, so that a message does not
-//! wait behind a long session. The streams for frames begin with a
-//! [`handshake`](crate::link::handshake).
+//! wait behind a long session. The streams for frames begin with the id of the link.
 //!
 //! All connections, also those to relays, speak libp2p's [`ping`](crate::link::ping) protocol.
 //!
@@ -33,24 +32,20 @@ use libp2p::{
 use web_time::Instant;
 
 use crate::link::{
+    control::{CHANNEL_BYTES_MAX, ChannelId, with_channel},
     flow_control::{AckOverflow, RecvHalf, SendHalf},
     framing::{ReadError, Reader, Writer},
-    handshake::{Handshake, LinkId, Step},
+    gossip_queue::GossipQueue,
     ping::{PingAction, PingResult, Pings},
 };
 use crate::transport::dial_error::is_unsupported;
 
-/// How many gossip messages may wait for one member. Further ones are dropped, and a session brings
-/// their writes. Only a member that reads more slowly than the store is written reaches this limit.
-const QUEUED_MESSAGES_MAX: usize = 256;
+/// How long a peer has for its first channel. One that takes longer is not a member, or has a
+/// connection that is too bad to be useful.
+const TRUST_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// How long gossip messages may wait without a break. Then all but the newest are dropped. The
-/// member notices the gap and opens a session, which can take a faster path.
-const BACKLOG_MAX: Duration = Duration::from_secs(1);
-
-/// How long the handshake may take. A peer that takes longer is not a member, or has a connection
-/// that is too bad to be useful.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(15);
+/// Random for each link at each end. It tells whether a new connection continues a link.
+pub(crate) type LinkId = [u8; 8];
 
 /// The protocols of a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -66,10 +61,12 @@ pub(crate) enum ToHandler {
     /// Send a frame.
     Send(Vec<u8>),
     /// Send a gossip message, unless too many are waiting.
-    Gossip(Vec<u8>),
-    /// Read gossip, and frames unless they are paused. Unread data stays in the streams, and flow
-    /// control makes the other end wait.
-    Read { frames: bool },
+    Gossip(ChannelId, Vec<u8>),
+    /// Read frames, or not. Unread data stays in the stream, and flow control makes the other end
+    /// wait.
+    Read(bool),
+    /// The other end has opened a channel: read its gossip, and keep the connection.
+    Trust,
     /// Ping the other end.
     Ping,
 }
@@ -77,7 +74,7 @@ pub(crate) enum ToHandler {
 /// An event from the handler.
 #[derive(Debug)]
 pub(crate) enum FromHandler {
-    /// The handshake is complete: frames can be sent. The other end's link has this id.
+    /// The other end's link has this id. Its frames are read after [`ToHandler::Read`].
     Opened(LinkId),
     /// A complete frame has arrived.
     Received(Vec<u8>),
@@ -96,10 +93,12 @@ pub(crate) enum FromHandler {
 pub(crate) enum LinkError {
     /// The other end does not support the protocols, so it is not a member of any store.
     UnsupportedProtocol,
-    /// The other end does not know the discovery secret, so it is not a member of this store.
+    /// The other end has accepted a channel without knowing the discovery secret.
     NotAMember,
-    /// The handshake took too long.
+    /// The other end has opened no channel in time.
     TimedOut,
+    /// The id of the link or a frame about a channel is invalid.
+    Malformed,
     /// The other end skipped frames, or acknowledged ones that do not exist.
     OutOfSequence,
     /// The other end asks for frames faster than it acknowledges them.
@@ -127,6 +126,7 @@ impl fmt::Display for LinkError {
             Self::UnsupportedProtocol => write!(f, "it does not support the protocols of GossipStore"),
             Self::NotAMember => write!(f, "it did not authenticate as a member of the store"),
             Self::TimedOut => write!(f, "it did not authenticate in time"),
+            Self::Malformed => write!(f, "it sent an invalid frame"),
             Self::OutOfSequence => write!(f, "it named a frame that was never sent"),
             Self::NotAcknowledging => write!(f, "it does not acknowledge the frames that it asks for"),
             Self::Reading(error) => write!(f, "its stream ended: {error}"),
@@ -148,12 +148,16 @@ impl From<io::Error> for LinkError {
 
 /// The handler of one connection.
 pub(crate) struct Handler {
-    /// The handshake and its timeout, until it is complete.
-    handshake: Option<(Handshake, Delay)>,
+    /// Until [`ToHandler::Trust`].
+    deadline: Option<Delay>,
+    /// Whether the id of the other end's link has yet to arrive.
+    awaits_id: bool,
     /// The limit of unacknowledged bytes on each stream.
     window: usize,
-    /// The number of handshake frames that have not been sent yet. They come before all others.
-    handshake_frames: usize,
+    /// The id of the link and further frames, until their stream is open.
+    early_frames: Vec<Vec<u8>>,
+    /// Whether the id has been sent. It does not count as a frame.
+    is_id_written: bool,
     frames: Streams,
     gossip: Streams,
     /// The reason why a stream has ended. Reported after the data on the other stream is read,
@@ -161,8 +165,7 @@ pub(crate) struct Handler {
     end_reason: Option<LinkError>,
     /// Whether gossip is read before frames the next time.
     is_gossip_next: bool,
-    /// Since when gossip messages have been waiting.
-    backlog_since: Option<Instant>,
+    messages: GossipQueue,
     pings: Pings,
     /// An error to report. It is reported once, after which the handler does nothing.
     failure: Option<LinkError>,
@@ -214,12 +217,17 @@ impl Streams {
 }
 
 impl Handler {
-    /// Makes a handler that opens its streams at once and starts this handshake.
-    pub(crate) fn new(handshake: Handshake, window: usize) -> Self {
+    /// Makes a handler that opens its streams at once.
+    pub(crate) fn new(link: LinkId, window: usize) -> Self {
         Self {
-            handshake: Some((handshake, Delay::new(HANDSHAKE_TIMEOUT))),
+            deadline: Some(Delay::new(TRUST_TIMEOUT)),
+            awaits_id: true,
             window,
-            frames: Streams::new(Outgoing::Needed),
+            early_frames: vec![link.into()],
+            frames: Streams {
+                is_reading: true,
+                ..Streams::new(Outgoing::Needed)
+            },
             gossip: Streams::new(Outgoing::Needed),
             ..Self::idle()
         }
@@ -228,14 +236,16 @@ impl Handler {
     /// Makes a handler that opens no stream.
     pub(crate) fn idle() -> Self {
         Self {
-            handshake: None,
+            deadline: None,
+            awaits_id: false,
             window: 0,
-            handshake_frames: 0,
+            early_frames: Vec::new(),
+            is_id_written: false,
             frames: Streams::new(Outgoing::Disabled),
             gossip: Streams::new(Outgoing::Disabled),
             end_reason: None,
             is_gossip_next: false,
-            backlog_since: None,
+            messages: GossipQueue::default(),
             pings: Pings::default(),
             failure: None,
             has_failed: false,
@@ -245,7 +255,7 @@ impl Handler {
     fn fail(&mut self, error: LinkError) {
         if !self.has_failed {
             self.has_failed = true;
-            self.handshake = None;
+            self.deadline = None;
             self.failure = Some(error);
             self.frames = Streams::new(Outgoing::Disabled);
             self.gossip = Streams::new(Outgoing::Disabled);
@@ -253,11 +263,12 @@ impl Handler {
     }
 
     fn poll_link(&mut self, cx: &mut Context<'_>) -> Poll<Result<FromHandler, LinkError>> {
-        if let Some((_, timeout)) = &mut self.handshake {
-            if timeout.poll_unpin(cx).is_ready() {
-                return Poll::Ready(Err(LinkError::TimedOut));
-            }
-            return self.poll_handshake(cx);
+        if self
+            .deadline
+            .as_mut()
+            .is_some_and(|deadline| deadline.poll_unpin(cx).is_ready())
+        {
+            return Poll::Ready(Err(LinkError::TimedOut));
         }
         if self.end_reason.is_none() {
             match self.poll_written(cx) {
@@ -271,6 +282,10 @@ impl Handler {
                 .end_reason
                 .take()
                 .map_or(Poll::Pending, |error| Poll::Ready(Err(error))),
+            Poll::Ready(Ok(FromHandler::Received(id))) if self.awaits_id => {
+                (self.awaits_id, self.frames.is_reading) = (false, false);
+                Poll::Ready(id.try_into().map(FromHandler::Opened).map_err(|_| LinkError::Malformed))
+            }
             read => read,
         }
     }
@@ -299,73 +314,38 @@ impl Handler {
 
     /// Sends the waiting data. Returns how many frames have been sent.
     fn poll_written(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, LinkError>> {
-        while let Poll::Ready(written) = self.gossip.poll_written(cx) {
-            written?;
+        self.write_gossip(cx)?;
+        while let Poll::Ready(written) = self.frames.poll_written(cx) {
+            let frames = written? - usize::from(!std::mem::replace(&mut self.is_id_written, true));
+            if frames > 0 {
+                return Poll::Ready(Ok(frames));
+            }
         }
-        self.shed_gossip();
-        self.poll_frames_written(cx)
+        // Streams are used before the other end has accepted their protocol. Reading sends the
+        // proposal, and finds a refusal.
+        for streams in [&mut self.frames, &mut self.gossip] {
+            if let (Outgoing::Open(writer), Some(_)) = (&mut streams.outgoing, &self.deadline)
+                && let Poll::Ready(error) = writer.stream().poll_acks(cx)
+            {
+                return Poll::Ready(Err(error.into()));
+            }
+        }
+        Poll::Pending
     }
 
-    fn shed_gossip(&mut self) {
-        match &mut self.gossip.outgoing {
-            Outgoing::Open(writer) if writer.len() > 0 => {
-                if self.backlog_since.get_or_insert_with(Instant::now).elapsed() > BACKLOG_MAX {
-                    writer.skip_to_last();
-                }
-            }
-            _ => self.backlog_since = None,
+    /// Gives the stream one message at a time, so that the others can still be reordered or
+    /// dropped.
+    fn write_gossip(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+        let Outgoing::Open(writer) = &mut self.gossip.outgoing else {
+            return Ok(());
+        };
+        while writer.poll_write(cx)?.is_ready()
+            && let Some(message) = self.messages.pop(Instant::now())
+        {
+            writer.push(&message);
         }
-    }
-
-    /// Returns how many frames have been sent, without those of the handshake.
-    fn poll_frames_written(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, LinkError>> {
-        loop {
-            let written = ready!(self.frames.poll_written(cx))?;
-            let handshake_frames = written.min(self.handshake_frames);
-            self.handshake_frames -= handshake_frames;
-            if written > handshake_frames {
-                return Poll::Ready(Ok(written - handshake_frames));
-            }
-        }
-    }
-
-    fn poll_handshake(&mut self, cx: &mut Context<'_>) -> Poll<Result<FromHandler, LinkError>> {
-        loop {
-            if let Poll::Ready(written) = self.poll_written(cx) {
-                written?;
-            }
-            // Streams are used before the other end has accepted their protocol. Reading sends the
-            // proposal, and finds a refusal.
-            for streams in [&mut self.frames, &mut self.gossip] {
-                if let Outgoing::Open(writer) = &mut streams.outgoing
-                    && let Poll::Ready(error) = writer.stream().poll_acks(cx)
-                {
-                    return Poll::Ready(Err(error.into()));
-                }
-            }
-            // The other end's challenge is answered when both outgoing streams are open. Until then
-            // it stays in its stream.
-            let (Some((handshake, _)), Outgoing::Open(writer), Outgoing::Open(_), Some(reader)) = (
-                &mut self.handshake,
-                &mut self.frames.outgoing,
-                &self.gossip.outgoing,
-                &mut self.frames.incoming,
-            ) else {
-                return Poll::Pending;
-            };
-            let frame = ready!(reader.poll(cx)).map_err(LinkError::Reading)?;
-            match handshake.receive(&frame).map_err(|_| LinkError::NotAMember)? {
-                // Both ends wait for the other's challenge before they send their proof.
-                Step::Prove(proof) => {
-                    writer.push(&proof);
-                    self.handshake_frames += 1;
-                }
-                Step::Authenticated(link) => {
-                    self.handshake = None;
-                    return Poll::Ready(Ok(FromHandler::Opened(link)));
-                }
-            }
-        }
+        let _ = writer.poll(cx)?;
+        Ok(())
     }
 }
 
@@ -457,23 +437,18 @@ impl ConnectionHandler for Handler {
 
     fn on_behaviour_event(&mut self, event: ToHandler) {
         match event {
-            ToHandler::Send(frame) => {
-                // After a failure the frame is dropped. The behaviour is about to learn of the
-                // failure.
-                if let Outgoing::Open(writer) = &mut self.frames.outgoing {
-                    writer.push(&frame);
-                }
+            ToHandler::Send(frame) => match &mut self.frames.outgoing {
+                Outgoing::Open(writer) => writer.push(&frame),
+                Outgoing::Needed | Outgoing::Requested => self.early_frames.push(frame),
+                // The behaviour is about to learn of the failure.
+                Outgoing::Disabled => {}
+            },
+            ToHandler::Gossip(channel, message) => {
+                self.messages
+                    .push(channel, with_channel(channel, &message), Instant::now());
             }
-            ToHandler::Gossip(message) => {
-                if let Outgoing::Open(writer) = &mut self.gossip.outgoing {
-                    if writer.len() < QUEUED_MESSAGES_MAX {
-                        writer.push(&message);
-                    } else {
-                        tracing::debug!("dropped a gossip message for a member that reads too slowly");
-                    }
-                }
-            }
-            ToHandler::Read { frames } => (self.frames.is_reading, self.gossip.is_reading) = (frames, true),
+            ToHandler::Read(is_reading) => self.frames.is_reading = is_reading,
+            ToHandler::Trust => (self.deadline, self.gossip.is_reading) = (None, true),
             ToHandler::Ping => self.pings.send(),
         }
     }
@@ -492,9 +467,10 @@ impl ConnectionHandler for Handler {
                 // After a failure the stream is no longer requested.
                 if let Outgoing::Requested = streams.outgoing {
                     let mut writer = Writer::new(SendHalf::new(stream, self.window));
-                    if let (Protocol::Frames, Some((handshake, _))) = (info, &self.handshake) {
-                        writer.push(handshake.challenge());
-                        self.handshake_frames = 1;
+                    if info == Protocol::Frames {
+                        std::mem::take(&mut self.early_frames)
+                            .iter()
+                            .for_each(|frame| writer.push(frame));
                     }
                     streams.outgoing = Outgoing::Open(writer);
                 }
@@ -509,7 +485,7 @@ impl ConnectionHandler for Handler {
                 if streams.incoming.is_some() {
                     self.fail(LinkError::SecondStream);
                 } else if !self.has_failed {
-                    streams.incoming = Some(Reader::new(RecvHalf::new(stream), FRAME_BYTES_MAX));
+                    streams.incoming = Some(Reader::new(RecvHalf::new(stream), CHANNEL_BYTES_MAX + FRAME_BYTES_MAX));
                 }
             }
             ConnectionEvent::DialUpgradeError(DialUpgradeError {

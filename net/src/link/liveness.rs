@@ -44,6 +44,11 @@ const TIMER_LAG_MAX: Duration = Duration::from_millis(200);
 const TIMEOUT_FACTOR_MAX: u32 = 32;
 const TIMEOUT_FACTOR_TTL: Duration = Duration::from_secs(60);
 
+/// The interval between pings on a direct connection, in use and at the longest. It is half of the
+/// time for which the connection has been idle.
+const DIRECT_INTERVAL_MIN: Duration = Duration::from_secs(3);
+const DIRECT_INTERVAL_MAX: Duration = Duration::from_secs(30);
+
 /// The kind of a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Kind {
@@ -56,12 +61,12 @@ pub(crate) enum Kind {
 impl Kind {
     /// Returns the interval between pings. Each costs a relay some 400 bytes, and the relay itself
     /// closes the circuits of a member that has vanished.
-    fn interval(self) -> Duration {
-        Duration::from_secs(match self {
-            Self::Direct => 3,
-            Self::Relay => 15,
-            Self::Circuit(_) => 120,
-        })
+    fn interval(self, idle: Duration) -> Duration {
+        match self {
+            Self::Direct => (idle / 2).clamp(DIRECT_INTERVAL_MIN, DIRECT_INTERVAL_MAX),
+            Self::Relay => Duration::from_secs(15),
+            Self::Circuit(_) => Duration::from_secs(120),
+        }
     }
 }
 
@@ -102,6 +107,9 @@ struct Tracked {
     expected_by: Option<Timestamp>,
     /// The first and the last arrival of data without a pause in between.
     arrivals: (Timestamp, Timestamp),
+    /// When it last carried gossip or a transfer, and when it last answered a ping.
+    used_at: Timestamp,
+    answered_at: Timestamp,
     rtt: Option<Duration>,
 }
 
@@ -176,6 +184,8 @@ impl Liveness {
             is_extended: false,
             expected_by: None,
             arrivals: (now, now),
+            used_at: now,
+            answered_at: now,
             rtt: None,
         });
     }
@@ -189,7 +199,9 @@ impl Liveness {
 
     pub(crate) fn on_pong(&mut self, id: ConnectionId, rtt: Duration, now: Timestamp) {
         if let Some(tracked) = self.mark_alive(id, now) {
-            (tracked.state, tracked.until) = (State::Idle, now + tracked.kind.interval());
+            let idle = Duration::from_millis(now.0.saturating_sub(tracked.used_at.0));
+            (tracked.state, tracked.until) = (State::Idle, now + tracked.kind.interval(idle));
+            tracked.answered_at = now;
             tracked.rtt = Some(rtt);
         }
     }
@@ -201,6 +213,22 @@ impl Liveness {
             let first = if last + QUIET_TIMEOUT < now { now } else { first };
             tracked.arrivals = (first, now);
             tracked.expected_by = (first + STEADY_AFTER <= now).then(|| now + QUIET_TIMEOUT);
+            if tracked.expected_by.is_some() {
+                tracked.used_at = now;
+            }
+        }
+    }
+
+    /// Handles a gossip message in either direction. A connection that was idle is pinged at once,
+    /// because it may have died meanwhile.
+    pub(crate) fn on_used(&mut self, id: ConnectionId, now: Timestamp) {
+        if let Some(tracked) = self.connections.iter_mut().find(|tracked| tracked.id == id) {
+            tracked.used_at = now;
+            if tracked.state == State::Idle {
+                tracked.until = tracked
+                    .until
+                    .min((tracked.answered_at + tracked.kind.interval(Duration::ZERO)).max(now));
+            }
         }
     }
 

@@ -1,8 +1,9 @@
-//! Links to members: which connections are accepted, and the exchange of frames over them.
+//! Links to other devices: which connections are accepted, and the exchange of frames over them.
 //!
-//! A link has a circuit, a direct connection, or both for a while; see [`multipath`]. Two members
-//! that discover each other at the same moment dial each other, which makes two connections on one
-//! path. Both ends keep the one that the lower peer id has dialled.
+//! A link carries a channel for each store that both ends have open; see [`channels`]. It ends with
+//! the last of them. A link has a circuit, a direct connection, or both for a while; see
+//! [`multipath`]. Two members that discover each other at the same moment dial each other, which
+//! makes two connections on one path. Both ends keep the one that the lower peer id has dialled.
 //!
 //! A circuit through another member is not a link. It is accepted only if there is no other
 //! connection to that member, is used to set up a direct connection, and is closed when that
@@ -11,20 +12,22 @@
 //! Architecture invariant: this behaviour comes before all others that keep state about
 //! connections, so that a refused connection leaves no trace in them.
 
+pub(crate) mod channels;
 mod connection;
 mod control;
+pub(crate) mod device;
 pub(crate) mod flow_control;
 pub(crate) mod framing;
+mod gossip_queue;
 pub(crate) mod handler;
-pub(crate) mod handshake;
 pub(crate) mod identity;
 pub(crate) mod liveness;
 pub(crate) mod multipath;
 mod outbox;
-pub(crate) mod peer_numbers;
 pub(crate) mod peers;
 pub(crate) mod ping;
 pub(crate) mod rate_limit;
+pub(crate) mod throttle;
 mod throughput;
 mod window;
 
@@ -34,13 +37,13 @@ use std::{
     task::{Context, Poll},
 };
 
-use gossipstore_core::membership::Prover;
+use gossipstore_core::{membership::Prover, ordered::OrderedSet};
 use libp2p::{
     Multiaddr, PeerId,
     core::{Endpoint, transport::PortUse},
     swarm::{
-        CloseConnection, ConnectionClosed, ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, NotifyHandler,
-        THandler, THandlerInEvent, THandlerOutEvent, ToSwarm, behaviour::ConnectionEstablished,
+        ConnectionClosed, ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent,
+        THandlerOutEvent, ToSwarm, behaviour::ConnectionEstablished,
     },
 };
 use rand::{RngExt as _, rngs::StdRng};
@@ -49,70 +52,37 @@ use web_time::Instant;
 use crate::{
     limits::LINKS_MAX,
     link::{
+        channels::{Channels, StoreKey},
         connection::Connection,
-        handler::{FromHandler, Handler, LinkError, ToHandler},
-        handshake::{Handshake, LinkId},
-        multipath::{Link, Output, Route},
-        ping::PingResult,
+        device::{Action, Device, LinkEvent, close, command},
+        handler::{FromHandler, Handler, LinkId, ToHandler},
+        multipath::{Link, Route},
     },
     status::PeerPath,
     transport,
     transport::known_relays::KnownRelays,
 };
 
-/// The greatest number of incoming connections that have not completed the handshake. They are
+/// The greatest number of incoming connections that have opened no channel yet. They are
 /// counted separately from links, so that silent peers cannot take the slots of members.
 const UNAUTHENTICATED_MAX: usize = 16;
-
-/// An event of a link. The behaviour reports it with the peer at the other end.
-#[derive(Debug)]
-pub(crate) enum LinkEvent {
-    /// The link is ready, or its route has changed. The other end has authenticated as a member.
-    RouteChanged(Route),
-    /// A frame of this length has arrived. It is `None` if it was a copy or for the link itself.
-    Received {
-        connection: ConnectionId,
-        frame: Option<Vec<u8>>,
-        bytes: usize,
-    },
-    /// A gossip message has arrived.
-    Gossip { connection: ConnectionId, message: Vec<u8> },
-    /// The result of a ping, on any connection.
-    Pinged {
-        connection: ConnectionId,
-        result: PingResult,
-    },
-    /// All frames given to [`Links::send`] for this link have been sent.
-    Drained,
-    /// A connection is being closed because it is no longer usable.
-    Failed(LinkError),
-    /// The link has ended.
-    Lost {
-        /// The relay, if the last connection was a circuit.
-        relay: Option<PeerId>,
-        /// Whether the other end closed the connection, or the network in between did.
-        is_remote_close: bool,
-    },
-}
-
-type Action = ToSwarm<(PeerId, LinkEvent), ToHandler>;
 
 /// The network behaviour for links.
 #[derive(Debug)]
 pub(crate) struct Links {
     local: PeerId,
-    prover: Prover,
+    stores: HashMap<StoreKey, Prover>,
     rng: StdRng,
     /// Relays are not members. No data is exchanged with them.
     relays: KnownRelays,
-    links: HashMap<PeerId, Link>,
+    links: HashMap<PeerId, Device>,
+    /// The links that may have frames to send.
+    unflushed: OrderedSet<PeerId>,
     /// The id of the next new link.
     next_id: LinkId,
     /// Circuits through other members, used only for signalling.
     signalling_circuits: HashMap<ConnectionId, PeerId>,
     actions: VecDeque<Action>,
-    /// Whether every connection is refused, also to a relay.
-    pub(crate) is_disconnected: bool,
 }
 
 /// Why a connection was refused.
@@ -122,18 +92,15 @@ pub(crate) enum Denied {
     Redundant,
     /// There are [`LINKS_MAX`] other links, or too many connections that have not authenticated.
     Full,
-    /// The application has switched the network off.
-    Disconnected,
 }
 
 impl fmt::Display for Denied {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Redundant => write!(f, "there is a better connection to this member"),
-            Self::Disconnected => write!(f, "the application has disconnected the store; call `reconnect`"),
             Self::Full => write!(
                 f,
-                "{LINKS_MAX} members are linked already, or too many connections are authenticating"
+                "{LINKS_MAX} devices are linked already, or too many connections are authenticating"
             ),
         }
     }
@@ -143,43 +110,80 @@ impl std::error::Error for Denied {}
 
 impl Links {
     /// Makes the behaviour without any links. Peers in `relays` never become links.
-    pub(crate) fn new(local: PeerId, relays: KnownRelays, prover: Prover, mut rng: StdRng) -> Self {
+    pub(crate) fn new(local: PeerId, relays: KnownRelays, mut rng: StdRng) -> Self {
         Self {
             local,
-            prover,
+            stores: HashMap::new(),
             next_id: rng.random(),
             rng,
             relays,
             links: HashMap::new(),
             signalling_circuits: HashMap::new(),
             actions: VecDeque::new(),
-            is_disconnected: false,
+            unflushed: OrderedSet::new(),
         }
     }
 
-    /// Sends a frame over a link. Does nothing if the link is gone; [`LinkEvent::Lost`] reports
-    /// that.
-    pub(crate) fn send(&mut self, member: PeerId, frame: Vec<u8>) {
-        self.update(member, |link, _| link.send(frame));
+    /// Lets other devices open channels for a store.
+    pub(crate) fn add_store(&mut self, store: StoreKey, prover: Prover) {
+        self.links
+            .values_mut()
+            .for_each(|device| device.channels.add_store(store, &prover));
+        self.stores.insert(store, prover);
     }
 
-    /// Sends a gossip message over a link. It is dropped if too many are waiting. Returns the
-    /// connection that carries it.
-    pub(crate) fn gossip(&mut self, member: PeerId, message: Vec<u8>) -> Option<ConnectionId> {
-        let connection = self.links.get(&member)?.best()?;
+    /// Closes all channels of a store.
+    pub(crate) fn remove_store(&mut self, store: StoreKey) {
+        self.stores.remove(&store);
+        for peer in self.links.keys().copied().collect::<Vec<_>>() {
+            self.update(peer, |device, _| device.channels.remove_store(store));
+        }
+    }
+
+    /// Asks a device for a channel. Returns `false` if there is no link to it.
+    pub(crate) fn open(&mut self, store: StoreKey, member: PeerId) -> bool {
+        self.update(member, |device, _| device.channels.open(store));
+        self.links.contains_key(&member)
+    }
+
+    /// Closes a channel. No event reports that.
+    pub(crate) fn close(&mut self, store: StoreKey, member: PeerId) {
+        self.update(member, |device, _| device.channels.close(store));
+    }
+
+    /// Returns how a linked device is reached.
+    pub(crate) fn route(&self, member: &PeerId) -> Option<Route> {
+        self.links.get(member)?.link.route()
+    }
+
+    /// Sends a frame. Does nothing if the channel is gone; an event reports that.
+    pub(crate) fn send(&mut self, store: StoreKey, member: PeerId, frame: &[u8]) {
+        if let Some(device) = self.links.get_mut(&member) {
+            device.channels.send(store, frame);
+            self.unflushed.insert(member);
+        }
+    }
+
+    /// Sends a gossip message. It is dropped if too many are waiting. Returns the connection that
+    /// carries it.
+    pub(crate) fn gossip(&mut self, store: StoreKey, member: PeerId, message: Vec<u8>) -> Option<ConnectionId> {
+        let Device { link, channels } = self.links.get(&member)?;
+        let (connection, channel) = link.best().zip(channels.id_of(store))?;
         self.actions
-            .push_back(command(member, connection, ToHandler::Gossip(message)));
+            .push_back(command(member, connection, ToHandler::Gossip(channel, message)));
         Some(connection)
     }
 
     /// Pauses or resumes reading frames. Incoming data stays in the streams meanwhile.
     pub(crate) fn set_paused(&mut self, member: PeerId, is_paused: bool) {
-        self.update(member, |link, now| link.set_paused(is_paused, now));
+        self.update(member, |device, now| device.link.set_paused(is_paused, now));
     }
 
     /// Tells whether a connection answers pings. A link avoids those that do not.
     pub(crate) fn set_unresponsive(&mut self, member: PeerId, connection: ConnectionId, is_unresponsive: bool) {
-        self.update(member, |link, _| link.set_unresponsive(connection, is_unresponsive));
+        self.update(member, |device, _| {
+            device.link.set_unresponsive(connection, is_unresponsive)
+        });
     }
 
     /// Pings the other end of a connection, which may also be a relay. Does nothing if a ping is
@@ -188,16 +192,34 @@ impl Links {
         self.actions.push_back(command(peer, connection, ToHandler::Ping));
     }
 
-    fn update(&mut self, member: PeerId, update: impl FnOnce(&mut Link, Instant)) {
-        if let Some(link) = self.links.get_mut(&member) {
-            let now = Instant::now();
-            update(link, now);
-            link.advance(now);
-            drain_outputs(member, link, &mut self.actions);
-            if link.connections().is_empty() {
-                self.links.remove(&member);
-            }
+    fn update(&mut self, peer: PeerId, update: impl FnOnce(&mut Device, Instant)) {
+        let Some(device) = self.links.get_mut(&peer) else {
+            return;
+        };
+        let now = Instant::now();
+        update(device, now);
+        device.link.advance(now);
+        device.drain(peer, &mut self.actions);
+        if device.link.connections().is_empty() {
+            self.links.remove(&peer);
+        } else {
+            self.unflushed.insert(peer);
         }
+    }
+
+    /// Fills the window of a link with the frames of its channels, or ends it if it has none left.
+    fn flush(&mut self, peer: PeerId) {
+        self.update(peer, |Device { link, channels }, _| {
+            if channels.is_finished() {
+                link.end();
+            }
+            while link.has_room()
+                && let Some(frame) = channels.next_frame()
+            {
+                link.send(frame);
+            }
+        });
+        self.unflushed.remove(&peer);
     }
 
     fn accept(
@@ -206,7 +228,6 @@ impl Links {
         path: Option<PeerPath>,
         is_outbound: bool,
     ) -> Result<Handler, ConnectionDenied> {
-        self.check_connected()?;
         if self.relays.contains(peer) {
             // A hostile relay could list another relay as a member, and then carry its traffic.
             return match path {
@@ -214,7 +235,7 @@ impl Links {
                 _ => Err(ConnectionDenied::new(Denied::Redundant)),
             };
         }
-        let link = self.links.get(peer);
+        let link = self.links.get(peer).map(|device| &device.link);
         let Some(path) = path else {
             return match link {
                 Some(_) => Err(ConnectionDenied::new(Denied::Redundant)),
@@ -232,27 +253,26 @@ impl Links {
         match link {
             Some(link) if link.connections().iter().any(is_better) => Err(ConnectionDenied::new(Denied::Redundant)),
             None if self.is_full(is_outbound) => Err(ConnectionDenied::new(Denied::Full)),
-            _ => {
-                let challenge = handshake::challenge(link.map_or(self.next_id, |link| link.id), &mut self.rng);
-                let handshake = Handshake::new(self.prover.clone(), &self.local, peer, challenge);
-                Ok(Handler::new(handshake, window::bytes_max(path) as usize))
-            }
-        }
-    }
-
-    fn check_connected(&self) -> Result<(), ConnectionDenied> {
-        match self.is_disconnected {
-            true => Err(ConnectionDenied::new(Denied::Disconnected)),
-            false => Ok(()),
+            _ => Ok(Handler::new(
+                link.map_or(self.next_id, |link| link.id),
+                window::bytes_max(path) as usize,
+            )),
         }
     }
 
     /// Adds the connection that [`Self::accept`] has just accepted.
     fn add(&mut self, member: PeerId, id: ConnectionId, relay: Option<PeerId>, is_outbound: bool) {
         let link_id = std::mem::replace(&mut self.next_id, self.rng.random());
-        self.links.entry(member).or_insert_with(|| Link::new(link_id));
-        self.update(member, |link, now| {
-            link.add(Connection::new(id, relay, is_outbound, now))
+        self.links.entry(member).or_insert_with(|| {
+            let mut channels = Channels::new(&self.local, &member);
+            self.stores
+                .iter()
+                .for_each(|(store, prover)| channels.add_store(*store, prover));
+            let link = Link::new(link_id);
+            Device { link, channels }
+        });
+        self.update(member, |device, now| {
+            device.link.add(Connection::new(id, relay, is_outbound, now))
         });
     }
 
@@ -261,7 +281,7 @@ impl Links {
         let unauthenticated = self
             .links
             .values()
-            .filter(|link| link.is_unauthenticated_inbound())
+            .filter(|device| device.is_unauthenticated_inbound())
             .count();
         self.links.len() - unauthenticated >= LINKS_MAX || !is_outbound && unauthenticated >= UNAUTHENTICATED_MAX
     }
@@ -270,16 +290,6 @@ impl Links {
 impl NetworkBehaviour for Links {
     type ConnectionHandler = Handler;
     type ToSwarm = (PeerId, LinkEvent);
-
-    fn handle_pending_outbound_connection(
-        &mut self,
-        _: ConnectionId,
-        _: Option<PeerId>,
-        _: &[Multiaddr],
-        _: Endpoint,
-    ) -> Result<Vec<Multiaddr>, ConnectionDenied> {
-        self.check_connected().map(|()| Vec::new())
-    }
 
     fn handle_established_inbound_connection(
         &mut self,
@@ -331,7 +341,7 @@ impl NetworkBehaviour for Links {
                 ..
             }) => {
                 self.signalling_circuits.remove(&connection_id);
-                self.update(peer_id, |link, _| link.remove(connection_id, cause.is_some()));
+                self.update(peer_id, |device, _| device.link.remove(connection_id, cause.is_some()));
             }
             _ => {}
         }
@@ -342,37 +352,19 @@ impl NetworkBehaviour for Links {
             self.actions
                 .push_back(ToSwarm::GenerateEvent((peer, LinkEvent::Pinged { connection, result })));
         }
-        self.update(peer, |link, now| link.handle(connection, event, now));
+        self.update(peer, |device, now| device.link.handle(connection, event, now));
     }
 
     fn poll(&mut self, _: &mut Context<'_>) -> Poll<ToSwarm<Self::ToSwarm, THandlerInEvent<Self>>> {
+        // Frames are taken as late as possible, so that all stores have their turn, and a store
+        // gets one `Drained` for a whole burst.
+        while self.actions.is_empty()
+            && let Some(&peer) = self.unflushed.iter().next()
+        {
+            self.flush(peer);
+        }
         // Nothing has to be woken: the swarm polls again after every call that adds an action.
         self.actions.pop_front().map_or(Poll::Pending, Poll::Ready)
-    }
-}
-
-fn drain_outputs(member: PeerId, link: &mut Link, actions: &mut VecDeque<Action>) {
-    while let Some(output) = link.outputs.pop_front() {
-        actions.push_back(match output {
-            Output::Report(event) => ToSwarm::GenerateEvent((member, event)),
-            Output::Command(connection, event) => command(member, connection, event),
-            Output::Close(connection) => close(connection, member),
-        });
-    }
-}
-
-fn command(peer_id: PeerId, connection: ConnectionId, event: ToHandler) -> Action {
-    ToSwarm::NotifyHandler {
-        peer_id,
-        handler: NotifyHandler::One(connection),
-        event,
-    }
-}
-
-fn close(connection: ConnectionId, peer_id: PeerId) -> Action {
-    ToSwarm::CloseConnection {
-        peer_id,
-        connection: CloseConnection::One(connection),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The link to one member: one sequence of frames in each direction, over changing connections.
+//! The link to one device: one sequence of frames in each direction, over changing connections.
 //!
 //! Frames are kept until they are acknowledged. A sender that changes the connection repeats them
 //! there, and the receiver drops the copies. So each end chooses its path alone, and the replica
@@ -11,14 +11,13 @@ use web_time::Instant;
 
 use crate::{
     link::{
-        LinkEvent,
         connection::Connection,
         control::Control,
-        handler::{FromHandler, LinkError, ToHandler},
-        handshake::LinkId,
+        handler::{FromHandler, LinkError, LinkId, ToHandler},
         outbox::{Outbox, weight},
         ping::PingResult,
         throughput::Throughput,
+        window,
     },
     status::PeerPath,
 };
@@ -28,10 +27,6 @@ const ACK_INTERVAL_BYTES: u64 = 32 * 1024;
 
 /// While this many frames wait in a handler, it gets no more: the other end does not read.
 const QUEUED_FRAMES_MAX: usize = 1_024;
-
-/// The most bytes of frames without an acknowledgement: the largest window, and the longest answer
-/// that is made at once, a vector of a million authors. Beyond it, the link is closed.
-const OUTBOX_BYTES_MAX: u64 = 24 * 1024 * 1024;
 
 /// How long a circuit stays unused beside a direct connection before it is closed. By then the
 /// other end uses the direct one too.
@@ -50,10 +45,40 @@ pub(crate) struct Route {
     pub(crate) wants_circuit: bool,
 }
 
+/// What has happened on a link.
+#[derive(Debug)]
+pub(super) enum Report {
+    /// The link is ready, or its route has changed.
+    RouteChanged(Route),
+    /// A frame of this length has arrived. It is `None` if it was a copy or a [`Control`].
+    Received {
+        connection: ConnectionId,
+        frame: Option<Vec<u8>>,
+        bytes: usize,
+    },
+    Gossip {
+        connection: ConnectionId,
+        message: Vec<u8>,
+    },
+    /// A connection is being closed because it is no longer usable.
+    Failed(LinkError),
+    /// The link has ended, or begins anew.
+    Lost(End),
+}
+
+/// How a link has ended.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct End {
+    /// The relay, if the last connection was a circuit.
+    pub(crate) relay: Option<PeerId>,
+    /// Whether the other end closed the connection, or the network in between did.
+    pub(crate) is_remote_close: bool,
+}
+
 /// A request to the behaviour.
 #[derive(Debug)]
 pub(super) enum Output {
-    Report(LinkEvent),
+    Report(Report),
     Command(ConnectionId, ToHandler),
     Close(ConnectionId),
 }
@@ -61,9 +86,9 @@ pub(super) enum Output {
 #[derive(Debug)]
 pub(super) struct Link {
     pub(super) id: LinkId,
-    /// The id at the other end, once a handshake is complete.
+    /// The id at the other end, once a connection has told it.
     remote_id: Option<LinkId>,
-    /// Oldest first. Each path has at most one that is authenticated, and one that is not.
+    /// Oldest first. Each path has at most one that is open, and one that is not.
     connections: Vec<Connection>,
     outbox: Outbox,
     /// The number of frames that have arrived, without copies.
@@ -72,8 +97,9 @@ pub(super) struct Link {
     /// The last route that was reported.
     route: Option<Route>,
     is_paused: bool,
-    /// Whether [`LinkEvent::Drained`] was reported after the last new frame.
-    is_drained: bool,
+    is_trusted: bool,
+    /// The window of the connection that carries frames, in bytes.
+    window: u64,
     pub(super) outputs: VecDeque<Output>,
 }
 
@@ -88,7 +114,8 @@ impl Link {
             throughput: Throughput::default(),
             route: None,
             is_paused: false,
-            is_drained: true,
+            is_trusted: false,
+            window: window::BYTES_MIN,
             outputs: VecDeque::new(),
         }
     }
@@ -97,14 +124,9 @@ impl Link {
         &self.connections
     }
 
-    /// Returns whether the other end has dialled and has not yet authenticated as a member.
-    pub(super) fn is_unauthenticated_inbound(&self) -> bool {
-        self.remote_id.is_none() && self.connections.iter().all(|connection| !connection.is_outbound)
-    }
-
-    /// Adds a connection whose handshake begins.
+    /// Adds a new connection.
     pub(super) fn add(&mut self, new: Connection) {
-        self.close(&|old| !old.is_authenticated && old.path() == new.path());
+        self.close(&|old| !old.is_open && old.path() == new.path());
         self.connections.push(new);
     }
 
@@ -112,31 +134,41 @@ impl Link {
     pub(super) fn remove(&mut self, id: ConnectionId, is_remote_close: bool) {
         let Some(index) = self.position(id) else { return };
         let relay = self.connections.remove(index).relay;
-        if self.connections.is_empty() && self.remote_id.is_some() {
-            self.report(LinkEvent::Lost { relay, is_remote_close });
+        if self.connections.is_empty() {
+            self.report(Report::Lost(End { relay, is_remote_close }));
         }
+    }
+
+    /// Returns whether another frame would be sent at once. Until then, its channel keeps it.
+    pub(super) fn has_room(&self) -> bool {
+        self.outbox.bytes_before(self.outbox.end()) < self.window
     }
 
     pub(super) fn send(&mut self, frame: Vec<u8>) {
         self.outbox.push(frame);
-        self.is_drained = false;
-        if self.outbox.bytes_before(self.outbox.end()) > OUTBOX_BYTES_MAX {
-            while let Some(connection) = self.connections.first() {
-                self.fail(connection.id, LinkError::NotAcknowledging);
-            }
+    }
+
+    /// Lets all connections read gossip and stay, because the other end has opened a channel.
+    pub(super) fn trust(&mut self) {
+        if !std::mem::replace(&mut self.is_trusted, true) {
+            let open = self.connections.iter().filter(|connection| connection.is_open);
+            self.outputs
+                .extend(open.map(|connection| Output::Command(connection.id, ToHandler::Trust)));
         }
+    }
+
+    /// Closes all connections.
+    pub(super) fn end(&mut self) {
+        self.close(&|_| true);
+        self.report(Report::Lost(End::default()));
     }
 
     pub(super) fn set_paused(&mut self, is_paused: bool, now: Instant) {
         self.is_paused = is_paused;
-        for connection in self
-            .connections
-            .iter_mut()
-            .filter(|connection| connection.is_authenticated)
-        {
+        for connection in self.connections.iter_mut().filter(|connection| connection.is_open) {
             connection.used_at = now;
             self.outputs
-                .push_back(Output::Command(connection.id, ToHandler::Read { frames: !is_paused }));
+                .push_back(Output::Command(connection.id, ToHandler::Read(!is_paused)));
         }
     }
 
@@ -144,6 +176,10 @@ impl Link {
         if let Some(index) = self.position(id) {
             self.connections[index].is_unresponsive = is_unresponsive;
         }
+    }
+
+    pub(super) fn route(&self) -> Option<Route> {
+        self.route
     }
 
     /// Returns the connection for gossip.
@@ -157,11 +193,11 @@ impl Link {
         let Some(index) = self.position(connection) else { return };
         let state = &mut self.connections[index];
         match event {
-            FromHandler::Opened(remote_id) => self.on_authenticated(index, remote_id, now),
+            FromHandler::Opened(remote_id) => self.on_opened(index, remote_id, now),
             FromHandler::Received(frame) => {
                 let bytes = frame.len();
                 match self.receive(index, frame, now) {
-                    Ok(frame) => self.report(LinkEvent::Received {
+                    Ok(frame) => self.report(Report::Received {
                         connection,
                         frame,
                         bytes,
@@ -171,7 +207,7 @@ impl Link {
             }
             FromHandler::Gossip(message) => {
                 state.used_at = now;
-                self.report(LinkEvent::Gossip { connection, message });
+                self.report(Report::Gossip { connection, message });
             }
             FromHandler::Written(frames) => state.queued_frames -= frames,
             FromHandler::Pinged(PingResult::Pong { rtt }) => state.rtt = Some(state.rtt.unwrap_or(rtt).min(rtt)),
@@ -181,9 +217,13 @@ impl Link {
     }
 
     /// Chooses the connections, and sends the frames that are due. Call it after each change. It
-    /// needs no timer, because a direct connection is pinged every few seconds.
+    /// needs no timer, because a direct connection is pinged from time to time.
     pub(super) fn advance(&mut self, now: Instant) {
         let Some(best) = self.choose(PeerPath::Direct) else {
+            // The first frames of a new link need not wait: the other end counts from 0, too.
+            if self.remote_id.is_none() && !self.connections.is_empty() {
+                self.transmit(0, now);
+            }
             return self.report_route(self.route.map(|route| Route {
                 is_unresponsive: true,
                 ..route
@@ -201,7 +241,7 @@ impl Link {
         let has_circuit = self
             .connections
             .iter()
-            .any(|other| other.relay.is_some() && other.is_authenticated && !other.is_unresponsive);
+            .any(|other| other.relay.is_some() && other.is_open && !other.is_unresponsive);
         self.report_route(Some(Route {
             connection: id,
             relay,
@@ -212,34 +252,29 @@ impl Link {
         let bulk = self.choose(PeerPath::Relayed).filter(|_| prefers_circuit);
         self.transmit(bulk.unwrap_or(best), now);
         if !needs_circuit && !self.is_paused {
-            self.close(&|old| old.relay.is_some() && old.is_authenticated && now - old.used_at >= CIRCUIT_LINGER);
+            self.close(&|old| old.relay.is_some() && old.is_open && now - old.used_at >= CIRCUIT_LINGER);
         }
     }
 
-    fn on_authenticated(&mut self, index: usize, remote_id: LinkId, now: Instant) {
+    fn on_opened(&mut self, index: usize, remote_id: LinkId, now: Instant) {
         let (id, path) = (self.connections[index].id, self.connections[index].path());
         if self.remote_id.is_some_and(|known| known != remote_id) {
             // The other end has given up this link, and counts from 0 again.
-            self.close(&|old| old.is_authenticated);
-            self.report(LinkEvent::Lost {
-                relay: None,
-                is_remote_close: false,
-            });
+            self.close(&|old| old.is_open);
+            self.report(Report::Lost(End::default()));
             let old = std::mem::replace(self, Self::new(self.id));
             (self.connections, self.outputs) = (old.connections, old.outputs);
         }
         self.remote_id = Some(remote_id);
-        self.close(&|old| old.is_authenticated && old.path() == path);
+        self.close(&|old| old.is_open && old.path() == path);
         for connection in &mut self.connections {
-            connection.is_authenticated |= connection.id == id;
+            connection.is_open |= connection.id == id;
             connection.used_at = now;
         }
-        self.outputs.push_back(Output::Command(
-            id,
-            ToHandler::Read {
-                frames: !self.is_paused,
-            },
-        ));
+        self.outputs
+            .push_back(Output::Command(id, ToHandler::Read(!self.is_paused)));
+        self.outputs
+            .extend(self.is_trusted.then_some(Output::Command(id, ToHandler::Trust)));
     }
 
     /// Returns the frame, unless it is a copy or for the link itself.
@@ -299,18 +334,14 @@ impl Link {
         }
         self.throughput
             .update(connection.path(), outbox.bytes_before(outbox.end()), now);
-        if !self.is_drained && connection.queued_frames == 0 && connection.next_out.max(outbox.first()) == outbox.end()
-        {
-            self.is_drained = true;
-            self.report(LinkEvent::Drained);
-        }
+        self.window = connection.window.bytes;
     }
 
-    /// Returns the position of an authenticated connection: one that answers, on this path if
+    /// Returns the position of an open connection: one that answers, on this path if
     /// possible.
     fn choose(&self, path: PeerPath) -> Option<usize> {
-        let authenticated = (0..self.connections.len()).filter(|index| self.connections[*index].is_authenticated);
-        authenticated.min_by_key(|index| {
+        let open = (0..self.connections.len()).filter(|index| self.connections[*index].is_open);
+        open.min_by_key(|index| {
             (
                 self.connections[*index].is_unresponsive,
                 self.connections[*index].path() != path,
@@ -322,13 +353,13 @@ impl Link {
         if let Some(route) = route.filter(|_| !self.connections.is_empty())
             && self.route.replace(route) != Some(route)
         {
-            self.report(LinkEvent::RouteChanged(route));
+            self.report(Report::RouteChanged(route));
         }
     }
 
     fn fail(&mut self, id: ConnectionId, error: LinkError) {
         let is_remote_close = error.is_remote_close();
-        self.report(LinkEvent::Failed(error));
+        self.report(Report::Failed(error));
         self.remove(id, is_remote_close);
         self.outputs.push_back(Output::Close(id));
     }
@@ -343,7 +374,7 @@ impl Link {
         self.connections.iter().position(|connection| connection.id == id)
     }
 
-    fn report(&mut self, event: LinkEvent) {
+    fn report(&mut self, event: Report) {
         self.outputs.push_back(Output::Report(event));
     }
 }

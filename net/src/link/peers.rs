@@ -1,16 +1,14 @@
-//! The linked members: their numbers as peers of the replica, their routes and their rate limits.
+//! The members with which one store has a channel: their numbers as peers of the replica, and the
+//! rate limits of their gossip.
 
-use std::{collections::HashMap, time::Duration};
+use std::collections::HashMap;
 
 use gossipstore_core::{id::Peer, ordered::OrderedMap, time::Timestamp};
 use libp2p::PeerId;
 
-use crate::link::{
-    multipath::Route,
-    rate_limit::{Cost, Rates, TokenBucket},
-};
+use crate::link::rate_limit::{Cost, Rates, TokenBucket};
 
-/// The number of refused frames or messages after which a link is closed. A single one may be
+/// The number of refused frames or messages after which a channel is closed. A single one may be
 /// an accident, such as a frame of a session that was aborted. The replica can refuse any number,
 /// but that costs processor time.
 const VIOLATIONS_MAX: u32 = 8;
@@ -25,27 +23,21 @@ pub(crate) struct Peers {
 #[derive(Debug)]
 struct LinkedPeer {
     member: PeerId,
-    route: Route,
     /// The number of refused frames and messages.
     violations: u32,
-    frames: TokenBucket,
     /// The limits for gossip messages, and for presence messages, which count towards both.
     messages: TokenBucket,
     presences: TokenBucket,
-    paused_until: Option<Timestamp>,
 }
 
 impl Peers {
     /// Adds a member as this peer of the replica.
-    pub(crate) fn add(&mut self, peer: Peer, member: PeerId, route: Route, now: Timestamp) {
+    pub(crate) fn add(&mut self, peer: Peer, member: PeerId, now: Timestamp) {
         let linked = LinkedPeer {
             member,
-            route,
             violations: 0,
-            frames: TokenBucket::new(Rates::FRAMES, now),
             messages: TokenBucket::new(Rates::MESSAGES, now),
             presences: TokenBucket::new(Rates::PRESENCES, now),
-            paused_until: None,
         };
         self.linked.insert(peer, linked);
         self.numbers.insert(member, peer);
@@ -55,41 +47,6 @@ impl Peers {
         if let Some(linked) = self.linked.remove(&peer) {
             self.numbers.remove(&linked.member);
         }
-    }
-
-    /// Changes the route to a peer. Returns the previous one.
-    pub(crate) fn reroute(&mut self, peer: Peer, route: Route) -> Option<Route> {
-        Some(std::mem::replace(&mut self.linked.get_mut(&peer)?.route, route))
-    }
-
-    /// Charges a received frame to the rate limit. Returns whether reading has to be paused now;
-    /// [`Self::take_resumable`] returns when it can resume.
-    pub(crate) fn charge_frame(&mut self, peer: Peer, cost: Cost, now: Timestamp) -> bool {
-        self.charge(peer, |bucket| bucket.charge_frame(cost, now))
-    }
-
-    /// Charges further work on the data of a peer. Returns the same as [`Self::charge_frame`].
-    pub(crate) fn charge_work(&mut self, peer: Peer, work: Duration, now: Timestamp) -> bool {
-        self.charge(peer, |bucket| bucket.charge(Cost { bytes: 0, work }, now))
-    }
-
-    fn charge(&mut self, peer: Peer, charge: impl FnOnce(&mut TokenBucket) -> Option<Timestamp>) -> bool {
-        let Some(linked) = self.linked.get_mut(&peer) else {
-            return false;
-        };
-        let until = charge(&mut linked.frames);
-        let is_new_pause = until.is_some() && linked.paused_until.is_none();
-        linked.paused_until = until.or(linked.paused_until);
-        is_new_pause
-    }
-
-    /// Returns the members whose pause is over.
-    pub(crate) fn take_resumable(&mut self, now: Timestamp) -> Vec<PeerId> {
-        let resumable = self.linked.values_mut().filter_map(|linked| {
-            linked.paused_until.take_if(|until| *until <= now)?;
-            Some(linked.member)
-        });
-        resumable.collect()
     }
 
     /// Charges a gossip message to the sender's rate limit. Returns whether it is accepted.
@@ -119,7 +76,7 @@ impl Peers {
         linked.is_some_and(|linked| linked.presences.try_charge(bytes, now))
     }
 
-    /// Records that data from a member was refused. Returns whether the link has to be
+    /// Records that data from a member was refused. Returns whether the channel has to be
     /// closed.
     pub(crate) fn record_violation(&mut self, peer: Peer) -> bool {
         let linked = self.linked.get_mut(&peer);
@@ -139,48 +96,23 @@ impl Peers {
         Some(self.linked.get(&peer)?.member)
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (Peer, &PeerId, &Route)> {
-        self.linked
-            .iter()
-            .map(|(peer, linked)| (*peer, &linked.member, &linked.route))
-    }
-
-    /// Returns when the next pause ends.
-    pub(crate) fn poll_timeout(&self) -> Option<Timestamp> {
-        self.linked.values().filter_map(|linked| linked.paused_until).min()
+    pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = (Peer, PeerId)> {
+        self.numbers.iter().map(|(member, peer)| (*peer, *member))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     const NOW: Timestamp = Timestamp(1_000_000);
 
     fn with_members(members: u64) -> Peers {
-        let route = Route {
-            connection: libp2p::swarm::ConnectionId::new_unchecked(0),
-            relay: None,
-            is_unresponsive: false,
-            wants_circuit: false,
-        };
         let mut peers = Peers::default();
-        (0..members).for_each(|n| peers.add(Peer(n), PeerId::random(), route, NOW));
+        (0..members).for_each(|n| peers.add(Peer(n), PeerId::random(), NOW));
         peers
-    }
-
-    #[test]
-    fn pauses_and_resumes_reading_from_a_member_that_sends_too_fast() {
-        let mut peers = with_members(1);
-        let paused = (0..10_000)
-            .filter(|_| peers.charge_frame(Peer(0), Cost::default(), NOW))
-            .count();
-        assert_eq!((paused, peers.take_resumable(NOW)), (1, vec![]));
-        let until = peers.poll_timeout().expect("reading is paused");
-        assert!(until > NOW);
-        assert_eq!(peers.take_resumable(until), [peers.member(Peer(0)).unwrap()]);
-        assert_eq!((peers.take_resumable(until), peers.poll_timeout()), (vec![], None));
-        assert!(!peers.charge_frame(Peer(9), Cost::default(), NOW));
     }
 
     #[test]

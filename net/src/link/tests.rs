@@ -6,7 +6,9 @@ use libp2p::{Swarm, swarm::SwarmEvent};
 use rand::SeedableRng as _;
 
 use super::*;
-use crate::memory_swarm;
+use crate::{link::channels::ChannelEvent, memory_swarm};
+
+const STORE: StoreKey = StoreKey(0);
 
 fn rng_for(peer: &PeerId) -> StdRng {
     StdRng::from_seed(*blake3::hash(&peer.to_bytes()).as_bytes())
@@ -14,12 +16,13 @@ fn rng_for(peer: &PeerId) -> StdRng {
 
 /// Makes the links of a member of the store with this name.
 fn links(store: &str, local: PeerId) -> Links {
-    Links::new(
-        local,
-        KnownRelays::default(),
-        Secret::from_name(store).discovery().prover(),
-        rng_for(&local),
-    )
+    let mut links = Links::new(local, KnownRelays::default(), rng_for(&local));
+    links.add_store(STORE, prover(store));
+    links
+}
+
+fn prover(store: &str) -> Prover {
+    Secret::from_name(store).discovery().prover()
 }
 
 struct Side {
@@ -27,7 +30,7 @@ struct Side {
     address: Multiaddr,
     connected: HashSet<ConnectionId>,
     opened: Option<ConnectionId>,
-    failed: Vec<LinkError>,
+    is_refused: bool,
     messages: Vec<Vec<u8>>,
 }
 
@@ -43,21 +46,24 @@ impl Side {
             address,
             connected: HashSet::new(),
             opened: None,
-            failed: Vec::new(),
+            is_refused: false,
             messages: Vec::new(),
         }
     }
 
     fn on_event(&mut self, event: SwarmEvent<(PeerId, LinkEvent)>) {
         match event {
-            SwarmEvent::ConnectionEstablished { connection_id, .. } => {
+            SwarmEvent::ConnectionEstablished {
+                peer_id, connection_id, ..
+            } => {
                 self.connected.insert(connection_id);
+                self.swarm.behaviour_mut().open(STORE, peer_id);
             }
             SwarmEvent::ConnectionClosed { connection_id, .. } => {
                 self.connected.remove(&connection_id);
             }
             SwarmEvent::Behaviour((_, LinkEvent::RouteChanged(route))) => self.opened = Some(route.connection),
-            SwarmEvent::Behaviour((_, LinkEvent::Failed(error))) => self.failed.push(error),
+            SwarmEvent::Behaviour((_, LinkEvent::Channel(_, ChannelEvent::Refused))) => self.is_refused = true,
             SwarmEvent::Behaviour((_, LinkEvent::Gossip { message, .. })) => self.messages.push(message),
             _ => {}
         }
@@ -70,7 +76,7 @@ impl Side {
 
     fn gossip(&mut self, message: &[u8]) {
         let member = *self.swarm.connected_peers().next().expect("a link is open");
-        self.swarm.behaviour_mut().gossip(member, message.to_vec());
+        self.swarm.behaviour_mut().gossip(STORE, member, message.to_vec());
     }
 }
 
@@ -93,8 +99,7 @@ async fn until(sides: &mut [Side; 2], description: &str, condition: impl Fn(&[Si
 #[test]
 fn refuses_a_circuit_to_a_relay() {
     let (local, relay) = (PeerId::random(), PeerId::random());
-    let prover = Secret::from_name("links").discovery().prover();
-    let mut links = Links::new(local, KnownRelays::of(relay), prover, rng_for(&local));
+    let mut links = Links::new(local, KnownRelays::of(relay), rng_for(&local));
     for (path, is_accepted) in [
         (Some(PeerPath::Direct), true),
         (Some(PeerPath::Relayed), false),
@@ -150,9 +155,8 @@ async fn closes_the_connection_to_a_member_of_another_store() {
     let mut sides = [Side::of("ours"), Side::of("theirs")];
     let address = sides[1].address.clone();
     sides[0].swarm.dial(address).unwrap();
-    let has_failed = |side: &Side| matches!(side.failed[..], [LinkError::NotAMember]);
-    until(&mut sides, "a failed handshake", |[one, other]| {
-        has_failed(one) || has_failed(other)
+    until(&mut sides, "a refusal", |[one, other]| {
+        one.is_refused || other.is_refused
     })
     .await;
     until(&mut sides, "the connection to be closed", |sides| {
@@ -200,6 +204,12 @@ fn unauthenticated_connections_do_not_take_the_slots_of_members() {
     assert!(!accepts(false), "another unauthenticated connection is refused");
     assert!(accepts(true), "an outgoing connection is accepted");
     busy.on_connection_handler_event(one, ConnectionId::new_unchecked(0), FromHandler::Opened([0; 8]));
+    assert!(busy.accept(&PeerId::random(), Some(PeerPath::Relayed), false).is_err());
+    let mut channels = Channels::new(&one, &busy.local);
+    channels.add_store(STORE, &prover("links"));
+    channels.open(STORE);
+    let open = FromHandler::Received(channels.next_frame().unwrap());
+    busy.on_connection_handler_event(one, ConnectionId::new_unchecked(0), open);
     assert!(busy.accept(&PeerId::random(), Some(PeerPath::Relayed), false).is_ok());
 }
 

@@ -13,12 +13,14 @@ use gossipstore_core::{
     roster::{RelayLog, Roster},
     time::Timestamp,
 };
+use gossipstore_relay_protocol::admission;
 use libp2p::PeerId;
 use web_time::Instant;
 
 use super::{HttpClient, HttpError, line::Line, sync_error::SyncError};
 use crate::{
     error::StoreError,
+    options::Token,
     replica::SharedReplica,
     status::{RelayState, RelayStatus},
     transport::address::{self, RelayAddress},
@@ -231,7 +233,7 @@ impl Client {
         checksum.verify(answer).ok_or_else(|| HttpError::no_response(foreign))
     }
 
-    /// Encodes and signs a request.
+    /// Encodes and signs a request, and adds the token.
     pub(super) fn encode(&self, action: Action<'_>) -> Vec<u8> {
         let ahead = self.visits().ahead_seconds.unwrap_or(0);
         let (signer, key, store, now) = self.store.read_roster(|roster, now| {
@@ -240,13 +242,16 @@ impl Client {
         });
         let access = self.secret.mailbox_access(&self.relay.peer.to_bytes());
         let time = (now.0 / 1_000).saturating_add_signed(ahead);
-        Request {
+        let request = Request {
             access,
             store,
             signer,
             time,
             action,
-        }
-        .encode(&key)
+        };
+        admission::with_token(
+            self.store.settings().token.as_ref().map(Token::text),
+            request.encode(&key),
+        )
     }
 }

@@ -23,11 +23,12 @@ use super::{
     visitor,
 };
 use crate::{
+    options::Token,
     replica::{
         SharedReplica,
         events::{Events, WatchedPrefixes},
     },
-    runtime::{random::random_bytes, timer::Timer},
+    runtime::{pace::Pace, random::random_bytes, timer::Timer},
     status::{RelayState, RelayStatus},
     storage::Pending,
     transport::address::{self, RelayAddress},
@@ -58,6 +59,8 @@ pub(super) struct MailboxSync {
     is_writer: bool,
     /// The invitation with which the copies were connected.
     ticket: Option<Ticket>,
+    /// The token that the schedules know of.
+    token: Option<Token>,
     /// The last value of `Roster::set_awaiting_relay`.
     is_awaiting_relay: bool,
     /// The last own event that the schedules know of.
@@ -96,6 +99,7 @@ impl MailboxSync {
         let mut sync = Self {
             visitor: is_visitor.then(|| (0..relays.len()).map(connect).collect()),
             ticket: store.read_roster(|roster, _| roster.membership().ticket.clone()),
+            token: None,
             revocations: 0,
             is_writer: store.read_roster(|roster, _| roster.is_writer()),
             is_awaiting_relay: false,
@@ -270,7 +274,8 @@ impl MailboxSync {
                 self.referred.push(relay);
             }
         }
-        self.store.set_referred(self.referred.clone());
+        self.store
+            .update_settings(|settings| settings.referred.clone_from(&self.referred));
         self.choose_relays(now);
     }
 
@@ -291,7 +296,7 @@ impl MailboxSync {
         }
     }
 
-    /// Tells each copy about changes of the log and of the own role.
+    /// Tells each copy about changes of the log, of the own role and of the token.
     fn follow_roster(&mut self, now: Timestamp) {
         let (log, revocations, access) = self
             .store
@@ -308,7 +313,19 @@ impl MailboxSync {
             self.copies.clear();
             self.choose_relays(now);
         }
+        let token = self.store.settings().token;
+        let has_new_token = std::mem::replace(&mut self.token, token) != self.token;
+        // A newcomer waits to be let in, however many stores are open.
+        let pace = if access == Access::Joining {
+            Pace::default()
+        } else {
+            self.store.pace()
+        };
         for copy in &mut self.copies {
+            copy.schedule.pace = pace;
+            if has_new_token {
+                copy.schedule.end_pause();
+            }
             if has_revocation {
                 copy.on_revocation(now);
             }

@@ -15,6 +15,7 @@ use gossipstore_core::{
     replica::Input,
     time::Timestamp,
 };
+use gossipstore_relay_protocol::admission::STATUS_REFUSED;
 use rand::rngs::SmallRng;
 
 use super::{
@@ -231,8 +232,13 @@ impl RelayCopy {
                 self.packs = None;
                 self.schedule.on_failed(now, rng);
                 // A visitor has no connection whose end would show that the relay is gone.
-                if let (Some(client), SyncError::HttpClient(HttpError { status: None, reason })) =
-                    (&self.client, &error)
+                if let (
+                    Some(client),
+                    SyncError::HttpClient(HttpError {
+                        status: None | Some(STATUS_REFUSED),
+                        reason,
+                    }),
+                ) = (&self.client, &error)
                     && self.is_visitor
                 {
                     client.store.update_relay(&self.relay, |relay| relay.fail(reason));

@@ -5,7 +5,10 @@ use std::time::Duration;
 use gossipstore_core::time::Timestamp;
 use rand::rngs::SmallRng;
 
-use crate::runtime::backoff::{Backoff, jitter};
+use crate::runtime::{
+    backoff::{Backoff, jitter},
+    pace::Pace,
+};
 
 /// Own writes are uploaded after a second without another one, and at the latest after five. The
 /// upload of each single letter would cost more than the letters.
@@ -45,11 +48,14 @@ pub(super) enum Step {
 /// The times of the next steps. A new schedule has all of them due.
 #[derive(Debug, Default)]
 pub(super) struct Schedule {
+    /// Stretches the intervals between polls.
+    pub(super) pace: Pace,
     locate_at: Timestamp,
-    read_at: Timestamp,
+    /// When a read is requested ahead of its interval.
+    read_at: Option<Timestamp>,
     upload_at: Option<Timestamp>,
     /// When the last read began.
-    last_read_at: Timestamp,
+    last_read_at: Option<Timestamp>,
     /// When the first own write was made that is not uploaded.
     unsaved_since: Option<Timestamp>,
     /// The end of the pause after a failure.
@@ -66,9 +72,9 @@ impl Schedule {
         } else if self.locate_at <= now {
             self.locate_at = now + LOCATE_INTERVAL;
             Some(Step::Locate)
-        } else if self.read_at <= now {
-            self.last_read_at = now;
-            self.read_at = now + READ_INTERVAL;
+        } else if self.next_read() <= now {
+            self.last_read_at = Some(now);
+            self.read_at = None;
             self.upload_at = Some(now);
             Some(Step::Read)
         } else {
@@ -80,7 +86,7 @@ impl Schedule {
 
     /// Returns when the next step is due.
     pub(super) fn poll_timeout(&self) -> Timestamp {
-        let next = self.locate_at.min(self.read_at);
+        let next = self.locate_at.min(self.next_read());
         self.upload_at.map_or(next, |at| at.min(next)).max(self.not_before)
     }
 
@@ -102,7 +108,10 @@ impl Schedule {
 
     /// Reads more often, because nobody else brings new writes.
     pub(super) fn poll_often(&mut self) {
-        self.request(Step::Read, self.last_read_at + POLL_INTERVAL);
+        self.request(
+            Step::Read,
+            self.last_read_at.unwrap_or_default() + self.pace.stretch(POLL_INTERVAL),
+        );
     }
 
     /// Handles a relay that does not know this member. There is nothing to upload then.
@@ -115,7 +124,7 @@ impl Schedule {
     pub(super) fn request(&mut self, step: Step, at: Timestamp) {
         let due = match step {
             Step::Locate => &mut self.locate_at,
-            Step::Read => &mut self.read_at,
+            Step::Read => self.read_at.get_or_insert(at),
             Step::Upload => self.upload_at.get_or_insert(at),
         };
         *due = at.min(*due);
@@ -134,6 +143,11 @@ impl Schedule {
         self.conflicts <= CONFLICTS_MAX
     }
 
+    /// Ends the pause after a failure, because its cause may be gone.
+    pub(super) fn end_pause(&mut self) {
+        self.not_before = Timestamp::default();
+    }
+
     /// Starts the visit again after a short pause.
     pub(super) fn on_postponed(&mut self, now: Timestamp) {
         self.request(Step::Read, now);
@@ -145,6 +159,14 @@ impl Schedule {
         self.request(Step::Read, now);
         self.failures = self.failures.saturating_add(1);
         self.not_before = now + BACKOFF.delay(self.failures, rng);
+    }
+
+    fn next_read(&self) -> Timestamp {
+        let poll = self
+            .last_read_at
+            .map(|last| last + self.pace.stretch(READ_INTERVAL))
+            .unwrap_or_default();
+        self.read_at.map_or(poll, |at| at.min(poll))
     }
 }
 

@@ -3,12 +3,16 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures::StreamExt as _;
+use futures::{
+    StreamExt as _,
+    future::{Either, select},
+};
 use futures_timer::Delay;
 use gossipstore_core::{
     mailbox::{Action, ListHead},
     replica::Input,
 };
+use gossipstore_relay_protocol::admission::STATUS_REFUSED;
 use libp2p::PeerId;
 
 use super::{
@@ -29,17 +33,14 @@ pub(super) async fn connect(store: Arc<SharedReplica>, http: Arc<dyn HttpClient>
     let pinned = store.relays().get(position)?.peer;
     loop {
         let RelayStatus { address, state, .. } = store.relays().into_iter().nth(position)?;
-        if store.is_disconnected() {
-            store.update_relay(&address, |relay| {
-                relay.fail("the application has disconnected the store; call `reconnect`")
-            });
-        } else if state != RelayState::Connected {
+        let settings = store.settings();
+        if settings.is_online() && state != RelayState::Connected {
             // The access key of this request names no mailbox.
             let relay = Relay::at(&address, PeerId::from_bytes(&[0, 0]).ok()?, false)?;
             match identify(&Client::new(Arc::clone(&store), Arc::clone(&http), relay)).await {
                 Ok(peer) => store.update_relay(&address, |relay| {
                     relay.state = RelayState::Connected;
-                    relay.error = None;
+                    (relay.error, relay.refused) = (None, false);
                     relay.peer = pinned.or(Some(peer));
                     relay.services = Some(Services {
                         has_mailboxes: true,
@@ -47,8 +48,15 @@ pub(super) async fn connect(store: Arc<SharedReplica>, http: Arc<dyn HttpClient>
                     });
                 }),
                 Err(error) => {
-                    store.update_relay(&address, |relay| relay.fail(&error.reason));
-                    Delay::new(RETRY_DELAY).await;
+                    store.update_relay(&address, |relay| {
+                        relay.fail(&error.reason);
+                        relay.refused = error.status == Some(STATUS_REFUSED);
+                    });
+                    let mut pause = Delay::new(RETRY_DELAY);
+                    while store.settings() == settings
+                        && matches!(select(events.next(), &mut pause).await, Either::Left((Some(_), _)))
+                    {
+                    }
                 }
             }
             continue;

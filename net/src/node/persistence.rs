@@ -39,11 +39,12 @@ impl Node {
     /// Waits until all writes are durable and no transaction is running, or until the storage
     /// fails.
     pub(super) async fn flush_storage(&mut self) {
+        self.replica.flush_catalog();
         // A preview may wait although all writes are durable.
         self.persist(self.replica.now());
         loop {
             let is_writing = self.writer.as_ref().is_some_and(StorageWriter::is_writing);
-            if !is_writing && self.replica.read(Replica::is_durable) {
+            if !is_writing && !self.replica.has_file_updates() && self.replica.read(Replica::is_durable) {
                 return;
             }
             self.persist(self.replica.now());

@@ -13,7 +13,6 @@ use super::{Phase, SharedReplica, State, events::NodeEvent};
 use crate::{
     status::{MailboxState, MailboxStatus, RelayState, RelayStatus},
     storage::{MaybeSend, MaybeSync, Pending},
-    transport::address::RelayAddress,
 };
 
 /// The mailbox at a connected relay, for other tasks than the one that keeps it up to date.
@@ -74,7 +73,7 @@ impl SharedReplica {
                     .any(|relay| relay.address == mailbox.relay && relay.state == RelayState::Connected)
         };
         state.mailboxes.len() > state.files.mailboxes.len() + state.mailboxes.iter().filter(is_failed).count()
-            && !state.is_disconnected
+            && !state.network.settings.is_disconnected
             && state.phase == Phase::Open
     }
 
@@ -112,17 +111,6 @@ impl SharedReplica {
     pub(crate) fn is_receiving(&self) -> bool {
         let state = self.lock();
         state.peers.keys().any(|peer| state.replica.staged_bytes(*peer) > 0)
-    }
-
-    /// Asks the node to use these relays beside those of the options.
-    pub(crate) fn set_referred(&self, relays: Vec<RelayAddress>) {
-        self.lock().referred = Some(relays);
-        self.node.wake();
-    }
-
-    /// Takes the last list of [`Self::set_referred`].
-    pub(crate) fn take_referred(&self) -> Option<Vec<RelayAddress>> {
-        self.lock().referred.take()
     }
 }
 

@@ -11,7 +11,9 @@ pub(crate) mod import;
 pub(crate) mod loads;
 pub(crate) mod local_peers;
 pub(crate) mod mailboxes;
+pub(crate) mod network;
 mod outgoing;
+mod peer_numbers;
 mod persistence;
 mod roster;
 pub(crate) mod simulated_node;
@@ -21,7 +23,7 @@ pub(crate) mod trace;
 use std::{
     collections::{HashMap, VecDeque},
     future::Future,
-    sync::{Arc, Mutex, MutexGuard},
+    sync::{Arc, Mutex, MutexGuard, atomic::AtomicBool},
     task::Context,
 };
 
@@ -36,7 +38,6 @@ use gossipstore_core::{
     sync::SessionError,
     time::Timestamp,
 };
-use web_time::Instant;
 
 pub use self::commands::Executed;
 use self::{
@@ -45,6 +46,7 @@ use self::{
     loads::Awaited,
     local_peers::LocalPeer,
     mailboxes::MailboxReport,
+    network::NetworkState,
     outgoing::OutgoingQueue,
     trace::{MessageDirection, Trace},
 };
@@ -55,17 +57,15 @@ pub(crate) use self::{
 use crate::{
     error::StoreError,
     gossip::SeenCache,
-    link::rate_limit::Cost,
     replica::events::{Events, NodeEvent, Subscribers, WatchedPrefixes},
     runtime::clock::Clock,
     status::{Refusals, RelayStatus, Status, StorageKind},
     storage::{Storage, StorageReader, reads::Load},
-    transport::address::RelayAddress,
 };
 
 /// The life cycle of an open store.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Phase {
+pub(crate) enum Phase {
     Open,
     /// A caller has closed the store, and the node is leaving the network.
     Closing,
@@ -74,12 +74,15 @@ enum Phase {
     Closed,
 }
 
-/// The replica behind its lock, shared by the handle and the node.
+/// The replica behind its lock, shared by the handle, the node and the driver.
 #[derive(Debug)]
 pub(crate) struct SharedReplica {
     state: Mutex<State>,
     /// Wakes the node when it has work to do.
     node: AtomicWaker,
+    /// The same for the driver. The flag tells the endpoint which of its drivers was meant.
+    driver: AtomicWaker,
+    is_driver_woken: AtomicBool,
 }
 
 /// The access to the storage, which holds the values that are not in memory.
@@ -148,16 +151,12 @@ struct State {
     seen_by_locals: SeenCache,
     relays: Vec<RelayStatus>,
     mailboxes: Vec<MailboxReport>,
-    /// The relays that a cluster has named, until the node takes them.
-    referred: Option<Vec<RelayAddress>>,
+    network: NetworkState,
     refused: Refusals,
-    /// The senders of refused frames, until the node takes them with
+    /// The senders of refused frames, until the driver takes them with
     /// [`SharedReplica::take_violations`]. At most one entry for each frame received between two
     /// calls.
     violations: Vec<Peer>,
-    network_changed: bool,
-    /// Whether the application has switched the network off.
-    is_disconnected: bool,
     /// The tick of the replica for which the node's timer is set.
     armed_timeout: Option<Timestamp>,
     /// `None` while nobody listens.
@@ -209,13 +208,13 @@ impl SharedReplica {
                 violations: Vec::new(),
                 relays,
                 mailboxes: Vec::new(),
-                referred: None,
-                network_changed: false,
-                is_disconnected: false,
+                network: NetworkState::default(),
                 armed_timeout: None,
                 trace: None,
             }),
             node: AtomicWaker::new(),
+            driver: AtomicWaker::new(),
+            is_driver_woken: AtomicBool::new(false),
         };
         shared.lock().drain_roster();
         if !has_relays {
@@ -262,24 +261,6 @@ impl SharedReplica {
         self.lock().status()
     }
 
-    pub(crate) fn network_changed(&self) {
-        self.lock().network_changed = true;
-        self.node.wake();
-    }
-
-    pub(crate) fn set_disconnected(&self, is_disconnected: bool) {
-        {
-            let mut state = self.lock();
-            state.is_disconnected = is_disconnected;
-            state.subscribers.notify(&NodeEvent::StatusChanged);
-        }
-        self.network_changed();
-    }
-
-    pub(crate) fn is_disconnected(&self) -> bool {
-        self.lock().is_disconnected
-    }
-
     pub(crate) fn close(&self) -> impl Future<Output = ()> + 'static {
         let (waiter, closed) = oneshot::channel();
         {
@@ -292,7 +273,7 @@ impl SharedReplica {
                 state.close_waiters.push(waiter);
             }
         }
-        self.node.wake();
+        self.wake_all();
         async move {
             // An error means that the sender was dropped: the store is closed.
             let _ = closed.await;
@@ -317,7 +298,7 @@ impl SharedReplica {
                 caller.reply(Err(StoreError::Superseded));
             }
         }
-        self.node.wake();
+        self.wake_all();
     }
 
     // Called by the node.
@@ -330,27 +311,6 @@ impl SharedReplica {
     /// Gives the replica an input and processes its outputs.
     pub(crate) fn feed(&self, input: Input) {
         self.lock().feed(input);
-    }
-
-    /// Like [`Self::feed`], for an input that comes from a peer or continues its work. Returns the
-    /// cost, which counts towards the peer's rate limit.
-    pub(crate) fn feed_from(&self, peer: Peer, input: Input) -> Cost {
-        let mut state = self.lock();
-        let (start, staged) = (Instant::now(), state.replica.staged_bytes(peer));
-        state.feed(input);
-        Cost {
-            bytes: state.replica.staged_bytes(peer).saturating_sub(staged),
-            work: start.elapsed(),
-        }
-    }
-
-    /// Returns the sender of each frame that the replica has refused since the last call. The
-    /// replica may refuse an input long after it was given.
-    pub(crate) fn take_violations(&self) -> Vec<Peer> {
-        let state = &mut *self.lock();
-        let locals = &state.locals;
-        let from_members = state.violations.extract_if(.., |peer| !locals.contains_key(peer));
-        from_members.collect()
     }
 
     /// Returns when the replica needs its next [`Input::Tick`].
@@ -373,33 +333,31 @@ impl SharedReplica {
         self.lock().replica.has_work()
     }
 
-    /// Returns the next frame or message to send.
-    pub(crate) fn next_outgoing(&self) -> Option<Outgoing> {
-        self.lock().outgoing.pop()
-    }
-
     /// Returns whether the store is closing or closed.
     pub(crate) fn is_closing(&self) -> bool {
         self.lock().phase != Phase::Open
     }
 
-    /// Returns whether another process has taken over the storage.
-    pub(crate) fn is_superseded(&self) -> bool {
-        self.lock().phase == Phase::Superseded
+    pub(crate) fn phase(&self) -> Phase {
+        self.lock().phase
     }
 
-    /// Returns whether a caller has reported a network change since the last call.
-    pub(crate) fn take_network_change(&self) -> bool {
-        std::mem::take(&mut self.lock().network_changed)
-    }
-
-    /// Registers the node's waker, then returns whether there is already work to do.
+    /// Registers the node's waker, then returns whether there is already work to do. Callers wake
+    /// only the node, so this also wakes the driver if that has work.
     pub(crate) fn poll_work(&self, cx: &mut Context<'_>, is_leaving: bool) -> bool {
         self.node.register(cx.waker());
+        self.hand_over();
         let state = self.lock();
         // While the node is leaving the network, the replica gets no ticks.
-        let needs_tick = || state.needs_earlier_tick() || state.referred.is_some() || state.phase != Phase::Open;
+        let needs_tick = || state.needs_earlier_tick() || state.phase != Phase::Open;
         state.has_work() || !is_leaving && needs_tick()
+    }
+
+    /// Wakes the driver if it has work.
+    pub(crate) fn hand_over(&self) {
+        if self.lock().has_work_for_driver() {
+            self.wake_driver();
+        }
     }
 
     /// Handles the end of the node: all pending futures resolve and all event streams end.
@@ -419,6 +377,8 @@ impl SharedReplica {
         state.close_waiters.clear();
         state.subscribers.notify(&NodeEvent::StatusChanged);
         state.subscribers.end();
+        drop(state);
+        self.wake_driver();
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -432,12 +392,11 @@ impl State {
     /// Returns whether there is something to do for the node.
     fn has_work(&self) -> bool {
         // A long command may leave work even if no peer is linked.
-        !self.outgoing.is_empty()
+        self.outgoing.has_new()
             || !self.batches.is_empty()
             || self.preview.is_some()
             || !self.loads.is_empty()
             || self.replica.has_work()
-            || self.network_changed
     }
 
     fn needs_earlier_tick(&self) -> bool {
@@ -498,6 +457,8 @@ impl State {
         self.trace(peer, MessageDirection::Sent, &frame);
         match self.locals.get_mut(&peer) {
             Some(local) => local.send(frame),
+            // The replica may not know yet that the link has ended.
+            None if !self.peers.contains_key(&peer) && !self.candidates.contains_key(&peer) => {}
             None => self.outgoing.push(Outgoing::Send { peer, frame }),
         }
     }

@@ -1,4 +1,4 @@
-//! The frames and gossip messages that wait for the node to send them.
+//! The frames and gossip messages that wait for the driver to send them.
 
 use std::collections::VecDeque;
 
@@ -7,12 +7,12 @@ use gossipstore_core::{
     roster::{Envelope, Roster},
 };
 
-/// How many bytes of gossip messages may wait for the node: tens of thousands of small writes, or
+/// How many bytes of gossip messages may wait for the driver: tens of thousands of small writes, or
 /// about a hundred of the largest ones that are gossiped at all. Further messages are dropped.
 /// Sessions deliver those writes, and are better suited to large amounts of data.
 const QUEUED_BROADCAST_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// Data that the node has to send.
+/// Data that the driver has to send.
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) enum Outgoing {
     /// A frame for one peer. Frames arrive in order.
@@ -64,7 +64,6 @@ impl OutgoingQueue {
     }
 
     pub(super) fn pop(&mut self) -> Option<Outgoing> {
-        self.has_new = false;
         let next = self.queue.pop_front();
         if let Some(Outgoing::Broadcast { envelope }) = &next {
             self.broadcast_bytes -= envelope.len();
@@ -72,9 +71,18 @@ impl OutgoingQueue {
         next
     }
 
-    /// Returns whether the node has nothing to send, and knows when it has to sign.
+    /// Returns whether the driver has nothing to send.
     pub(super) fn is_empty(&self) -> bool {
-        self.queue.is_empty() && !self.has_new
+        self.queue.is_empty()
+    }
+
+    /// Returns whether the node has yet to learn that it has to sign.
+    pub(super) fn has_new(&self) -> bool {
+        self.has_new
+    }
+
+    pub(super) fn mark_noticed(&mut self) {
+        self.has_new = false;
     }
 
     pub(super) fn clear(&mut self) {

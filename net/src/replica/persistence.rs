@@ -22,11 +22,6 @@ impl SharedReplica {
         plan(std::mem::take(&mut state.batches), state.replica.store())
     }
 
-    /// Returns whether there are batches for [`Self::persist`].
-    pub(crate) fn has_batches(&self) -> bool {
-        !self.lock().batches.is_empty()
-    }
-
     /// See [`Handle::save_preview`](crate::Handle::save_preview).
     pub(crate) fn save_preview(&self, bytes: &[u8]) {
         let state = &mut *self.lock();

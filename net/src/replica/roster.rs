@@ -97,21 +97,19 @@ impl SharedReplica {
         state.candidates.remove(&peer);
     }
 
-    /// Returns the links over the network that have waited too long for their admission.
-    pub(crate) fn take_overdue_links(&self, now: Timestamp) -> Vec<PeerId> {
+    /// Tells the driver about links over the network that have waited too long for their admission.
+    pub(crate) fn find_overdue_links(&self, now: Timestamp) {
         let state = &mut *self.lock();
-        let overdue = state
-            .candidates
-            .iter_mut()
-            .filter(|(_, (_, until))| *until <= now)
-            .filter_map(|(peer, (linked, until))| {
-                *until = now + ADMISSION_TIMEOUT;
-                (!state.locals.contains_key(peer)).then_some(linked.id)
-            });
-        overdue.collect()
+        for (peer, (linked, until)) in state.candidates.iter_mut().filter(|(_, (_, until))| *until <= now) {
+            *until = now + ADMISSION_TIMEOUT;
+            state
+                .network
+                .overdue
+                .extend((!state.locals.contains_key(peer)).then_some(linked.id));
+        }
     }
 
-    /// Returns when [`Self::take_overdue_links`] or [`Self::seal_due`] has work.
+    /// Returns when [`Self::find_overdue_links`] or [`Self::seal_due`] has work.
     pub(crate) fn roster_timeout(&self) -> Option<Timestamp> {
         let state = self.lock();
         let seal_at = state.outgoing.has_unsealed().then(|| state.sealed_at + SEAL_INTERVAL);
@@ -128,6 +126,7 @@ impl SharedReplica {
     /// Signs the waiting gossip messages, unless others were signed a moment ago.
     pub(crate) fn seal_due(&self, now: Timestamp) {
         let mut state = self.lock();
+        state.outgoing.mark_noticed();
         if state.outgoing.has_unsealed() && (state.sealed_at + SEAL_INTERVAL <= now || state.phase != Phase::Open) {
             state.sealed_at = now;
             state.seal();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use gossipstore_core::{id::Peer, replica::Event, wire::WireError};
 use libp2p::PeerId;
 
-use super::{SharedReplica, State};
+use super::{Phase, SharedReplica, State};
 use crate::{
     member_list::MemberRole,
     replica::events::NodeEvent,
@@ -79,7 +79,7 @@ impl SharedReplica {
 
     pub(crate) fn set_relay_status(&self, relays: Vec<RelayStatus>) {
         let mut state = self.lock();
-        if state.relays != relays {
+        if state.relays != relays && !state.network.settings.is_disconnected && state.phase != Phase::Closed {
             state.relays = relays;
             state.subscribers.notify(&NodeEvent::StatusChanged);
         }
@@ -113,7 +113,7 @@ impl State {
             invitation_refused: self.roster.refusal().map(Into::into),
             writes_rejected: self.has_rejected_writes,
             network: status::network(responsive.map(|linked| linked.report.path), &self.relays),
-            disconnected: self.is_disconnected,
+            disconnected: self.network.settings.is_disconnected,
             peers: self
                 .peers
                 .iter()

@@ -3,6 +3,7 @@
 pub(crate) mod attempts;
 pub(crate) mod backoff;
 pub(crate) mod clock;
+pub(crate) mod pace;
 pub(crate) mod random;
 pub(crate) mod timer;
 pub(crate) mod wake_gate;

@@ -131,7 +131,8 @@ pub enum PeerPath {
 #[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
 #[serde(rename_all = "camelCase")]
 pub struct PeerStatus {
-    /// The member's libp2p peer id. It is new at each opening of its store.
+    /// The libp2p peer id of the member's page or process. It is new whenever that connects after
+    /// all its stores were closed.
     pub id: String,
     /// The id of the member, as in `by` of changes and presences. It has proved to be that member.
     pub by: String,
@@ -230,6 +231,11 @@ pub struct RelayStatus {
     /// Why the last attempt failed, or which service the relay refuses.
     #[cfg_attr(target_arch = "wasm32", tsify(optional))]
     pub error: Option<String>,
+    /// Whether the relay does not admit this device, because of its token or the origin of its
+    /// page. `error` names the remedy.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[cfg_attr(target_arch = "wasm32", tsify(optional, type = "true"))]
+    pub refused: bool,
     /// By how many milliseconds the relay's clock is ahead of this device's clock (negative:
     /// behind). Set only if they differ by more than 90 minutes, which means that one of the clocks
     /// is wrong. Members find each other anyway, but displayed times are wrong, and invitations may
@@ -248,6 +254,7 @@ impl RelayStatus {
     pub(crate) fn fail(&mut self, reason: &str) {
         self.state = RelayState::Waiting;
         self.error = Some(reason.into());
+        self.refused = false;
     }
 }
 
@@ -280,13 +287,13 @@ pub struct FilesStatus {
 }
 
 impl FilesStatus {
-    /// Returns the status before it is known which files have a reference.
+    /// Returns the status before it is known which files have a reference. All count, because a
+    /// reference may have been written after the catalog last said that there is none.
     pub(crate) fn while_loading(catalog: &Catalog) -> Self {
-        let unsent = || catalog.unsent().filter(|(id, _)| !catalog.is_garbage(id));
         Self {
             bytes: catalog.bytes(),
-            pending: unsent().count(),
-            pending_bytes: unsent().map(|(_, size)| size).sum(),
+            pending: catalog.unsent().count(),
+            pending_bytes: catalog.unsent().map(|(_, size)| size).sum(),
             problem: None,
         }
     }
@@ -404,6 +411,7 @@ mod tests {
 
     fn relay(state: RelayState, error: Option<&str>) -> RelayStatus {
         RelayStatus {
+            refused: false,
             unresponsive: false,
             address: "a".into(),
             state,

@@ -9,7 +9,7 @@ use serde::Serialize;
 #[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
 #[serde(rename_all = "camelCase")]
 pub struct Refusals {
-    /// Connections refused because 32 members were already linked, or because 16 other connections
+    /// Connections refused because 128 devices were already linked, or because 16 other connections
     /// were still authenticating.
     pub connections: u64,
     /// Connections whose other end did not authenticate as a member.
@@ -17,7 +17,7 @@ pub struct Refusals {
     /// Connections closed because the other end opened a second stream for frames or gossip.
     pub streams: u64,
     /// Invalid frames: too long, refused by the replica, or acknowledged although they were never
-    /// sent. Also links that were closed because the member acknowledged nothing.
+    /// sent. Also channels that were closed because the member acknowledged nothing.
     pub frames: u64,
     /// How often reading from a member was paused because it exceeded its rate limit of 2,000
     /// frames or 64 MB a second.

@@ -57,6 +57,11 @@ impl RelayAddress {
         }
     }
 
+    /// Returns whether two addresses differ at most in their spelling.
+    pub(crate) fn is_equivalent(&self, other: &Self) -> bool {
+        self.address == other.address && self.peer == other.peer
+    }
+
     fn is_same(&self, other: &Self) -> bool {
         self.address == other.address || self.peer.is_some() && self.peer == other.peer
     }

@@ -30,7 +30,7 @@ const SKEW_MIN: Duration = Duration::from_secs(90 * 60);
 /// make the status flicker.
 const SKEW_STEP: Duration = Duration::from_secs(60);
 
-/// The relays of a store, in the order of the options. Clones share them.
+/// The relays of an endpoint. Clones share them.
 #[derive(Clone, Default, Debug)]
 pub(crate) struct KnownRelays(Arc<Mutex<Vec<Relay>>>);
 
@@ -40,6 +40,7 @@ struct Relay {
     address: Multiaddr,
     /// The identity from the options, or that of the last connection.
     peer: Option<PeerId>,
+    is_pinned: bool,
     clock: Clock,
     /// `None` before the first reservation.
     services: Option<Services>,
@@ -54,6 +55,7 @@ struct Clock {
 }
 
 impl KnownRelays {
+    #[cfg(test)]
     pub(crate) fn new(addresses: &[RelayAddress]) -> Self {
         let relays = Self::default();
         addresses.iter().for_each(|address| relays.push(address));
@@ -65,6 +67,7 @@ impl KnownRelays {
         self.lock().push(Relay {
             address: relay.address.clone(),
             peer: relay.peer,
+            is_pinned: relay.peer.is_some(),
             clock: Clock::default(),
             services: None,
         });
@@ -93,12 +96,12 @@ impl KnownRelays {
         self.position(peer).is_some()
     }
 
-    /// Returns the position of a relay in the options.
+    /// Returns the position of the first relay with this identity.
     pub(crate) fn position(&self, peer: &PeerId) -> Option<usize> {
         self.lock().iter().position(|relay| relay.peer == Some(*peer))
     }
 
-    /// Returns the identity of the relay at this position in the options, if it is known.
+    /// Returns the identity of the relay at this position, if it is known.
     pub(crate) fn peer(&self, index: usize) -> Option<PeerId> {
         self.lock().get(index)?.peer
     }
@@ -107,7 +110,9 @@ impl KnownRelays {
     /// answer belongs to a relay.
     pub(crate) fn set_identity(&self, address: &Multiaddr, peer: PeerId) {
         let mut relays = self.lock();
-        if let Some(relay) = relays.iter_mut().find(|relay| relay.address == *address)
+        if let Some(relay) = relays
+            .iter_mut()
+            .find(|relay| relay.address == *address && !relay.is_pinned)
             && relay.peer != Some(peer)
         {
             (relay.peer, relay.clock) = (Some(peer), Clock::default());
@@ -136,11 +141,6 @@ impl KnownRelays {
     /// Returns the current time at a relay, or `None` if it has not reported any.
     pub(crate) fn time(&self, relay: &PeerId, at: Instant) -> Option<Timestamp> {
         self.with_clock(relay, |clock| clock.time(at))?
-    }
-
-    /// Returns the current times at all relays that have reported one.
-    pub(crate) fn times(&self, at: Instant) -> Vec<Timestamp> {
-        self.lock().iter().filter_map(|relay| relay.clock.time(at)).collect()
     }
 
     /// Returns by how many milliseconds a relay's clock is ahead of this device's clock (negative:

@@ -4,6 +4,7 @@
 //! * [`mailbox`]: requests to mailboxes, and their responses.
 //! * [`list`]: the part of them by which logs are merged.
 //! * [`members`]: the membership log, which says who may read and write.
+//! * [`admission`]: tokens, for relays that serve only the users of one application.
 //! * [`relay_url`]: conversion between the URL of a relay and its multiaddress.
 //! * `rendezvous`: libp2p's rendezvous messages, with the feature of that name.
 //! * [`bytes`]: the primitive encodings, which the replica's formats use, too.
@@ -12,6 +13,7 @@
 
 extern crate alloc;
 
+pub mod admission;
 pub mod bytes;
 pub mod list;
 mod log_offer;

@@ -55,7 +55,7 @@ const SITES_PRUNE_THRESHOLD: usize = 1_024;
 #[derive(Debug)]
 pub(crate) struct Request {
     pub(crate) member: PeerId,
-    connection: ConnectionId,
+    pub(crate) connection: ConnectionId,
     inbound: handler::InboundRequest,
 }
 
@@ -73,7 +73,8 @@ impl Request {
 pub(crate) struct Circuits {
     limits: Limits,
     services: Services,
-    connections: HashMap<ConnectionId, Source>,
+    /// The admitted connections.
+    connections: HashMap<ConnectionId, Sender>,
     /// Tells the circuits of a connection when the relay has closed it. yamux does not wake their
     /// readers then.
     close_signals: HashMap<ConnectionId, watch::Sender<()>>,
@@ -82,6 +83,14 @@ pub(crate) struct Circuits {
     sites: HashMap<Site, SiteBuckets>,
     running: Tasks<()>,
     events: VecDeque<ToSwarm<Request, ToHandler>>,
+}
+
+/// The limits to which the requests and the bytes of a connection count.
+#[derive(Clone)]
+struct Sender {
+    source: Source,
+    /// The daily traffic of its subject.
+    traffic: Option<Arc<Mutex<TokenBucket>>>,
 }
 
 /// A connected member.
@@ -121,6 +130,16 @@ impl Circuits {
             limits,
             services,
         }
+    }
+
+    /// Handles a connection whose requests may be answered from now on.
+    pub(crate) fn on_admitted(
+        &mut self,
+        connection: ConnectionId,
+        source: Source,
+        traffic: Option<Arc<Mutex<TokenBucket>>>,
+    ) {
+        self.connections.insert(connection, Sender { source, traffic });
     }
 
     /// Returns the number of reservations.
@@ -216,8 +235,7 @@ impl Circuits {
         }
         // The clones count as one circuit of each member until the circuit ends.
         let counters = [member, other].map(|member| Arc::clone(&member.circuits));
-        let buckets = [source, self.connections.get(&connection).copied().unwrap_or(source)]
-            .map(|source| self.buckets(source, now));
+        let buckets = [request.connection, connection].map(|end| self.buckets(end, now));
         let [mut one, mut other] =
             [request.connection, connection].map(|end| self.close_signals.entry(end).or_default().subscribe());
         let (opened, stream) = oneshot::channel();
@@ -248,7 +266,7 @@ impl Circuits {
     /// or `None` if the request exceeds a limit. The member's own bucket comes first, so that a
     /// request refused there takes no token from its address.
     fn try_charge(&mut self, request: &Request, now: Instant) -> Option<Source> {
-        let source = *self.connections.get(&request.connection)?;
+        let source = self.connections.get(&request.connection)?.source;
         let is_allowed = self.members.get_mut(&request.member)?.request_limit.try_take(now);
         (is_allowed && (source.is_local() || self.site_buckets(source, now).request_limit.try_take(now)))
             .then_some(source)
@@ -268,12 +286,13 @@ impl Circuits {
         })
     }
 
-    /// Returns the token buckets for the bytes that one end of a circuit sends: its own, and the
-    /// one that it shares with the other circuits of its site.
-    fn buckets(&mut self, source: Source, now: Instant) -> forward::Buckets {
+    /// Returns the token buckets for the bytes that one end of a circuit sends: its own, and those
+    /// that it shares with its site and its subject.
+    fn buckets(&mut self, end: ConnectionId, now: Instant) -> forward::Buckets {
         let mut buckets = vec![Arc::new(Mutex::new(TokenBucket::new(self.limits.circuit_rate(), now)))];
-        if !source.is_local() {
-            buckets.push(Arc::clone(&self.site_buckets(source, now).bytes));
+        if let Some(Sender { source, traffic }) = self.connections.get(&end).cloned() {
+            buckets.extend((!source.is_local()).then(|| Arc::clone(&self.site_buckets(source, now).bytes)));
+            buckets.extend(traffic);
         }
         buckets
     }
@@ -361,12 +380,11 @@ impl NetworkBehaviour for Circuits {
 
     fn handle_established_inbound_connection(
         &mut self,
-        connection: ConnectionId,
+        _: ConnectionId,
         _: PeerId,
         _: &Multiaddr,
-        remote: &Multiaddr,
+        _: &Multiaddr,
     ) -> Result<THandler<Self>, ConnectionDenied> {
-        self.connections.insert(connection, Source::of(remote));
         Ok(Handler::new())
     }
 
@@ -401,7 +419,6 @@ impl NetworkBehaviour for Circuits {
                 }
                 self.remove_connection(&closed.peer_id, closed.connection_id);
             }
-            FromSwarm::ListenFailure(failure) => drop(self.connections.remove(&failure.connection_id)),
             _ => {}
         }
     }

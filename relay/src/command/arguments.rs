@@ -2,8 +2,8 @@
 
 use std::{net::SocketAddr, path::PathBuf};
 
-use clap::{ArgAction, Parser, ValueEnum, builder::RangedU64ValueParser};
-use gossipstore_relay::{AddressRange, Limits, MailboxOptions};
+use clap::{ArgAction, ArgGroup, Parser, ValueEnum, builder::RangedU64ValueParser};
+use gossipstore_relay::{AddressRange, AllowedOrigin, Limits, MailboxOptions, TokenKeys, TokenOptions};
 use gossipstore_relay_protocol::relay_url;
 use libp2p::{Multiaddr, multiaddr::Protocol};
 use rustls_acme::acme::LETS_ENCRYPT_PRODUCTION_DIRECTORY;
@@ -23,7 +23,7 @@ const COUNT_MAX: u64 = 1_000_000;
 /// commas between repeated values, or in the file of --config. Flags override the environment, and
 /// both override the file.
 #[derive(Parser, Debug)]
-#[command(version)]
+#[command(version, group = ArgGroup::new("token_keys").requires("token_audience"))]
 pub(crate) struct Arguments {
     /// A TOML file with options under the names of their flags, such as `max-circuits = 100`.
     #[arg(long, value_name = "FILE")]
@@ -112,6 +112,67 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "FILE", requires = "domain", help_heading = "TLS")]
     pub(crate) acme_roots: Option<PathBuf>,
 
+    /// An origin whose pages may use the relay, such as https://app.example.org or
+    /// https://*.example.org. May be repeated. [default: all]
+    ///
+    /// This keeps out other web sites. Programs other than browsers pass; tokens keep out those.
+    #[arg(long, value_name = "ORIGIN", help_heading = "Admission")]
+    pub(crate) allow_origin: Vec<AllowedOrigin>,
+
+    /// Admit only clients with a JWT that is signed with this secret (HS256).
+    ///
+    /// Set it in the environment or the file: other users of this machine can see flags.
+    #[arg(long, value_name = "TEXT", group = "token_keys", help_heading = "Admission")]
+    pub(crate) token_secret: Option<String>,
+
+    /// Admit only clients with a JWT that is signed for the public key in this PEM file: RSA,
+    /// P-256, P-384 or Ed25519. May be repeated while a key is replaced.
+    #[arg(long, value_name = "FILE", group = "token_keys", help_heading = "Admission")]
+    pub(crate) token_key: Vec<PathBuf>,
+
+    /// Admit only clients with a JWT that is signed for a key at this address, such as
+    /// https://login.example.org/.well-known/jwks.json. The relay follows changes of the keys.
+    #[arg(long, value_name = "URL", group = "token_keys", help_heading = "Admission")]
+    pub(crate) token_jwks: Option<String>,
+
+    /// The audience of tokens: the value that their claim `aud` must have.
+    #[arg(long, value_name = "TEXT", requires = "token_keys", help_heading = "Admission")]
+    pub(crate) token_audience: Option<String>,
+
+    /// The value that the claim `iss` of tokens must have. [default: any]
+    #[arg(long, value_name = "TEXT", requires = "token_keys", help_heading = "Admission")]
+    pub(crate) token_issuer: Option<String>,
+
+    /// Maximum number of connections of one subject, that is, of the user in a token's claim `sub`.
+    #[arg(long, value_name = "COUNT", default_value_t = tokens().subject_connections, value_parser = count(), help_heading = "Admission")]
+    pub(crate) max_subject_connections: usize,
+
+    /// Maximum size of all that one subject has stored, in MiB. Further uploads are refused.
+    #[arg(
+        long,
+        value_name = "MIB",
+        default_value_t = (mailboxes().subject_bytes / (1024 * 1024)) as u32,
+        help_heading = "Admission"
+    )]
+    pub(crate) max_subject_mib: u32,
+
+    /// Maximum traffic of one subject in a day, in MiB: with mailboxes, and sent through circuits.
+    ///
+    /// Beyond it, requests are refused and circuits slow down. The allowance returns evenly.
+    #[arg(
+        long,
+        value_name = "MIB",
+        default_value_t = (tokens().subject_bytes_per_day / (1024 * 1024)) as u32,
+        value_parser = clap::value_parser!(u32).range(1..),
+        help_heading = "Admission"
+    )]
+    pub(crate) max_subject_mib_per_day: u32,
+
+    /// The bearer token for /subjects, which lists the use of each subject and deletes its
+    /// mailboxes. Set it in the environment or the file.
+    #[arg(long, value_name = "TEXT", requires = "token_keys", help_heading = "Admission")]
+    pub(crate) admin_secret: Option<String>,
+
     /// The secret that all relays of a cluster share. Members of a store find each other through
     /// any of them, and at least two keep its mailbox.
     ///
@@ -164,9 +225,9 @@ pub(crate) struct Arguments {
     /// Maximum number of connections from one IPv4 address or one IPv6 /64 network. Further
     /// connections are refused. Connections from this machine are not limited.
     ///
-    /// Other limits per address follow from this one: the same number of reservations, and four
-    /// times as many circuits and registrations. An IPv6 /48 network may use four times as much
-    /// as a /64 network.
+    /// Other limits per address follow from this one: the same number of reservations, four times
+    /// as many circuits and 64 times as many registrations. An IPv6 /48 network may use four times
+    /// as much as a /64 network. With tokens, these limits apply to subjects instead.
     #[arg(long, value_name = "COUNT", default_value_t = Limits::default().connections_per_address, value_parser = count(), help_heading = "Limits")]
     pub(crate) max_connections_per_address: usize,
 
@@ -224,6 +285,14 @@ pub(crate) struct Arguments {
     #[arg(long, help_heading = "Mailboxes")]
     pub(crate) no_mailboxes: bool,
 
+    /// Keep the mailboxes in an S3-compatible bucket, as s3://<BUCKET>/<PREFIX>. [default: the
+    /// folder of --data]
+    ///
+    /// The variables AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL give
+    /// the access. A new machine with the same key file and bucket takes over.
+    #[arg(long, value_name = "URL", value_parser = bucket, conflicts_with_all = ["no_mailboxes", "ephemeral_identity"], help_heading = "Mailboxes")]
+    pub(crate) storage: Option<String>,
+
     /// Maximum size of one mailbox without its files, in MiB. Further uploads are refused.
     ///
     /// A mailbox is up to twice as large as its store. Unfinished uploads may take as much again,
@@ -247,7 +316,7 @@ pub(crate) struct Arguments {
     )]
     pub(crate) max_files_mib: u32,
 
-    /// Maximum size of all mailboxes on the disk, in MiB. Further uploads are refused.
+    /// Maximum size of all mailboxes, in MiB. Further uploads are refused.
     ///
     /// The relay also refuses uploads that would leave less than 1 GiB of the disk free, or less
     /// than a tenth of a smaller disk.
@@ -305,6 +374,20 @@ pub(crate) enum LogFormat {
 /// Returns the default limits for mailboxes.
 fn mailboxes() -> MailboxOptions {
     MailboxOptions::new(PathBuf::new())
+}
+
+/// Returns the default limits for subjects.
+fn tokens() -> TokenOptions {
+    TokenOptions::new(TokenKeys::Files(Vec::new()), String::new())
+}
+
+fn bucket(text: &str) -> Result<String, &'static str> {
+    let is_url = text
+        .strip_prefix("s3://")
+        .is_some_and(|path| path.starts_with(char::is_alphanumeric));
+    is_url
+        .then(|| text.into())
+        .ok_or("give a URL such as s3://bucket/prefix; a folder is set with --data")
 }
 
 fn count() -> RangedU64ValueParser<usize> {

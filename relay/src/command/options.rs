@@ -7,7 +7,10 @@ use std::{
     time::Duration,
 };
 
-use gossipstore_relay::{AcmeOptions, ClusterOptions, Identity, Limits, MailboxOptions, Options, TlsOptions};
+use gossipstore_relay::{
+    AcmeOptions, AdmissionOptions, ClusterOptions, Identity, Limits, MailboxOptions, Options, Storage, TlsOptions,
+    TokenKeys, TokenOptions,
+};
 
 use super::arguments::{Arguments, external_address};
 
@@ -20,7 +23,7 @@ const WS_PORT: u16 = 9091;
 const WSS_PORT: u16 = 443;
 const STUN_PORT: u16 = 3478;
 
-/// Minimum length of a cluster's secret. Anyone who records a connection can try to guess it.
+/// Minimum length of a secret. Anyone who records a connection of a cluster can try to guess it.
 const SECRET_CHARS_MIN: usize = 24;
 
 /// Returns the options, or an error as a single line of text.
@@ -35,9 +38,15 @@ pub(crate) fn options(arguments: &Arguments) -> Result<Options, String> {
         _ => arguments.external.clone(),
     };
     let is_private = external.is_empty() && listen_ws.iter().all(|address| address.ip().is_loopback());
+    let storage = arguments
+        .storage
+        .clone()
+        .map(Storage::Bucket)
+        .or(data.clone().map(Storage::Folder));
     Ok(Options {
         tls: tls(arguments, data.as_deref())?,
         cluster: cluster(arguments)?,
+        admission: admission(arguments)?,
         identity: identity(arguments, data.as_deref())?,
         stun: match arguments.listen_stun {
             None if !arguments.no_stun && !is_private => default_stun(),
@@ -57,13 +66,16 @@ pub(crate) fn options(arguments: &Arguments) -> Result<Options, String> {
             circuit_bytes_per_second: u64::from(arguments.max_circuit_kib_per_second) * 1024,
             address_bytes_per_second: u64::from(arguments.max_address_kib_per_second) * 1024,
         },
-        mailboxes: data.filter(|_| !arguments.no_mailboxes).map(|data| MailboxOptions {
-            data,
-            mailbox_bytes: u64::from(arguments.max_mailbox_mib) * MIB,
-            files_bytes: u64::from(arguments.max_files_mib) * MIB,
-            total_bytes: u64::from(arguments.max_mailboxes_mib) * MIB,
-            retention: Duration::from_secs(u64::from(arguments.mailbox_days) * 24 * 60 * 60),
-        }),
+        mailboxes: storage
+            .filter(|_| !arguments.no_mailboxes)
+            .map(|storage| MailboxOptions {
+                storage,
+                subject_bytes: u64::from(arguments.max_subject_mib) * MIB,
+                mailbox_bytes: u64::from(arguments.max_mailbox_mib) * MIB,
+                files_bytes: u64::from(arguments.max_files_mib) * MIB,
+                total_bytes: u64::from(arguments.max_mailboxes_mib) * MIB,
+                retention: Duration::from_secs(u64::from(arguments.mailbox_days) * 24 * 60 * 60),
+            }),
         public_metrics: arguments.public_metrics,
         drain: Duration::from_secs(arguments.drain_seconds.into()),
     })
@@ -121,6 +133,32 @@ fn tls(arguments: &Arguments, data: Option<&Path>) -> Result<Option<TlsOptions>,
         email: arguments.acme_email.clone(),
         folder: data.join("acme"),
     })))
+}
+
+fn admission(arguments: &Arguments) -> Result<AdmissionOptions, String> {
+    let admin_secret = arguments.admin_secret.as_deref();
+    if admin_secret.is_some_and(|secret| secret.len() < SECRET_CHARS_MIN) {
+        return Err(format!(
+            "--admin-secret needs at least {SECRET_CHARS_MIN} characters; make one with `openssl rand -hex 32`"
+        ));
+    }
+    let keys = match (&arguments.token_secret, &arguments.token_jwks) {
+        (Some(secret), _) => TokenKeys::Secret(secret.clone()),
+        (_, Some(url)) => TokenKeys::Jwks(url.clone()),
+        _ => TokenKeys::Files(arguments.token_key.clone()),
+    };
+    Ok(AdmissionOptions {
+        origins: arguments.allow_origin.clone(),
+        // The parser ensures that the audience and the keys come together.
+        tokens: arguments.token_audience.clone().map(|audience| TokenOptions {
+            keys,
+            audience,
+            issuer: arguments.token_issuer.clone(),
+            subject_connections: arguments.max_subject_connections,
+            subject_bytes_per_day: u64::from(arguments.max_subject_mib_per_day) * MIB,
+        }),
+        admin_secret: admin_secret.map(|secret| blake3::hash(secret.as_bytes())),
+    })
 }
 
 fn cluster(arguments: &Arguments) -> Result<Option<ClusterOptions>, String> {

@@ -2,15 +2,13 @@
 
 use std::time::Duration;
 
-use gossipstore_relay_protocol::mailbox::REQUEST_BYTES_MAX;
+use gossipstore_relay_protocol::{admission::PREFIX_BYTES_MAX, mailbox::REQUEST_BYTES_MAX};
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as _, Incoming};
 
-use super::Client;
-use crate::{
-    mailboxes::Refusal,
-    tasks::{SlotGuard, SlotPool},
-};
+use tokio::time::Instant;
+
+use crate::mailboxes::Refusal;
 
 /// Time in which at least some bytes must arrive.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
@@ -19,47 +17,43 @@ const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 const BODY_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 /// Size from which on a body takes a slot among the large ones, in bytes.
-const LARGE_BYTES: usize = 64 * 1024;
+pub(super) const LARGE_BYTES: usize = 64 * 1024;
 
-/// Reads a body. Also returns its slot among the large ones, which the caller keeps while the body
-/// is in memory.
-pub(super) async fn read(
+/// The longest body: a token and a request.
+pub(super) const BODY_BYTES_MAX: usize = PREFIX_BYTES_MAX + REQUEST_BYTES_MAX;
+
+/// A body that is read in steps, so that a client is checked before it may use much memory.
+pub(super) struct BodyReader {
     body: Incoming,
-    large: &SlotPool,
-    client: Client<'_>,
-) -> Result<(Vec<u8>, Option<SlotGuard>), Refusal> {
-    tokio::time::timeout(BODY_TIMEOUT, read_all(body, large, client))
-        .await
-        .unwrap_or(Err(Refusal::TooSlow))
+    deadline: Instant,
+    pub(super) bytes: Vec<u8>,
 }
 
-async fn read_all(
-    mut body: Incoming,
-    large: &SlotPool,
-    client: Client<'_>,
-) -> Result<(Vec<u8>, Option<SlotGuard>), Refusal> {
-    if body.size_hint().lower() > REQUEST_BYTES_MAX as u64 {
-        return Err(Refusal::TooLong);
-    }
-    let mut bytes = Vec::new();
-    let mut slot = None;
-    loop {
-        let frame = tokio::time::timeout(CHUNK_TIMEOUT, body.frame()).await;
-        let Some(frame) = frame.map_err(|_| Refusal::TooSlow)? else {
-            return Ok((bytes, slot));
-        };
-        // The only other frames are trailers, which have no meaning here.
-        let Ok(data) = frame.map_err(|_| Refusal::Incomplete)?.into_data() else {
-            continue;
-        };
-        let length = bytes.len() + data.len();
-        if length > REQUEST_BYTES_MAX {
+impl BodyReader {
+    pub(super) fn new(body: Incoming) -> Result<Self, Refusal> {
+        if body.size_hint().lower() > BODY_BYTES_MAX as u64 {
             return Err(Refusal::TooLong);
         }
-        if length > LARGE_BYTES && slot.is_none() {
-            let taken = client.permit.acquire_slot(large, client.source);
-            slot = Some(taken.map_err(|_| Refusal::Busy)?);
+        Ok(Self {
+            body,
+            deadline: Instant::now() + BODY_TIMEOUT,
+            bytes: Vec::new(),
+        })
+    }
+
+    /// Reads until the end, or until there are more than so many bytes. Returns whether there are.
+    pub(super) async fn exceeds(&mut self, length: usize) -> Result<bool, Refusal> {
+        while self.bytes.len() <= length {
+            let deadline = self.deadline.min(Instant::now() + CHUNK_TIMEOUT);
+            let frame = tokio::time::timeout_at(deadline, self.body.frame()).await;
+            let Some(frame) = frame.map_err(|_| Refusal::TooSlow)? else {
+                return Ok(false);
+            };
+            // The only other frames are trailers, which have no meaning here.
+            if let Ok(data) = frame.map_err(|_| Refusal::Incomplete)?.into_data() {
+                self.bytes.extend_from_slice(&data);
+            }
         }
-        bytes.extend_from_slice(&data);
+        Ok(true)
     }
 }

@@ -1,9 +1,10 @@
-//! The relay's HTTP service: mailboxes, health checks and metrics.
+//! The relay's HTTP service: mailboxes, health checks, metrics and the list of subjects.
 //!
 //! A reverse proxy may put a prefix before each path. So only the end of the path counts.
 
 mod body;
 mod response;
+mod subjects;
 
 use std::{
     sync::{
@@ -13,13 +14,21 @@ use std::{
     time::Instant,
 };
 
-use gossipstore_relay_protocol::mailbox::{Action, Request as MailboxRequest};
-use hyper::{Method, Request, Response, StatusCode, body::Incoming};
+use gossipstore_relay_protocol::{
+    admission::{PREFIX_BYTES_MAX, split_token},
+    mailbox::{Action, Request as MailboxRequest},
+};
+use hyper::{
+    Method, Request, Response, StatusCode,
+    body::Incoming,
+    header::{HeaderValue, ORIGIN},
+};
 
+use self::body::{BODY_BYTES_MAX, BodyReader, LARGE_BYTES};
 pub(crate) use self::response::{Body, invalid_websocket};
 use crate::{
-    limits::Limits,
-    mailboxes::{Mailboxes, Refusal, Reply},
+    admission::{Admission, Denial},
+    mailboxes::{Mailboxes, Payer, Refusal},
     metrics::Metrics,
     site_buckets::SiteBuckets,
     source::Source,
@@ -32,8 +41,8 @@ use crate::{
 const LARGE_BODIES_MAX: usize = 128;
 const LARGE_BODIES_PER_ADDRESS: usize = 32;
 
-/// Rate limit for the requests of one address to mailboxes. A member that keeps writing sends about
-/// one in a second.
+/// Rate limit for the requests of one address or subject to mailboxes. A member that keeps writing
+/// sends about one in a second.
 const REQUEST_RATE: Rate = Rate {
     burst: 4_096,
     per_second: 256,
@@ -51,6 +60,8 @@ To use it, pass its URL to a store, with ws:// instead of http://, or wss:// ins
 #[derive(Debug)]
 pub(crate) struct Http {
     mailboxes: Option<Mailboxes>,
+    admission: Arc<Admission>,
+    admin_secret: Option<blake3::Hash>,
     metrics: Arc<Metrics>,
     has_public_metrics: bool,
     is_stopping: AtomicBool,
@@ -70,21 +81,32 @@ pub(crate) struct Client<'a> {
     pub(crate) permit: &'a Permit,
 }
 
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct HttpOptions {
+    /// The hash of the bearer token for `/subjects`.
+    pub(crate) admin_secret: Option<blake3::Hash>,
+    pub(crate) has_public_metrics: bool,
+    /// The bytes that one address or subject may get from mailboxes.
+    pub(crate) download_rate: Rate,
+}
+
 impl Http {
     pub(crate) fn new(
         mailboxes: Option<Mailboxes>,
+        admission: Arc<Admission>,
         metrics: Arc<Metrics>,
-        has_public_metrics: bool,
-        limits: &Limits,
+        options: HttpOptions,
     ) -> Self {
         Self {
             mailboxes,
+            admission,
+            admin_secret: options.admin_secret,
             metrics,
-            has_public_metrics,
+            has_public_metrics: options.has_public_metrics,
             is_stopping: AtomicBool::new(false),
             large_bodies: SlotPool::new(LARGE_BODIES_MAX, LARGE_BODIES_PER_ADDRESS),
             requests: SiteBuckets::new(REQUEST_RATE),
-            downloads: Arc::new(SiteBuckets::new(limits.address_rate())),
+            downloads: Arc::new(SiteBuckets::new(options.download_rate)),
         }
     }
 
@@ -93,11 +115,16 @@ impl Http {
         self.is_stopping.store(true, Ordering::Relaxed);
     }
 
-    /// Waits until no request writes to the disk.
+    /// Waits until no request writes to the storage.
     pub(crate) async fn close(&self) {
         if let Some(mailboxes) = &self.mailboxes {
             mailboxes.close().await;
         }
+    }
+
+    pub(crate) fn check_origin(&self, request: &Request<Incoming>) -> Result<(), Denial> {
+        self.admission
+            .check_origin(request.headers().get(ORIGIN).map(HeaderValue::as_bytes))
     }
 
     pub(crate) async fn respond(&self, request: Request<Incoming>, client: Client<'_>) -> Response<Body> {
@@ -114,6 +141,21 @@ impl Http {
                 StatusCode::FORBIDDEN,
                 "metrics are only for the relay's machine; start the relay with --public-metrics to change that",
             ),
+            "subjects" => match self.admin_secret {
+                Some(secret) => {
+                    subjects::respond(
+                        &request.into_parts().0,
+                        secret,
+                        &self.admission,
+                        self.mailboxes.as_ref(),
+                    )
+                    .await
+                }
+                None => response::text(
+                    StatusCode::NOT_FOUND,
+                    "start the relay with --admin-secret to use this page",
+                ),
+            },
             "" if is_get => response::text(StatusCode::OK, ABOUT),
             _ => response::text(StatusCode::NOT_FOUND, "a GossipStore relay has no such page"),
         }
@@ -132,23 +174,7 @@ impl Http {
         };
         let mut kind = "unknown";
         let result = self.handle_mailbox(mailboxes, request, client, &mut kind).await;
-        let response = match result {
-            Ok(reply) => {
-                let downloads = Arc::clone(&self.downloads);
-                let source = client.source;
-                response::stream(reply, move |bytes| downloads.take(source, bytes as u64, Instant::now()))
-            }
-            Err(refusal) if refusal.status().is_success() => {
-                tracing::debug!(%refusal, "a member has an outdated list");
-                response::empty(refusal.status())
-            }
-            Err(refusal) => {
-                if let Refusal::Disk(error) = &refusal {
-                    tracing::warn!(%error, "cannot use a mailbox");
-                }
-                response::text(refusal.status(), &refusal.to_string())
-            }
-        };
+        let response = result.unwrap_or_else(|refusal| response::refusal(&refusal));
         self.metrics.count_request(kind, response.status().as_u16());
         response
     }
@@ -159,13 +185,43 @@ impl Http {
         request: Request<Incoming>,
         client: Client<'_>,
         kind: &mut &'static str,
-    ) -> Result<Reply, Refusal> {
+    ) -> Result<Response<Body>, Refusal> {
         // A proxy sends the requests of many clients through one connection.
         client.permit.try_move_to(client.source).map_err(|_| Refusal::Busy)?;
-        if !self.requests.try_take(client.source, 1, Instant::now()) {
+        let origin = self.check_origin(&request);
+        let mut body = BodyReader::new(request.into_body())?;
+        // Read first: a browser shows no answer that comes before the end of a short request.
+        body.exceeds(PREFIX_BYTES_MAX).await?;
+        let (token, rest) = split_token(&body.bytes);
+        let prefix = body.bytes.len() - rest.len();
+        let ticket = origin.and_then(|()| self.admission.check_token(token, client.source));
+        let account = ticket.map_err(Refusal::Denied)?.map(|ticket| ticket.account);
+        let source = account.as_ref().map_or(client.source, |account| account.source);
+        client.permit.try_move_to(source).map_err(|_| Refusal::Busy)?;
+        if !self.requests.try_take(source, 1, Instant::now()) {
             return Err(Refusal::Busy);
         }
-        let (bytes, _slot) = body::read(request.into_body(), &self.large_bodies, client).await?;
+        if account
+            .as_ref()
+            .is_some_and(|account| !account.has_traffic_left(Instant::now()))
+        {
+            return Err(Refusal::OverTraffic);
+        }
+        // The slot is kept while the body is in memory.
+        let slot = body
+            .exceeds(LARGE_BYTES)
+            .await?
+            .then(|| client.permit.acquire_slot(&self.large_bodies, source));
+        let _slot = slot.transpose().map_err(|_| Refusal::Busy)?;
+        let is_too_long = body.exceeds(BODY_BYTES_MAX).await;
+        account
+            .iter()
+            .for_each(|account| account.charge(body.bytes.len(), Instant::now()));
+        if is_too_long? {
+            return Err(Refusal::TooLong);
+        }
+        let mut bytes = body.bytes;
+        bytes.drain(..prefix);
         *kind = match MailboxRequest::decode(&bytes)?.0.action {
             Action::List(..) => "list",
             Action::Files { .. } => "files",
@@ -176,7 +232,26 @@ impl Http {
             Action::Erase => "erase",
             Action::Locate(_) => "locate",
         };
-        mailboxes.respond(bytes, client.source).await
+        let subject = account
+            .as_ref()
+            .map(|account| Arc::clone(&account.subject))
+            .unwrap_or_default();
+        let reply = mailboxes
+            .respond(
+                bytes,
+                Payer {
+                    source,
+                    subject,
+                    is_guest: false,
+                },
+            )
+            .await?;
+        let downloads = Arc::clone(&self.downloads);
+        Ok(response::stream(reply, move |bytes| {
+            let now = Instant::now();
+            account.iter().for_each(|account| account.charge(bytes, now));
+            downloads.take(source, bytes as u64, now)
+        }))
     }
 }
 
@@ -186,7 +261,16 @@ mod tests {
 
     #[test]
     fn a_stopping_relay_is_not_ready() {
-        let http = Http::new(None, Arc::default(), false, &Limits::default());
+        let http = Http::new(
+            None,
+            Arc::default(),
+            Arc::default(),
+            HttpOptions {
+                admin_secret: None,
+                has_public_metrics: false,
+                download_rate: REQUEST_RATE,
+            },
+        );
         assert_eq!(http.readiness().status(), StatusCode::OK);
         http.stop();
         assert_eq!(http.readiness().status(), StatusCode::SERVICE_UNAVAILABLE);

@@ -1,4 +1,5 @@
-//! The responses of the HTTP service. Pages of all origins may read them, except the metrics.
+//! The responses of the HTTP service. Pages of all origins may read them, except those for
+//! operators.
 
 use std::{fmt, io, time::Duration};
 
@@ -16,7 +17,7 @@ use hyper::{
 };
 
 use crate::{
-    mailboxes::{Remainder, Reply},
+    mailboxes::{Refusal, Remainder, Reply},
     metrics::Metrics,
 };
 
@@ -32,7 +33,18 @@ pub(super) fn text(status: StatusCode, text: &str) -> Response<Body> {
     respond(status, TEXT, full_body(format!("{}\n", text.trim_end()).into()))
 }
 
-pub(super) fn empty(status: StatusCode) -> Response<Body> {
+pub(super) fn refusal(refusal: &Refusal) -> Response<Body> {
+    if let Refusal::Storage(error) = refusal {
+        tracing::warn!(%error, "cannot use a mailbox");
+    }
+    if refusal.status().is_success() {
+        tracing::debug!(%refusal, "a member has an outdated list");
+        return empty(refusal.status());
+    }
+    text(refusal.status(), &refusal.to_string())
+}
+
+fn empty(status: StatusCode) -> Response<Body> {
     respond(status, TEXT, Body::default())
 }
 
@@ -65,7 +77,16 @@ pub(super) fn preflight() -> Response<Body> {
 
 pub(super) fn metrics(metrics: &Metrics) -> Response<Body> {
     let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    let mut response = respond(StatusCode::OK, kind, full_body(metrics.text().into()));
+    private(kind, metrics.text())
+}
+
+pub(super) fn json(text: String) -> Response<Body> {
+    private("application/json", text + "\n")
+}
+
+/// Returns a response that pages of other origins cannot read.
+fn private(kind: &'static str, text: String) -> Response<Body> {
+    let mut response = respond(StatusCode::OK, kind, full_body(text.into()));
     response.headers_mut().remove(ACCESS_CONTROL_ALLOW_ORIGIN);
     response.headers_mut().remove(RESOURCE_POLICY);
     response

@@ -50,12 +50,17 @@ use self::{
     upgrade::{Accepted, Authenticated, Upgrade},
 };
 use crate::{
+    admission::Denial,
     http::Http,
     limits::{HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS, Limits},
     shares::Full,
     source::{Source, ip_of},
     tasks::Tasks,
 };
+
+/// A transport can tell the swarm only addresses. A connection from a page that is not allowed has
+/// this path, followed by the page's origin.
+const BARRED_PATH: &str = "/barred/";
 
 /// The libp2p transport. It listens and does not dial.
 pub(crate) struct Listener {
@@ -137,6 +142,16 @@ impl Listener {
     }
 }
 
+/// Returns why the connection from this remote address cannot be admitted, if it cannot.
+pub(crate) fn barred(address: &Multiaddr) -> Option<Denial> {
+    address.iter().find_map(|part| match part {
+        Protocol::Ws(path) => path
+            .strip_prefix(BARRED_PATH)
+            .map(|origin| Denial::Origin(origin.into())),
+        _ => None,
+    })
+}
+
 fn refusal_event(origin: Origin, spawned: Result<(), Full>) -> Option<Event> {
     let full = spawned.err()?;
     Some(incoming_event(origin, Err(io::Error::other(full))))
@@ -146,14 +161,25 @@ fn refusal_event(origin: Origin, spawned: Result<(), Full>) -> Option<Event> {
 /// proxy, if there is one.
 fn incoming_event(origin: Origin, result: io::Result<Authenticated>) -> Event {
     let (send_back_addr, upgrade) = match result {
-        Ok(Authenticated { peer, address, muxer }) => (client_address(&origin.remote, address), Ok((peer, muxer))),
-        Err(error) => (origin.remote, Err(error)),
+        Ok(Authenticated {
+            peer,
+            address,
+            barred_origin,
+            muxer,
+        }) => {
+            let path = barred_origin.map_or("/".into(), |origin| format!("{BARRED_PATH}{origin}"));
+            (
+                client_address(&origin.remote, address).with(Protocol::Ws(path.into())),
+                Ok((peer, muxer)),
+            )
+        }
+        Err(error) => (with_websocket(origin.remote), Err(error)),
     };
     TransportEvent::Incoming {
         listener_id: origin.listener,
         upgrade: ready(upgrade),
         local_addr: with_websocket(origin.local),
-        send_back_addr: with_websocket(send_back_addr),
+        send_back_addr,
     }
 }
 

@@ -33,6 +33,7 @@ use super::{
     write_timeout::WriteTimeout,
 };
 use crate::{
+    admission::Denial,
     http::{Body, Client, Http},
     source::Source,
     tasks::Permit,
@@ -68,6 +69,9 @@ pub(super) struct UpgradedSocket {
     pub(super) socket: Upgraded,
     /// The client's own address, behind all proxies.
     pub(super) client: IpAddr,
+    /// The origin of its page, if that is not allowed. A browser shows a page no reason why a
+    /// WebSocket was refused, so the relay accepts it and says so there.
+    pub(super) barred_origin: Option<String>,
 }
 
 /// The result of the first request of a connection.
@@ -92,8 +96,8 @@ struct Shared {
     is_http: Notify,
     /// The connection's permit among those that serve HTTP requests. Requests wait for it.
     permit: SetOnce<Permit>,
-    /// The request for a WebSocket, and the client that sent it.
-    upgrade: Mutex<Option<(OnUpgrade, IpAddr)>>,
+    /// The request for a WebSocket, with the other fields of an [`UpgradedSocket`].
+    upgrade: Mutex<Option<(OnUpgrade, IpAddr, Option<String>)>>,
 }
 
 impl Connection {
@@ -154,11 +158,15 @@ impl Connection {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .take();
-        let Some((upgrade, client)) = upgrade else {
+        let Some((upgrade, client, barred_origin)) = upgrade else {
             return Ok(None);
         };
         let socket = upgrade.await.map_err(io::Error::other)?;
-        Ok(Some(UpgradedSocket { socket, client }))
+        Ok(Some(UpgradedSocket {
+            socket,
+            client,
+            barred_origin,
+        }))
     }
 }
 
@@ -167,7 +175,11 @@ impl RequestService {
     fn upgrade(&self, request: Request<Incoming>, client: IpAddr) -> Response<Body> {
         match Server::new().receive_request(&request) {
             Ok(accepted) => {
-                let upgrade = (hyper::upgrade::on(request), client);
+                let barred_origin = match self.http.check_origin(&request) {
+                    Err(Denial::Origin(origin)) => Some(origin),
+                    _ => None,
+                };
+                let upgrade = (hyper::upgrade::on(request), client, barred_origin);
                 *self.shared.upgrade.lock().unwrap_or_else(PoisonError::into_inner) = Some(upgrade);
                 accepted.map(|()| Body::default())
             }

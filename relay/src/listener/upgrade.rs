@@ -70,6 +70,7 @@ pub(super) struct Authenticated {
     pub(super) peer: PeerId,
     /// The client's own address, behind all proxies.
     pub(super) address: IpAddr,
+    pub(super) barred_origin: Option<String>,
     pub(super) muxer: StreamMuxerBox,
 }
 
@@ -114,13 +115,21 @@ impl Upgrade {
     }
 
     /// Authenticates the peer at the other end of a WebSocket, and multiplexes the connection.
-    pub(super) async fn secure(&self, UpgradedSocket { socket, client }: UpgradedSocket) -> io::Result<Authenticated> {
+    pub(super) async fn secure(
+        &self,
+        UpgradedSocket {
+            socket,
+            client,
+            barred_origin,
+        }: UpgradedSocket,
+    ) -> io::Result<Authenticated> {
         let socket = BufReader::with_capacity(BUFFER_BYTES, TokioIo::new(socket).compat());
         let secured = self.multiplex(WebSocket::new(socket));
         let (peer, muxer) = timeout(HANDSHAKE_TIMEOUT, secured).await??;
         Ok(Authenticated {
             peer,
             address: client,
+            barred_origin,
             muxer,
         })
     }

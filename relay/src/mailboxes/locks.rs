@@ -7,7 +7,7 @@ use std::{
 
 use tokio::sync::OwnedMutexGuard;
 
-use super::name::Name;
+use crate::storage::Name;
 
 /// Number of entries from which on the unused ones are removed.
 const PRUNE_THRESHOLD: usize = 1_024;
@@ -20,11 +20,6 @@ impl Locks {
     /// Waits until no other request uses the mailbox.
     pub(super) async fn lock(&self, name: Name) -> OwnedMutexGuard<()> {
         self.of(name).lock_owned().await
-    }
-
-    /// Returns `None` if a request uses the mailbox.
-    pub(super) fn try_lock(&self, name: Name) -> Option<OwnedMutexGuard<()>> {
-        self.of(name).try_lock_owned().ok()
     }
 
     fn of(&self, name: Name) -> Arc<tokio::sync::Mutex<()>> {
@@ -44,6 +39,7 @@ impl Locks {
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt as _;
     use gossipstore_relay_protocol::mailbox::AccessKey;
 
     use super::*;
@@ -58,11 +54,11 @@ mod tests {
         };
         let guard = locks.lock(name(0)).await;
         for n in 1..100_000 {
-            assert!(locks.try_lock(name(n)).is_some());
+            drop(locks.lock(name(n)).await);
         }
-        assert!(locks.try_lock(name(0)).is_none());
+        assert!(locks.lock(name(0)).now_or_never().is_none());
         assert!(locks.0.lock().unwrap().len() < 4 * PRUNE_THRESHOLD);
         drop(guard);
-        assert!(locks.try_lock(name(0)).is_some());
+        assert!(locks.lock(name(0)).now_or_never().is_some());
     }
 }

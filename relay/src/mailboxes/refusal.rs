@@ -8,6 +8,8 @@ use gossipstore_relay_protocol::{
 };
 use hyper::StatusCode;
 
+use crate::admission::Denial;
+
 /// The reason why a request was not carried out. The listed packs have not changed.
 #[derive(Debug)]
 pub(crate) enum Refusal {
@@ -37,9 +39,17 @@ pub(crate) enum Refusal {
     FilesFull { max: u64 },
     /// The mailbox lists as many packs as it may.
     TooManyPacks,
-    /// The client's address sends too many requests.
+    /// The mailbox has as many files as it may.
+    TooManyFiles { max: u64 },
+    /// The subject of the token has stored as many bytes as it may.
+    SubjectFull { max: u64 },
+    /// The subject of the token has sent and received too many bytes today.
+    OverTraffic,
+    /// The client is not admitted.
+    Denied(Denial),
+    /// The client's address or subject sends too many requests.
     Busy,
-    /// The client's address has stored too many bytes today.
+    /// The client's address or subject has stored too many bytes today.
     OverQuota,
     /// The relay has no room for more data.
     RelayFull,
@@ -49,13 +59,26 @@ pub(crate) enum Refusal {
     ClusterBusy,
     /// The relay is stopping.
     Stopping,
-    /// The relay's disk failed.
-    Disk(io::Error),
+    /// The relay has not yet measured all mailboxes since its start.
+    Measuring,
+    /// Another relay keeps changing the mailbox.
+    Contended,
+    /// The relay's storage failed.
+    Storage(io::Error),
+    /// The same, because it has no room.
+    StorageFull,
 }
 
 impl Refusal {
+    /// Returns whether the storage has failed in the middle of a change, which must not be stored.
+    pub(super) fn is_failure(&self) -> bool {
+        matches!(self, Self::Storage(_) | Self::StorageFull)
+    }
+
     pub(crate) fn status(&self) -> StatusCode {
         match self {
+            Self::Denied(Denial::Busy) => StatusCode::TOO_MANY_REQUESTS,
+            Self::Denied(_) => StatusCode::UNAUTHORIZED,
             Self::NotAllowed(_) => StatusCode::FORBIDDEN,
             Self::Invalid(_) | Self::ForgedLog | Self::Incomplete | Self::BeyondEnd { .. } => StatusCode::BAD_REQUEST,
             Self::TooSlow => StatusCode::REQUEST_TIMEOUT,
@@ -63,12 +86,16 @@ impl Refusal {
             // See `STATUS_OUTDATED`.
             Self::NoSuchPack | Self::Gap { .. } | Self::Conflict(_) => StatusCode::RESET_CONTENT,
             Self::TooLong => StatusCode::PAYLOAD_TOO_LARGE,
-            Self::Busy | Self::OverQuota => StatusCode::TOO_MANY_REQUESTS,
-            Self::MailboxFull { .. } | Self::FilesFull { .. } | Self::TooManyPacks | Self::RelayFull => {
-                StatusCode::INSUFFICIENT_STORAGE
-            }
-            Self::Stopping | Self::ClusterBusy => StatusCode::SERVICE_UNAVAILABLE,
-            Self::Disk(_) => StatusCode::INTERNAL_SERVER_ERROR,
+            Self::Busy | Self::OverQuota | Self::OverTraffic => StatusCode::TOO_MANY_REQUESTS,
+            Self::MailboxFull { .. }
+            | Self::FilesFull { .. }
+            | Self::TooManyPacks
+            | Self::TooManyFiles { .. }
+            | Self::SubjectFull { .. }
+            | Self::RelayFull
+            | Self::StorageFull => StatusCode::INSUFFICIENT_STORAGE,
+            Self::Stopping | Self::ClusterBusy | Self::Measuring | Self::Contended => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Storage(_) => StatusCode::INTERNAL_SERVER_ERROR,
         }
     }
 }
@@ -95,14 +122,30 @@ impl fmt::Display for Refusal {
                 max / (1024 * 1024)
             ),
             Self::TooManyPacks => write!(f, "the mailbox is full: it may list {PACKS_MAX} packs"),
-            Self::Busy => write!(f, "too many requests from your address"),
-            Self::OverQuota => write!(f, "your address has stored too much data today"),
-            Self::RelayFull => write!(f, "the relay has no room for more data"),
+            Self::TooManyFiles { max } => write!(f, "the mailbox has no room for more files: it may have {max}"),
+            Self::SubjectFull { max } => write!(
+                f,
+                "your account is full: it may store {} MiB at this relay, half of it in the stores of others; delete data, or ask for a higher --max-subject-mib",
+                max / (1024 * 1024)
+            ),
+            Self::OverTraffic => write!(
+                f,
+                "your account has used up its traffic for today; wait, or ask for a higher --max-subject-mib-per-day"
+            ),
+            Self::Denied(denial) => denial.fmt(f),
+            Self::Measuring => write!(f, "the relay is still measuring its mailboxes; try again later"),
+            Self::Contended => write!(
+                f,
+                "a second relay keeps changing the mailbox; its operator must stop one"
+            ),
+            Self::Busy => write!(f, "too many requests from your address or account"),
+            Self::OverQuota => write!(f, "your address or account has stored too much data today"),
+            Self::RelayFull | Self::StorageFull => write!(f, "the relay has no room for more data"),
             Self::NoCluster => write!(f, "the relay is not part of a cluster"),
             Self::ClusterBusy => write!(f, "the cluster did not answer in time"),
             Self::Stopping => write!(f, "the relay is stopping"),
             // The client must not learn paths of the relay's machine.
-            Self::Disk(_) => write!(f, "the relay's disk failed"),
+            Self::Storage(_) => write!(f, "the relay's storage failed"),
         }
     }
 }
@@ -110,8 +153,8 @@ impl fmt::Display for Refusal {
 impl From<io::Error> for Refusal {
     fn from(error: io::Error) -> Self {
         match error.kind() {
-            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Self::RelayFull,
-            _ => Self::Disk(error),
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Self::StorageFull,
+            _ => Self::Storage(error),
         }
     }
 }

@@ -1,11 +1,18 @@
-//! The reply to a request, which is read from the disk while it is sent.
+//! The reply to a request, which is read from the storage while it is sent.
 
-use std::{io, path::PathBuf, vec};
+use std::{
+    io::{self, Read as _},
+    ops::Range,
+    vec,
+};
 
 use bytes::Bytes;
-use gossipstore_relay_protocol::mailbox::{AnswerChecksum, CHECKSUM_BYTES, Listed, PART_BYTES_MAX};
+use gossipstore_relay_protocol::mailbox::{AnswerChecksum, CHECKSUM_BYTES, Listed};
 
-use super::pack::{Pack, PackFile};
+use super::{
+    blob::{self, BlobReader, Blobs},
+    index::{Pack, Piece},
+};
 
 /// Size from which on a reply is sent in several chunks, in bytes. A client that does not read
 /// keeps only one or two of them in the relay's memory.
@@ -31,8 +38,8 @@ pub(crate) struct Reply {
 /// What a reply consists of, without its checksum.
 #[derive(Debug, Default)]
 pub(super) struct Content {
-    /// Bytes of a file that come next.
-    range: Option<FileRange>,
+    /// Stored bytes that come next.
+    stored: Option<io::Take<BlobReader>>,
     /// The bytes that follow them.
     bytes: Vec<u8>,
     /// The packs that are listed after that.
@@ -49,24 +56,16 @@ pub(crate) struct Remainder {
 /// The packs that have not been added to the list yet.
 #[derive(Debug)]
 struct List {
-    folder: PathBuf,
+    blobs: Blobs,
     packs: vec::IntoIter<Pack>,
     /// Number of bytes of short packs that may still be included.
     budget: u64,
 }
 
-/// Bytes of a pack's file that have not been read yet.
-#[derive(Debug)]
-struct FileRange {
-    pack: PackFile,
-    offset: u64,
-    end: u64,
-}
-
 impl Reply {
     /// Reads the first chunk of the reply to an encoded request.
     pub(super) fn new(request: &[u8], content: Content) -> io::Result<Self> {
-        let length = content.range.as_ref().map(|range| range.end - range.offset);
+        let length = content.stored.as_ref().map(io::Take::limit);
         let checksum = AnswerChecksum::new(request);
         let (first, rest) = Box::new(Remainder { content, checksum }).next()?;
         let length = match rest {
@@ -99,12 +98,21 @@ impl Content {
         }
     }
 
+    /// Returns numbers as varints.
+    pub(super) fn numbers(numbers: impl IntoIterator<Item = u64>) -> Self {
+        let mut bytes = Vec::new();
+        numbers
+            .into_iter()
+            .for_each(|number| prost::encoding::encode_varint(number, &mut bytes));
+        Self::short(bytes)
+    }
+
     /// Returns the list of these packs, after its head.
-    pub(super) fn list(head: Vec<u8>, folder: PathBuf, packs: Vec<Pack>) -> Self {
+    pub(super) fn list(head: Vec<u8>, blobs: Blobs, packs: Vec<Pack>) -> Self {
         Self {
             bytes: head,
             list: Some(List {
-                folder,
+                blobs,
                 packs: packs.into_iter(),
                 budget: INLINE_TOTAL_BYTES_MAX,
             }),
@@ -112,11 +120,11 @@ impl Content {
         }
     }
 
-    /// Returns a part of a pack from an offset, which is not beyond its end.
-    pub(super) fn pack(pack: PackFile, offset: u64) -> Self {
-        let end = offset + (pack.length - offset).min(PART_BYTES_MAX as u64);
+    /// Returns a part of a blob, which is not beyond its end.
+    pub(super) fn range(blobs: &Blobs, blob: &[Piece], range: Range<u64>) -> Self {
+        let count = range.end - range.start;
         Self {
-            range: Some(FileRange { pack, offset, end }),
+            stored: Some(blobs.reader(blob, range).take(count)),
             ..Self::default()
         }
     }
@@ -124,10 +132,8 @@ impl Content {
     /// Appends about [`CHUNK_BYTES`] to an empty chunk. Returns whether nothing is left.
     fn fill(&mut self, chunk: &mut Vec<u8>) -> io::Result<bool> {
         while chunk.len() < CHUNK_BYTES {
-            if let Some(range) = self.range.as_mut().filter(|range| range.offset < range.end) {
-                let count = (range.end - range.offset).min((CHUNK_BYTES - chunk.len()) as u64);
-                chunk.extend(range.pack.read(range.offset, count as usize)?);
-                range.offset += count;
+            if let Some(stored) = self.stored.as_mut().filter(|stored| stored.limit() > 0) {
+                stored.take((CHUNK_BYTES - chunk.len()) as u64).read_to_end(chunk)?;
                 continue;
             }
             chunk.append(&mut self.bytes);
@@ -145,26 +151,20 @@ impl Content {
         let Some(pack) = list.packs.next() else {
             return Ok(false);
         };
-        let mut opened = pack.open(&list.folder)?;
-        let bytes = match opened.length <= INLINE_PACK_BYTES_MAX.min(list.budget) {
-            true => Some(opened.read(0, opened.length as usize)?),
-            false => None,
-        };
-        list.budget -= bytes.as_ref().map_or(0, |bytes| bytes.len() as u64);
+        let (length, summary) = (blob::length(&pack.data), blob::length(&pack.summary));
+        let is_included = length <= INLINE_PACK_BYTES_MAX.min(list.budget);
+        let bytes = is_included.then(|| list.blobs.read(&pack.data)).transpose()?;
+        list.budget -= u64::from(is_included) * length;
         let listed = Listed {
-            id: pack.id,
-            parent: pack.parent,
-            length: opened.length,
+            id: pack.pack_id(),
+            parent: pack.parent_id(),
+            length,
             summary: &[],
             pack: bytes.as_deref(),
         };
-        listed.write_before_summary(opened.summary, chunk);
+        listed.write_before_summary(summary as usize, chunk);
         listed.write_after_summary(&mut self.bytes);
-        self.range = Some(FileRange {
-            offset: opened.length,
-            end: opened.length + opened.summary as u64,
-            pack: opened,
-        });
+        self.stored = Self::range(&list.blobs, &pack.summary, 0..summary).stored;
         Ok(true)
     }
 }

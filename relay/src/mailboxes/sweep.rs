@@ -1,94 +1,115 @@
-//! Visits all mailboxes after the start and once an hour: measures them, deletes expired data, and
-//! announces them to the cluster.
+//! Visits all mailboxes after the start and then regularly: measures them, and deletes expired data
+//! and the objects of requests that have failed. Also announces the mailboxes to the cluster.
 
 use std::{
-    fs, io,
-    path::{Path, PathBuf},
-    sync::Weak,
-    time::{Duration, SystemTime},
+    collections::HashSet,
+    io,
+    sync::{Arc, Weak},
+    time::{Duration, Instant},
 };
 
-use tokio::runtime::Handle;
+use futures::{StreamExt as _, stream};
 
 use super::{
-    Shared,
-    files::{Files, GARBAGE_RETENTION},
-    mailbox::{ERASED_EXTENSION, Mailbox},
-    name::Name,
+    MailboxOptions, Shared,
+    mailbox::{GARBAGE_RETENTION, Mailbox},
+    refusal::Refusal,
 };
+use crate::storage::ObjectId;
 
-/// Interval between two sweeps.
-const SWEEP_INTERVAL: Duration = Duration::from_secs(60 * 60);
+/// Interval at which the cluster must hear of each mailbox.
+const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(60 * 60);
+
+/// The pause before an incomplete sweep is repeated. It doubles each time.
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Sweeps until the relay stops.
-pub(super) async fn run(shared: Weak<Shared>) {
-    let mut next = tokio::time::interval(SWEEP_INTERVAL);
-    while shared.strong_count() > 0 {
-        next.tick().await;
-        let shared = shared.clone();
-        // This fails only if the runtime stops.
-        let _ = tokio::task::spawn_blocking(move || sweep(&shared)).await;
+pub(super) async fn run(shared: Weak<Shared>) -> Option<()> {
+    let plan = shared.upgrade()?.storage.sweep_plan();
+    tokio::spawn(announce(shared.clone()));
+    let mut retry_delay = RETRY_DELAY;
+    loop {
+        let start = Instant::now();
+        let parts = stream::iter(0..=u8::MAX).map(|first_byte| sweep(shared.clone(), first_byte));
+        let results: Vec<_> = parts.buffer_unordered(plan.threads).collect().await;
+        let delay = match results.into_iter().collect() {
+            Ok(()) => {
+                let shared = shared.upgrade()?;
+                shared.quota.usage.set_complete();
+                tracing::debug!(bytes = shared.quota.usage.total(), elapsed = ?start.elapsed(), "measured all mailboxes");
+                retry_delay = RETRY_DELAY;
+                plan.interval
+            }
+            Err(Refusal::Stopping) => return None,
+            Err(refusal) => {
+                tracing::warn!(?refusal, "cannot measure all mailboxes");
+                retry_delay = plan.interval.min(2 * retry_delay);
+                retry_delay
+            }
+        };
+        tokio::time::sleep(delay).await;
     }
 }
 
-/// Sweeps all mailboxes, one at a time. Returns `None` if the relay stops in the meantime.
-fn sweep(shared: &Weak<Shared>) -> Option<()> {
-    let started = SystemTime::now();
-    let root = shared.upgrade()?.root.clone();
-    for folder in folders(&root).flat_map(|outer| folders(&outer)) {
-        let shared = shared.upgrade()?;
-        let _permit = Handle::current().block_on(shared.disk.acquire()).ok()?;
-        match sweep_one(&shared, &folder, started) {
-            // The mailbox was deleted meanwhile.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => tracing::warn!(%error, folder = %folder.display(), "cannot read a mailbox"),
+async fn announce(shared: Weak<Shared>) -> Option<()> {
+    let cluster = shared.upgrade()?.cluster.clone()?;
+    loop {
+        tokio::time::sleep(ANNOUNCE_INTERVAL).await;
+        shared
+            .upgrade()?
+            .quota
+            .usage
+            .locators()
+            .into_iter()
+            .for_each(|locator| cluster.announce(locator));
+    }
+}
+
+/// Sweeps the mailboxes whose names begin with a byte, one at a time.
+async fn sweep(shared: Weak<Shared>, first_byte: u8) -> Result<(), Refusal> {
+    let upgrade = || shared.upgrade().ok_or(Refusal::Stopping);
+    let storage = Arc::clone(&upgrade()?.storage);
+    let found = tokio::task::spawn_blocking(move || storage.list(first_byte)).await;
+    let mut result = Ok(());
+    for (name, objects) in found.map_err(io::Error::other)?? {
+        let sweep = move |shared: &Shared| {
+            shared.update(name, "", |mailbox| {
+                sweep_one(&shared.options, mailbox, &objects)?;
+                if let (Some(cluster), Some(locator)) = (&shared.cluster, mailbox.locator())
+                    && !shared.quota.usage.is_complete()
+                {
+                    cluster.announce(locator);
+                }
+                Ok(())
+            })
+        };
+        match upgrade()?.with_lock(name, sweep).await {
+            Err(Refusal::Stopping) => return Err(Refusal::Stopping),
+            Err(refusal) => result = Err(io::Error::other(format!("{name}: {refusal:?}")).into()),
             Ok(()) => {}
         }
     }
-    let elapsed = started.elapsed().unwrap_or_default();
-    tracing::debug!(
-        bytes = shared.upgrade()?.sizes.total(),
-        ?elapsed,
-        "measured all mailboxes"
-    );
-    Some(())
+    result
 }
 
-/// Measures a mailbox, or deletes it if it is empty or expired.
-fn sweep_one(shared: &Shared, folder: &Path, now: SystemTime) -> io::Result<()> {
-    let Some(name) = Name::from_folder(folder) else {
-        // The relay was killed while it deleted this mailbox.
-        return match folder.extension() {
-            Some(extension) if extension == ERASED_EXTENSION => fs::remove_dir_all(folder),
-            _ => Ok(()),
-        };
-    };
-    // A request that holds the lock measures the mailbox itself.
-    let Some(_lock) = shared.locks.try_lock(name) else {
+/// `listed` are the objects that the storage had before the index was read.
+pub(super) fn sweep_one(options: &MailboxOptions, mailbox: &mut Mailbox, listed: &[ObjectId]) -> io::Result<()> {
+    // An operator may still be able to restore the index.
+    if mailbox.is_damaged {
         return Ok(());
-    };
-    // Read this first, because the deletion of old files counts as a visit.
-    let visited = fs::metadata(folder)?.modified()?;
-    let mailbox = Mailbox::open(folder.to_owned(), now)?;
-    let is_expired = now
-        .duration_since(visited)
-        .is_ok_and(|age| age > shared.options.retention);
-    let files = Files::of(folder).collect_garbage(now - GARBAGE_RETENTION)?;
-    let [packs, files] = if is_expired { [0; 2] } else { [mailbox.size(), files] };
-    if packs + files == 0 {
-        shared.logs.forget(name);
-        mailbox.delete()?;
-    } else if let (Some(cluster), Some(locator)) = (&shared.cluster, mailbox.locator()) {
-        cluster.announce(locator);
     }
-    shared.sizes.set_packs(name, packs, &shared.metrics);
-    shared.sizes.set_files(name, files, &shared.metrics);
-    Ok(())
-}
-
-/// Returns the folders inside a folder, or none if it cannot be read.
-fn folders(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
-    folders.map(|entry| entry.path())
+    let used: HashSet<_> = if listed.is_empty() {
+        HashSet::new()
+    } else {
+        mailbox.objects()?.into_iter().collect()
+    };
+    let unused: Vec<_> = listed.iter().copied().filter(|id| !used.contains(id)).collect();
+    if !unused.is_empty() {
+        mailbox.drop_objects(unused);
+    }
+    if mailbox.time_since(mailbox.index().visited) > options.retention.as_secs() {
+        return mailbox.delete();
+    }
+    mailbox.trim(options.mailbox_bytes);
+    mailbox.collect_garbage(GARBAGE_RETENTION)
 }

@@ -17,12 +17,14 @@ mod registry;
 mod wire;
 
 use std::{
-    collections::{HashMap, VecDeque},
+    collections::HashMap,
+    hash::{BuildHasher as _, RandomState},
     iter,
     ops::RangeInclusive,
     time::{Duration, Instant},
 };
 
+use bytes::Bytes;
 use gossipstore_relay_protocol::rendezvous::{Discover, Refusal, Register};
 use libp2p::{
     PeerId,
@@ -30,11 +32,12 @@ use libp2p::{
     request_response::{self, Config, ProtocolSupport},
 };
 
+pub(crate) use self::wire::{Request, Response};
 use self::{
     allowance::Allowance,
     namespace::Namespace,
     registry::{Discovered, Registry},
-    wire::{Codec, Request, Response},
+    wire::Codec,
 };
 use crate::{
     limits::{
@@ -53,7 +56,7 @@ const TTL_SECONDS: RangeInclusive<u64> = REGISTRATION_SECONDS_MIN..=REGISTRATION
 
 /// Maximum number of namespaces that are remembered for each member. It is enough for all its
 /// stores over two days.
-const NAMESPACES_PER_MEMBER_MAX: usize = 4 * REGISTRATIONS_PER_PEER;
+const NAMESPACES_PER_MEMBER_MAX: usize = 2 * REGISTRATIONS_PER_PEER;
 
 /// The libp2p behaviour that receives requests and sends responses.
 pub(crate) type Behaviour = request_response::Behaviour<Codec>;
@@ -72,25 +75,32 @@ pub(crate) struct Rendezvous {
     /// The connected members. Only they can be registered.
     members: HashMap<PeerId, Member>,
     registry: Registry,
+    hasher: RandomState,
 }
 
 #[derive(Debug)]
 struct Member {
     source: Source,
     allowance: Allowance,
-    /// The namespaces under which the member has registered or searched, most recent last. They
-    /// remain after a registration ends, so that the member can still reach those that it has
-    /// found.
-    namespaces: VecDeque<Namespace>,
+    /// The hashes of the namespaces under which the member has registered or searched, and the last
+    /// time. They remain after a registration ends, so that it can still reach those it has found.
+    namespaces: HashMap<u64, Instant>,
+    /// Its last valid record.
+    record: Option<Bytes>,
 }
 
 impl Member {
-    fn record_namespace(&mut self, name: Namespace) {
-        self.namespaces.retain(|other| *other != name);
-        if self.namespaces.len() >= NAMESPACES_PER_MEMBER_MAX {
-            self.namespaces.pop_front();
+    fn record_namespace(&mut self, hash: u64, now: Instant) {
+        self.namespaces.insert(hash, now);
+        if self.namespaces.len() > NAMESPACES_PER_MEMBER_MAX
+            && let Some((&oldest, _)) = self
+                .namespaces
+                .iter()
+                .filter(|(other, _)| **other != hash)
+                .min_by_key(|(_, time)| **time)
+        {
+            self.namespaces.remove(&oldest);
         }
-        self.namespaces.push_back(name);
     }
 }
 
@@ -101,6 +111,7 @@ impl Rendezvous {
         Self {
             members: HashMap::new(),
             registry: Registry::new(registrations_max, per_address),
+            hasher: RandomState::new(),
         }
     }
 
@@ -109,12 +120,13 @@ impl Rendezvous {
         self.registry.len()
     }
 
-    /// Handles a new connection of a member, which may already have others.
+    /// Handles an admitted connection of a member, which may already have others.
     pub(crate) fn on_connected(&mut self, member: PeerId, source: Source, now: Instant) {
         self.members.entry(member).or_insert_with(|| Member {
             source,
             allowance: Allowance::new(now),
-            namespaces: VecDeque::new(),
+            namespaces: HashMap::new(),
+            record: None,
         });
     }
 
@@ -124,7 +136,7 @@ impl Rendezvous {
         let (Some(one), Some(other)) = (self.members.get(one), self.members.get(other)) else {
             return false;
         };
-        one.namespaces.iter().any(|name| other.namespaces.contains(name))
+        one.namespaces.keys().any(|name| other.namespaces.contains_key(name))
     }
 
     /// Handles the end of a member's last connection.
@@ -161,16 +173,13 @@ impl Rendezvous {
         if !TTL_SECONDS.contains(&seconds) {
             return Err(Refusal::InvalidTtl);
         }
-        let record = request.record.ok_or(Refusal::InvalidRecord)?;
-        if signer(&record)? != member {
-            return Err(Refusal::NotAuthorized);
-        }
+        let record = self.verified(member, &request.record.ok_or(Refusal::InvalidRecord)?)?;
         let expires_at = now + Duration::from_secs(seconds);
         self.registry
             .register(member, source, namespace.clone(), record, expires_at, now)
             .map_err(|Full| Refusal::Unavailable)?;
         tracing::debug!(%member, ?namespace, seconds, "registered");
-        self.record_namespace(&member, namespace);
+        self.record_namespace(&member, &namespace, now);
         Ok(seconds)
     }
 
@@ -188,13 +197,23 @@ impl Rendezvous {
             .discover(member, &namespace, cookie, limit, now)
             .map_err(|cookie::InvalidCookie| Refusal::InvalidCookie)?;
         tracing::debug!(%member, ?namespace, count = discovered.registrations.len(), "discovered");
-        self.record_namespace(member, namespace);
+        self.record_namespace(member, &namespace, now);
         Ok(discovered)
     }
 
-    fn record_namespace(&mut self, member: &PeerId, name: Namespace) {
+    fn record_namespace(&mut self, member: &PeerId, name: &Namespace, now: Instant) {
         if let Some(member) = self.members.get_mut(member) {
-            member.record_namespace(name);
+            member.record_namespace(self.hasher.hash_one(name), now);
+        }
+    }
+
+    /// Checks that a member has signed a record. All its registrations then share one copy.
+    fn verified(&mut self, peer: PeerId, record: &[u8]) -> Result<Bytes, Refusal> {
+        let last = &mut self.members.get_mut(&peer).ok_or(Refusal::Unavailable)?.record;
+        match last {
+            Some(last) if *last == record => Ok(last.clone()),
+            _ if signer(record)? != peer => Err(Refusal::NotAuthorized),
+            _ => Ok(last.insert(Bytes::copy_from_slice(record)).clone()),
         }
     }
 
@@ -248,7 +267,7 @@ mod tests {
         fn new() -> Self {
             let keypair = Keypair::generate_ed25519();
             let (member, now) = (keypair.public().to_peer_id(), Instant::now());
-            let mut rendezvous = Rendezvous::new(100, 100);
+            let mut rendezvous = Rendezvous::new(1_000, 1_000);
             rendezvous.on_connected(member, Source::LOCAL, now);
             Self {
                 rendezvous,
@@ -336,7 +355,7 @@ mod tests {
             ),
             (
                 "too long a lifetime",
-                |_, r| r.seconds = Some(601),
+                |_, r| r.seconds = Some(REGISTRATION_SECONDS_MAX + 1),
                 Err(Refusal::InvalidTtl),
             ),
             (

@@ -65,7 +65,8 @@ pub(crate) struct Registry {
     /// The number of the next registration.
     next: u64,
     namespaces: HashMap<Namespace, BTreeSet<u64>>,
-    members: HashMap<PeerId, Vec<u64>>,
+    members: HashMap<PeerId, HashMap<Namespace, u64>>,
+    per_member: usize,
     expiries: BTreeSet<(Instant, u64)>,
     /// The key of the hash that seals cookies.
     secret: RandomState,
@@ -89,6 +90,7 @@ impl Registry {
             next: 0,
             namespaces: HashMap::new(),
             members: HashMap::new(),
+            per_member: REGISTRATIONS_PER_PEER,
             expiries: BTreeSet::new(),
             secret: RandomState::new(),
         }
@@ -110,10 +112,10 @@ impl Registry {
         now: Instant,
     ) -> Result<(), Full> {
         self.expire(now);
-        let of_member = self.members.get(&member).map_or(&[][..], Vec::as_slice);
+        let of_member = self.members.get(&member).map_or(0, HashMap::len);
         if let Some(replaced) = self.number(&member, &namespace) {
             self.remove(replaced);
-        } else if of_member.len() >= REGISTRATIONS_PER_PEER {
+        } else if of_member >= self.per_member {
             return Err(Full);
         }
         let number = self.next;
@@ -122,7 +124,10 @@ impl Registry {
         }
         self.next += 1;
         self.namespaces.entry(namespace.clone()).or_default().insert(number);
-        self.members.entry(member).or_default().push(number);
+        self.members
+            .entry(member)
+            .or_default()
+            .insert(namespace.clone(), number);
         self.expiries.insert((expires_at, number));
         let registration = Registration {
             member,
@@ -143,7 +148,7 @@ impl Registry {
 
     /// Removes all registrations of a member.
     pub(crate) fn leave(&mut self, member: &PeerId) {
-        for number in self.members.get(member).cloned().unwrap_or_default() {
+        for number in self.members.remove(member).unwrap_or_default().into_values() {
             self.remove(number);
         }
     }
@@ -212,8 +217,7 @@ impl Registry {
     }
 
     fn number(&self, member: &PeerId, namespace: &Namespace) -> Option<u64> {
-        let mut numbers = self.members.get(member)?.iter().copied();
-        numbers.find(|number| self.registrations[number].namespace == *namespace)
+        self.members.get(member)?.get(namespace).copied()
     }
 
     /// Removes the expired registrations.
@@ -238,7 +242,7 @@ impl Registry {
             }
         }
         if let Some(numbers) = self.members.get_mut(&registration.member) {
-            numbers.retain(|other| *other != number);
+            numbers.remove(&registration.namespace);
             if numbers.is_empty() {
                 self.members.remove(&registration.member);
             }
@@ -257,7 +261,9 @@ mod tests {
     const REGISTRATIONS_MAX: usize = 100;
 
     /// More namespaces than one member may register under.
-    const NAMESPACES: usize = REGISTRATIONS_PER_PEER + 4;
+    /// Fewer than a relay allows, so that the model reaches the limit.
+    const PER_MEMBER: usize = 16;
+    const NAMESPACES: usize = PER_MEMBER + 4;
 
     const MEMBERS: usize = 4;
 
@@ -331,8 +337,7 @@ mod tests {
             self.list.retain(|listed| listed.expires_at > now);
             let is_same = |listed: &Listed| listed.member == member && listed.namespace == namespace;
             let of_member = self.list.iter().filter(|listed| listed.member == member).count();
-            if !self.list.iter().any(is_same)
-                && (of_member >= REGISTRATIONS_PER_PEER || self.list.len() >= self.registrations_max)
+            if !self.list.iter().any(is_same) && (of_member >= PER_MEMBER || self.list.len() >= self.registrations_max)
             {
                 return Err(Full);
             }
@@ -381,7 +386,12 @@ mod tests {
         fn assert_consistent(&self) {
             let all = self.registrations.keys().copied().collect::<BTreeSet<_>>();
             let of_namespaces = self.namespaces.values().flatten().copied().collect::<Vec<_>>();
-            let of_members = self.members.values().flatten().copied().collect::<Vec<_>>();
+            let of_members = self
+                .members
+                .values()
+                .flat_map(HashMap::values)
+                .copied()
+                .collect::<Vec<_>>();
             let expiring = self.expiries.iter().map(|(_, number)| *number).collect::<Vec<_>>();
             for numbers in [of_namespaces, of_members, expiring] {
                 assert_eq!(numbers.len(), all.len());
@@ -389,14 +399,14 @@ mod tests {
             }
             for (number, registration) in &self.registrations {
                 assert!(self.namespaces[&registration.namespace].contains(number));
-                assert!(self.members[&registration.member].contains(number));
+                assert_eq!(self.members[&registration.member][&registration.namespace], *number);
                 assert!(self.expiries.contains(&(registration.expires_at, *number)));
             }
             assert!(self.namespaces.values().all(|numbers| !numbers.is_empty()));
             assert!(
                 self.members
                     .values()
-                    .all(|numbers| (1..=REGISTRATIONS_PER_PEER).contains(&numbers.len()))
+                    .all(|numbers| (1..=PER_MEMBER).contains(&numbers.len()))
             );
             assert_eq!(all.len(), self.shares.len());
         }
@@ -417,6 +427,7 @@ mod tests {
             let mut now = Instant::now();
             let mut registry = Registry::new(registrations_max, REGISTRATIONS_MAX);
             let mut model = Model { registrations_max, list: Vec::new(), count: 0 };
+            registry.per_member = PER_MEMBER;
             let members = [(); MEMBERS].map(|()| PeerId::random());
             let mut queries = Vec::<Query>::new();
             for step in steps {

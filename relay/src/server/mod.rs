@@ -1,11 +1,12 @@
 //! The relay itself: the libp2p swarm and its event loop.
 
+mod requests;
 mod start;
 
 use std::{
     fmt, io,
     sync::Arc,
-    time::{Duration, Instant},
+    time::{Duration, SystemTime},
 };
 
 use futures::StreamExt as _;
@@ -15,11 +16,14 @@ use libp2p::{
 };
 use tokio::task::JoinSet;
 
+use self::requests::Request;
 use crate::{
-    circuits::{self, Circuits},
+    admission::{self, Gate},
+    circuits::Circuits,
     connections::Connections,
     http::Http,
     identity::Identity,
+    listener,
     metrics::{Counts, Metrics},
     refusals::{LOG_INTERVAL, RefusalKind, Refusals},
     rendezvous::{self, Rendezvous},
@@ -30,12 +34,16 @@ use crate::{
 /// Time that a stopping relay waits for its connections to close.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Interval at which connections without a valid token are closed.
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
+
 #[derive(NetworkBehaviour)]
 struct Behaviour {
     /// The first field, because libp2p asks the behaviours in this order: a connection over the
     /// limit then leaves no state in the others.
     limits: connection_limits::Behaviour,
     connections: Connections,
+    admission: admission::Behaviour,
     circuits: Circuits,
     rendezvous: rendezvous::Behaviour,
     identify: identify::Behaviour,
@@ -53,6 +61,7 @@ pub struct Relay {
     carries_any: bool,
     /// Holds the lock on the identity file, so that no second relay uses the same identity.
     _identity: Identity,
+    gate: Gate<Request>,
     rendezvous: Rendezvous,
     refused: Refusals,
     metrics: Arc<Metrics>,
@@ -61,7 +70,7 @@ pub struct Relay {
     public: Multiaddr,
     cluster_port: Option<u16>,
     drain: Duration,
-    /// The tasks for STUN, the certificate and the cluster.
+    /// The tasks for STUN, the certificate, the keys of tokens and the cluster.
     tasks: JoinSet<()>,
 }
 
@@ -106,6 +115,7 @@ impl Relay {
             tokio::time::sleep(drain).await;
         });
         let mut log_timer = tokio::time::interval(LOG_INTERVAL);
+        let mut expiry_timer = tokio::time::interval(EXPIRY_INTERVAL);
         loop {
             tokio::select! {
                 event = self.swarm.select_next_some() => {
@@ -115,6 +125,11 @@ impl Relay {
                 _ = log_timer.tick() => {
                     if let Some(refused) = self.refused.take() {
                         tracing::info!("refused in the last minute: {refused}");
+                    }
+                }
+                _ = expiry_timer.tick() => {
+                    while let Some(connection) = self.gate.pop_expired(SystemTime::now()) {
+                        self.swarm.close_connection(connection);
                     }
                 }
                 () = &mut stop => break,
@@ -186,46 +201,47 @@ impl Relay {
                 tracing::debug!(%peer, %error, "closing a connection that does not answer pings");
                 self.swarm.close_connection(connection);
             }
-            SwarmEvent::ConnectionEstablished { peer_id, endpoint, .. } => {
-                let source = Source::of(endpoint.get_remote_address());
-                self.rendezvous.on_connected(peer_id, source, Instant::now());
+            SwarmEvent::ConnectionEstablished {
+                peer_id,
+                connection_id,
+                endpoint,
+                ..
+            } => {
+                let address = endpoint.get_remote_address();
+                let barred = listener::barred(address);
+                if let Some(admitted) =
+                    self.gate
+                        .on_connected(connection_id, Source::of(address), barred, SystemTime::now())
+                {
+                    self.on_admitted(peer_id, connection_id, admitted);
+                }
             }
             SwarmEvent::ConnectionClosed {
                 peer_id,
-                num_established: 0,
+                connection_id,
+                num_established,
                 ..
-            } => self.rendezvous.on_disconnected(&peer_id),
-            SwarmEvent::Behaviour(BehaviourEvent::Rendezvous(request_response::Event::Message {
-                peer,
-                message: request_response::Message::Request { request, channel, .. },
-                ..
-            })) => {
-                if let Some(response) = self.rendezvous.respond(peer, request, Instant::now()) {
-                    self.count(RefusalKind::Request, response.is_refusal());
-                    // This fails if the member has disconnected in the meantime.
-                    let _ = self.swarm.behaviour_mut().rendezvous.send_response(channel, response);
+            } => {
+                self.gate.on_closed(connection_id);
+                if num_established == 0 {
+                    self.rendezvous.on_disconnected(&peer_id);
                 }
             }
-            SwarmEvent::Behaviour(BehaviourEvent::Circuits(request)) => self.on_circuit_request(request),
+            SwarmEvent::Behaviour(BehaviourEvent::Admission(request_response::Event::Message {
+                peer,
+                connection_id,
+                message: request_response::Message::Request { request, channel, .. },
+            })) => self.on_token(peer, connection_id, request, channel),
+            SwarmEvent::Behaviour(BehaviourEvent::Rendezvous(request_response::Event::Message {
+                peer,
+                connection_id,
+                message: request_response::Message::Request { request, channel, .. },
+            })) => self.on_request(connection_id, Request::Rendezvous(peer, request, channel)),
+            SwarmEvent::Behaviour(BehaviourEvent::Circuits(request)) => {
+                self.on_request(request.connection, Request::Circuit(request))
+            }
             event => tracing::trace!(?event, "network"),
         }
-    }
-
-    /// Handles a member's request for a reservation or for a circuit to another member.
-    fn on_circuit_request(&mut self, request: circuits::Request) {
-        let now = Instant::now();
-        if request.destination().is_none() {
-            let external = self.swarm.external_addresses();
-            let addresses = external.map(|address| with_identity(address.clone(), self.peer_id()));
-            let addresses = addresses.collect();
-            let is_reserved = self.swarm.behaviour_mut().circuits.reserve(request, addresses, now);
-            self.count(RefusalKind::Reservation, !is_reserved);
-            return;
-        }
-        let may_connect =
-            |one: &PeerId, other: &PeerId| self.carries_any || self.rendezvous.share_a_namespace(one, other);
-        let is_allowed = self.swarm.behaviour_mut().circuits.connect(request, now, may_connect);
-        self.count(RefusalKind::Circuit, !is_allowed);
     }
 }
 

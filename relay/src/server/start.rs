@@ -14,10 +14,11 @@ use tokio_rustls::TlsAcceptor;
 
 use super::{Behaviour, Relay};
 use crate::{
+    admission::{self, Admission, AdmissionOptions, Gate},
     circuits::{Circuits, Services},
     cluster::{self, Cluster},
     connections::Connections,
-    http::Http,
+    http::{Http, HttpOptions},
     limits::Limits,
     listener::Listener,
     mailboxes::Mailboxes,
@@ -41,12 +42,28 @@ impl Relay {
     /// Starts to listen. Members can connect from then on; [`Self::run`] answers them.
     ///
     /// # Errors
-    /// Returns an error if an address, the data folder or the certificate cannot be used.
+    /// Returns an error if an address, the storage, a key or the certificate cannot be used.
     pub async fn start(options: Options) -> Result<Self, StartError> {
         let metrics = Arc::<Metrics>::default();
         let mut tasks = JoinSet::new();
         let (cluster, commands) = Cluster::new(options.identity.peer_id());
-        let mailboxes = open_mailboxes(&options, &cluster, &metrics)?;
+        let admission = Admission::start(&options.admission, &mut tasks).await;
+        let admission = Arc::new(admission.map_err(|error| StartError::Tokens { error })?);
+        let AdmissionOptions { origins, tokens, .. } = &options.admission;
+        tracing::info!(
+            "admitting {}, and pages of {}",
+            if tokens.is_some() {
+                "only clients with a token"
+            } else {
+                "everybody"
+            },
+            if origins.is_empty() {
+                "any origin"
+            } else {
+                "the allowed origins"
+            },
+        );
+        let mailboxes = open_mailboxes(&options, &cluster, &metrics).await?;
         let tls = options.tls.as_ref().map(|tls| tls::start(tls, &mut tasks)).transpose();
         let tls = tls.map_err(|error| StartError::Tls { error })?;
         let services = Services {
@@ -56,9 +73,13 @@ impl Relay {
         };
         let http = Arc::new(Http::new(
             mailboxes,
+            Arc::clone(&admission),
             Arc::clone(&metrics),
-            options.public_metrics,
-            &options.limits,
+            HttpOptions {
+                admin_secret: options.admission.admin_secret,
+                has_public_metrics: options.public_metrics,
+                download_rate: options.limits.address_rate(),
+            },
         ));
         let mut relay = Self {
             swarm: build(&options, tls, services, Arc::clone(&http))
@@ -67,6 +88,7 @@ impl Relay {
             announces_listen_addresses: options.external.is_empty(),
             carries_any: options.carries_any,
             _identity: options.identity.clone(),
+            gate: Gate::new(admission),
             rendezvous: Rendezvous::new(
                 options.limits.registrations(),
                 options.limits.registrations_per_address(),
@@ -139,7 +161,7 @@ impl Relay {
     }
 }
 
-fn open_mailboxes(
+async fn open_mailboxes(
     options: &Options,
     cluster: &Cluster,
     metrics: &Arc<Metrics>,
@@ -147,6 +169,7 @@ fn open_mailboxes(
     let Some(mailboxes) = &options.mailboxes else {
         return Ok(None);
     };
+    tracing::info!("the mailboxes are in {}", mailboxes.storage);
     let cluster = options.cluster.is_some().then(|| cluster.clone());
     let opened = Mailboxes::open(
         mailboxes.clone(),
@@ -154,8 +177,8 @@ fn open_mailboxes(
         cluster,
         Arc::clone(metrics),
     );
-    opened.map(Some).map_err(|error| StartError::Mailboxes {
-        data: mailboxes.data.clone(),
+    opened.await.map(Some).map_err(|error| StartError::Mailboxes {
+        storage: mailboxes.storage.clone(),
         error,
     })
 }
@@ -201,6 +224,7 @@ fn build(
     let behaviour = Behaviour {
         limits: connection_limits::Behaviour::new(Limits::connections_per_peer()),
         connections: Connections::new(limits.connections(), limits.connections_per_address),
+        admission: admission::behaviour(),
         circuits: Circuits::new(limits.clone(), services),
         rendezvous: rendezvous::behaviour(),
         identify: identify::Behaviour::new(identify),

@@ -19,9 +19,9 @@ use std::{
 use futures::StreamExt as _;
 use gossipstore_core::replica::Replica;
 #[cfg(target_arch = "wasm32")]
-use gossipstore_net::Opening;
+use gossipstore_net::{Endpoints, Opening};
 use gossipstore_net::{
-    Events, Handle, Node, NodeEvent, PartialStore, SimulatedNode, WatchedPrefixes, YieldNow, mailbox::Mailboxes,
+    Events, Handle, Node, NodeEvent, PartialStore, SimulatedNode, Token, WatchedPrefixes, YieldNow, mailbox::Mailboxes,
 };
 use js_sys::Promise;
 use wasm_bindgen::prelude::*;
@@ -81,8 +81,9 @@ impl WasmStore {
         #[wasm_bindgen(unchecked_param_type = "StoreOptions")] options: JsValue,
         listener: EventListener,
     ) -> Result<WasmStore, Failure> {
-        let (node, handle) = gossipstore_net::open(options::read(options)?)?;
-        Ok(Self::start(node, handle, listener, None))
+        let (options, endpoints) = options::read(options)?;
+        let (node, handle) = gossipstore_net::open(options)?;
+        Ok(Self::start(node.sharing(&endpoints), handle, listener, None))
     }
 
     /// Starts the node of a loaded store.
@@ -108,7 +109,13 @@ impl WasmStore {
 
     /// Returns a store that is still being loaded. `partial` reads single keys until then.
     #[cfg(target_arch = "wasm32")]
-    pub(crate) fn load(partial: PartialStore, opening: Opening, listener: EventListener, lost: Option<String>) -> Self {
+    pub(crate) fn load(
+        partial: PartialStore,
+        opening: Opening,
+        endpoints: Endpoints,
+        listener: EventListener,
+        lost: Option<String>,
+    ) -> Self {
         let handle = Rc::new(OnceCell::new());
         let watched = WatchedPrefixes::default();
         let partial = Rc::new(RefCell::new(Some(Rc::new(partial))));
@@ -122,7 +129,7 @@ impl WasmStore {
                 let (node, loaded) = opening.finish().await?;
                 if !is_superseded.get() {
                     forward_events(&loaded, &watched, listener);
-                    spawn_local(node.run());
+                    spawn_local(node.sharing(&endpoints).run());
                 }
                 // Fails only if it is already set, and this runs once.
                 let _ = handle.set(loaded);
@@ -263,6 +270,18 @@ impl WasmStore {
     #[wasm_bindgen(js_name = setDisconnected)]
     pub fn set_disconnected(&self, is_disconnected: bool) -> Result<(), Failure> {
         self.handle().map(|handle| handle.set_disconnected(is_disconnected))
+    }
+
+    /// Sets the token for the relays. Stores share connections only if they name the same `user`.
+    #[wasm_bindgen(js_name = setToken)]
+    pub fn set_token(&self, token: &str, user: &str) -> Result<(), Failure> {
+        self.handle().map(|handle| handle.set_token(Token::new(token, user)))
+    }
+
+    /// Shows in the status why there is no token. An earlier one stays in use.
+    #[wasm_bindgen(js_name = setTokenProblem)]
+    pub fn set_token_problem(&self, problem: String) -> Result<(), Failure> {
+        self.handle().map(|handle| handle.set_token(Err(problem)))
     }
 
     /// Links this store with another one of this page, for tests. Returns a function that separates

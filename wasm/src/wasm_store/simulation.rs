@@ -27,7 +27,7 @@ impl WasmStore {
     ) -> Result<WasmStore, Failure> {
         let seed = seed.try_into().map_err(|_| Failure::internal("a seed has 32 bytes"))?;
         let (node, tasks, handle) =
-            gossipstore_net::open_simulated(options::read(options)?, seed, Timestamp(now as u64))?;
+            gossipstore_net::open_simulated(options::read(options)?.0, seed, Timestamp(now as u64))?;
         spawn_local(tasks);
         Ok(Self {
             simulated: Some(node),

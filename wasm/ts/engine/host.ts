@@ -32,6 +32,7 @@ import type {
   WriteOutcome,
   WriteRequest,
 } from '../gossipstore.js';
+import type { TokenProvider } from '../options.js';
 import type { Place } from '../storage/place.js';
 import type { SharedOptions } from '../tabs/settings.js';
 import type { Environment } from './environment.js';
@@ -92,6 +93,13 @@ export interface Simulation {
   run<T>(promise: Promise<T>): Promise<T>;
 }
 
+/** The source of tokens, and the only relays that may see them. */
+export interface Admission {
+  readonly token?: TokenProvider | undefined;
+  readonly relays?: readonly string[] | undefined;
+  readonly referrals?: readonly string[] | undefined;
+}
+
 interface PageOptions {
   /** Whether this is the first page of a view, which the next opening should show at once. */
   readonly isFirstPage?: boolean;
@@ -101,14 +109,15 @@ interface PageOptions {
 export interface Calls {
   /** The first request, made once. Fails if an option is invalid or the engine cannot be loaded. */
   open: {
-    request: Omit<StoreOptions, 'recoveryCopy'> & {
+    request: Omit<StoreOptions, 'recoveryCopy' | 'needsToken'> & {
       /** The store id of `invitation`. */
       store?: string | undefined;
       storage: Place;
       /** Whether relays may keep encrypted copies. Default: `true`. */
       mailbox?: boolean | undefined;
       referrals?: readonly string[] | undefined;
-      /** Whether the store is opened only to look at its state, and so uploads nothing. */
+      token?: TokenProvider | undefined;
+      /** Whether the store is opened only to look at its state, and so stays offline. */
       isInspection?: boolean | undefined;
       /**
        * Whether to take the store over from a tab that may still have it open. That tab can no
@@ -137,7 +146,7 @@ export interface Calls {
    * Changes options that all tabs share. The store is reopened with them, unless it is in memory
    * only.
    */
-  configure: { request: SharedOptions; reply: undefined };
+  configure: { request: SharedOptions & Admission; reply: undefined };
   /**
    * Commits one transaction; the reply comes when it is durable. Later reads see the writes, even
    * before the reply. Fails with `TransactionConflict` and writes nothing if an expected key has
@@ -201,6 +210,8 @@ export interface Calls {
   addChunk: { request: { reference: Uint8Array; chunk: number; bytes: Uint8Array }; reply: Uint8Array };
   /** Completes a file, given the hashes of its chunks. The reply is its own hash. */
   finishFile: { request: { reference: Uint8Array; hashes: Uint8Array }; reply: Uint8Array };
+  /** How many files any tab is adding. The status counts them only when their writes arrive. */
+  addingFiles: { request: object; reply: number };
   /** Whether all bytes of a file are on this device. */
   hasFile: { request: { reference: Uint8Array }; reply: boolean };
   /** Reads a chunk. It may wait long for a source, so `close` does not wait for it. */
@@ -249,6 +260,7 @@ export const CALL_KINDS = {
   restore: 'control',
   addChunk: 'control',
   finishFile: 'control',
+  addingFiles: 'control',
   hasFile: 'control',
   readChunk: 'control',
   present: 'notice',

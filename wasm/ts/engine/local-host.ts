@@ -8,6 +8,7 @@ import { onDefect, unlessDefect } from './defects.js';
 import { DurabilityGate } from './durability-gate.js';
 import { toError, toFailure } from './failure.js';
 import {
+  type Admission,
   CALL_KINDS,
   type Calls,
   type Failure,
@@ -29,6 +30,7 @@ import { Preview } from './preview.js';
 import { loadRecoveryCopy, saveRecoveryCopy } from './recovery-copy.js';
 import { StorageQuota } from './storage-quota.js';
 import { StoreState } from './store-state.js';
+import { subscribeToTokens, type TokenSubscription } from './tokens.js';
 
 /**
  * The shortest time between two status events, in milliseconds. The first change is reported at
@@ -41,6 +43,9 @@ const STATUS_INTERVAL_MS = 100;
  * keys, waiting until everything is loaded is as fast.
  */
 const KEYS_WHILE_LOADING_MAX = 16;
+
+/** A file that has got no chunk for so many milliseconds counts as abandoned. */
+const ADDING_TIMEOUT_MS = 30_000;
 
 export class LocalHost implements StoreHost {
   /** See `EngineHost`. */
@@ -88,6 +93,11 @@ export class LocalHost implements StoreHost {
   /** True for a short time after a status event; further ones wait for its end. */
   #isStatusThrottled = false;
   #isStatusDirty = false;
+  /** The relays with which the store was opened, as a text. */
+  #tokenAudience: string | undefined;
+  #tokens: TokenSubscription | undefined;
+  /** The time of the last chunk of each unfinished file. */
+  readonly #addingFiles = new Map<string, number>();
   #isTracing = false;
   #isSimulated = false;
 
@@ -162,7 +172,7 @@ export class LocalHost implements StoreHost {
     if (!store) throw this.#failure;
     switch (request.call) {
       case 'configure':
-        return undefined;
+        return this.setAdmission(request);
       case 'transact':
         return this.#awaitWrite(transact(store, request));
       case 'write':
@@ -206,8 +216,12 @@ export class LocalHost implements StoreHost {
         return restored.then(async (counts) => ({ ...counts, revision: await this.#awaitWrite(undefined) }));
       }
       case 'addChunk':
+        this.#addingFiles.set(fileKey(request.reference), performance.now());
         return store.addChunk(request.reference, request.chunk, request.bytes);
+      case 'addingFiles':
+        return [...this.#addingFiles.values()].filter((at) => performance.now() - at < ADDING_TIMEOUT_MS).length;
       case 'finishFile':
+        this.#addingFiles.delete(fileKey(request.reference));
         return store.finishFile(request.reference, request.hashes);
       case 'hasFile':
         return store.hasFile(request.reference);
@@ -240,6 +254,7 @@ export class LocalHost implements StoreHost {
         return this.#emitMembers();
       case 'setDisconnected':
         store.setDisconnected(request.disconnected);
+        if (!request.disconnected) this.#tokens?.refresh();
         // Not throttled: the next leader takes it from the status of its tab.
         this.#emit({ event: 'status', status: this.#readStatus(store) });
         for (const update of this.#links) update();
@@ -255,7 +270,7 @@ export class LocalHost implements StoreHost {
   }
 
   async #open(request: Calls['open']['request']): Promise<Calls['open']['reply']> {
-    if (!request.disconnected) preconnect(request.relays);
+    if (!request.disconnected && !request.simulation) preconnect(request.relays);
     const { WasmStore, limits } = await this.#load();
     const onEvent = (event: EngineEvent) => this.#onEvent(event);
     const usesIndexedDb = request.storage === 'indexeddb';
@@ -263,7 +278,7 @@ export class LocalHost implements StoreHost {
     // store.
     const isRecoverable = usesIndexedDb || request.problem !== undefined;
     const recoveryCopy = isRecoverable ? loadRecoveryCopy(request.name) : undefined;
-    const options = { ...request, recoveryCopy };
+    const options = { ...request, recoveryCopy, needsToken: request.isInspection || request.token !== undefined };
     const { storage, takesOver = false } = request;
     let store: WasmStore;
     this.#isSimulated = request.simulation !== undefined;
@@ -274,7 +289,7 @@ export class LocalHost implements StoreHost {
     else if (storage === 'indexeddb') {
       store = await unlessDefect(WasmStore.openStored(options, takesOver, this.#openAbort.signal, onEvent));
     } else {
-      const records = await openDirectory(storage.folder);
+      const records = await openDirectory(storage.folder, request.name);
       store = await unlessDefect(WasmStore.openRecords(options, records, onEvent));
     }
     if (storage !== 'memory') this.#preview = await unlessDefect(Preview.open(store, this.#reportUnlessEnded));
@@ -312,6 +327,8 @@ export class LocalHost implements StoreHost {
         (error) => this.#fail(toFailure(error)),
       );
     }
+    this.#tokenAudience = audienceOf(request);
+    if (status.relays.length > 0) this.setAdmission(request);
     if (isRecoverable) this.#recoveryName = request.name;
     this.#afterLoad(() => this.#saveRecoveryCopy());
     if (request.mailbox !== false && !request.isInspection && status.relays.length > 0) {
@@ -405,6 +422,19 @@ export class LocalHost implements StoreHost {
     this.#queuedCalls = undefined;
     for (const hook of this.#loadHooks.splice(0)) hook();
     for (const execute of queue ?? []) execute();
+  }
+
+  /** Takes tokens from this source from now on, if they are meant for the store's relays. */
+  setAdmission(admission: Admission): void {
+    const { token } = admission;
+    if (!token || audienceOf(admission) !== this.#tokenAudience) return;
+    this.#afterLoad(() => {
+      const store = this.#store;
+      if (!store) return;
+      if (token === this.#tokens?.provider) return this.#tokens.refresh();
+      this.#tokens?.end();
+      this.#tokens = subscribeToTokens(token, store, () => this.state?.status.relays.some(({ refused }) => refused));
+    });
   }
 
   /** The engine's store, until it is closed. */
@@ -601,6 +631,7 @@ export class LocalHost implements StoreHost {
   /** Detaches the engine. Later calls, and those that wait for loading, fail with `failure`. */
   #detach(failure: Failure): void {
     this.#unsubscribeNetwork?.();
+    this.#tokens?.end();
     this.#failure = failure;
     this.#hasEnded = true;
     this.#store = undefined;
@@ -625,6 +656,7 @@ export class LocalHost implements StoreHost {
 
   #emit(event: HostEvent): void {
     this.state?.apply(event);
+    if (event.event === 'status') this.#tokens?.check();
     for (const listener of this.#listeners) listener(event);
   }
 
@@ -641,6 +673,15 @@ export class LocalHost implements StoreHost {
 }
 
 const SUPERSEDED: Failure = { code: 'Superseded', message: 'another tab has taken the store over' };
+
+/** A reference begins with the file's random key. */
+function fileKey(reference: Uint8Array): string {
+  return reference.subarray(0, 32).join();
+}
+
+function audienceOf({ relays, referrals }: Admission): string {
+  return JSON.stringify([relays, referrals]);
+}
 
 function freeSuperseded(store: WasmStore): void {
   store.supersede();

@@ -1,6 +1,7 @@
 /** Sends requests to the mailboxes of relays, also while the page is being closed. */
 
 import type { WasmStore } from '../gossipstore.js';
+import { isServer } from './server.js';
 
 /** How long a closing store waits for the relays, in milliseconds. */
 const CLOSE_TIMEOUT_MS = 2_000;
@@ -23,9 +24,9 @@ export async function post(
 ): Promise<Uint8Array> {
   const response = await fetch(url, { ...REQUEST_INIT, body, signal: AbortSignal.timeout(timeoutMs) }).catch(
     (error) => {
-      throw new Error(
-        `the request to ${url} failed (${error}); a Content Security Policy must allow it in connect-src`,
-      );
+      const mayBeBlocked = !isServer() && error?.name !== 'TimeoutError';
+      const remedy = mayBeBlocked ? '; a Content Security Policy must allow it in connect-src' : '';
+      throw new Error(`the request to ${url} failed (${error})${remedy}`);
     },
   );
   if (response.status === 200) {

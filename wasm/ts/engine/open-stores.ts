@@ -97,7 +97,8 @@ async function share(request: OpenRequest): Promise<AcquiredStore> {
   const stores = openStores<OpenStore>();
   const key = keyOf(request.storage, request.name);
   let store = stores.get(key);
-  for (; store?.closing; store = stores.get(key)) await store.closing;
+  // A store that is only inspected is offline, so an application must not get that opening.
+  for (; store?.closing || (store?.isInspection && !request.isInspection); store = stores.get(key)) await store.ended;
   if (!store || store.host.hasEnded) {
     const created = new OpenStore(request, () => {
       if (stores.get(key) === created) stores.delete(key);
@@ -131,19 +132,27 @@ class OpenStore {
    * opening.
    */
   closing: Promise<unknown> | undefined;
+  /** Resolves when the store is closed, or has failed to open. */
+  readonly ended: Promise<void>;
   readonly #opening: Promise<{ state: StoreState; presence: Presence<unknown> }>;
   /** The request with which the store was opened. */
   readonly #request: OpenRequest;
-  readonly #unregister: () => void;
+  #unregister = () => {};
   readonly #handles = new Set<StoreHandle>();
 
   /** @param onClosed removes the store from the list */
   constructor(request: OpenRequest, onClosed: () => void) {
     this.host = new WriteBuffer(request.storage === 'indexeddb' ? new SharedHost() : new LocalHost());
     this.#request = request;
-    this.#unregister = onClosed;
+    this.ended = new Promise((resolve) => {
+      this.#unregister = () => resolve(onClosed());
+    });
     this.#opening = this.#open(request);
-    this.#opening.catch(onClosed);
+    this.#opening.catch(this.#unregister);
+  }
+
+  get isInspection(): boolean {
+    return this.#request.isInspection === true;
   }
 
   async acquire(request: OpenRequest): Promise<AcquiredStore> {
@@ -162,7 +171,7 @@ class OpenStore {
       const message = `a store named \`${request.name}\` is open, and it is not the store of the invitation or secret; ${remedy}`;
       throw { code: 'NameTaken', message } satisfies Failure;
     }
-    if (request !== this.#request) await this.host.call({ ...request, call: 'configure' });
+    if (request !== this.#request && !request.isInspection) await this.host.call({ ...request, call: 'configure' });
     if (isShared && (invitation ?? memberName) !== undefined) {
       // It fails only if the store has ended, which the next call reports.
       const introduced = this.host.call({ call: 'introduce', invitation, memberName }).catch(() => {});

@@ -9,11 +9,15 @@ const IDLE_TIMEOUT_MS = 8_000;
 
 const sockets = new Set<WebSocket>();
 
-/** Opens a socket to each relay that is given as a URL. */
+/** The relays that a store of this page has named. Later stores share its connections. */
+const known = new Set<string>();
+
+/** Opens a socket to each new relay that is given as a URL. */
 export function preconnect(relays: readonly string[] = []): void {
   // An unused socket would keep a process running.
   if (isServer()) return;
-  for (const url of relays.filter((relay) => /^wss?:\/\//.test(relay))) {
+  for (const url of relays.filter((relay) => /^wss?:\/\//.test(relay) && !known.has(relay))) {
+    known.add(url);
     try {
       addSocket(new WebSocket(url));
     } catch {

@@ -52,10 +52,12 @@ function* problemsOf(status: Status): Generator<[place: string, text: string]> {
   // To be offline is no problem.
   if (disconnected || access === 'removed' || access === 'refused' || globalThis.navigator?.onLine === false) return;
   if (files.problem) yield ['files', `${files.pending} files exist only on this device: ${files.problem}`];
-  for (const { address, error, clockAheadMs } of relays) {
+  for (const { address, error, refused: isRefused, clockAheadMs } of relays) {
     const mailbox = mailboxes.find(({ relay }) => relay === address);
     if (error) {
-      const remedy = 'Writes stay on this device meanwhile. Check the address, and that the relay runs.';
+      // A refusal names its own remedy, and so does a missing token.
+      const advice = isRefused || error.includes('`token`') ? '' : ' Check the address, and that the relay runs.';
+      const remedy = `Writes stay on this device meanwhile.${advice}`;
       yield [`relay ${address}`, `the relay ${address} cannot be used: ${error}. ${remedy}`];
     } else if (mailbox?.error) {
       const remedy =

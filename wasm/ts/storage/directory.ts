@@ -46,18 +46,18 @@ const openDatabases = new Map<string, Promise<unknown>>();
 const LOCKED = 'another process has the store open; end that first';
 
 /** Opens the records of a store, or creates them. `path` is that of `folderOf`. */
-export async function openDirectory(path: string): Promise<RecordStore> {
+export async function openDirectory(path: string, store: string): Promise<RecordStore> {
   // The same store may be closing in this process.
   await openDatabases.get(path);
-  return toRecordStore(path, await openLevel(path));
+  return toRecordStore(path, await openLevel(path, store));
 }
 
-async function openLevel(path: string): Promise<Level> {
+async function openLevel(path: string, store: string): Promise<Level> {
   const imported = importOnServer<{ ClassicLevel: new (path: string, options: object) => Level }>('classic-level');
   const { ClassicLevel } = await imported.catch((cause) => {
     throw invalidOptions('open', '`storage: { directory }` needs a package: npm install classic-level', { cause });
   });
-  await prepareFolder(path);
+  await prepareFolder(path, store);
   const level = new ClassicLevel(path, { keyEncoding: 'view', valueEncoding: 'view' });
   try {
     await level.open();
@@ -71,11 +71,11 @@ async function openLevel(path: string): Promise<Level> {
 }
 
 /** Deletes a store that this process has closed. Refuses one that another process has open. */
-export async function removeDirectory(path: string): Promise<void> {
+export async function removeDirectory(path: string, store: string): Promise<void> {
   await openDatabases.get(path);
   if (!(await isStore(path))) return;
   try {
-    await (await openLevel(path)).close();
+    await (await openLevel(path, store)).close();
   } catch (error) {
     // A damaged store may be deleted.
     if ((error as Failure).message.endsWith(LOCKED)) throw error;

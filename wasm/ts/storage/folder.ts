@@ -10,6 +10,7 @@ interface NodeModules {
   chmod(path: string, mode: number): Promise<void>;
   mkdir(path: string, options: object): Promise<unknown>;
   readdir(path: string): Promise<string[]>;
+  readFile(path: string, encoding: 'utf8'): Promise<string>;
   realpath(path: string): Promise<string>;
   rm(path: string, options: object): Promise<void>;
   writeFile(path: string, text: string, options: object): Promise<void>;
@@ -20,7 +21,7 @@ interface NodeModules {
   createHash(algorithm: string): { update(text: string): { digest(encoding: 'hex'): string } };
 }
 
-/** The file that marks a folder as a store. */
+/** The file that marks a folder as a store. It contains the store's name. */
 const MARKER = 'GOSSIPSTORE';
 
 /** Only the owner may enter the folder, because it contains the store secret. */
@@ -51,8 +52,19 @@ export async function isStore(folder: string): Promise<boolean> {
   return (await filesIn(folder)).includes(MARKER);
 }
 
+/** Returns the names of the stores in a directory. */
+export async function storesIn(directory: string): Promise<string[]> {
+  const node = await importNode();
+  const names: string[] = [];
+  for (const entry of await filesIn(directory)) {
+    const name = await markedName(node.join(directory, entry));
+    if (name && folderName(name, node) === entry) names.push(name);
+  }
+  return names;
+}
+
 /** Makes a private folder for a store. Refuses one that has other content. */
-export async function prepareFolder(folder: string): Promise<void> {
+export async function prepareFolder(folder: string, store: string): Promise<void> {
   const { chmod, join, mkdir, writeFile } = await importNode();
   const files = await filesIn(folder);
   if (files.length > 0 && !files.includes(MARKER)) {
@@ -63,7 +75,8 @@ export async function prepareFolder(folder: string): Promise<void> {
     // The folder belongs to another user, who has chosen its mode.
     if (error.code !== 'EPERM') unusable(folder)(error);
   });
-  if (files.length === 0) await writeFile(join(folder, MARKER), '', { flush: true }).catch(unusable(folder));
+  if ((await markedName(folder)) === store) return;
+  await writeFile(join(folder, MARKER), store, { flush: true }).catch(unusable(folder));
 }
 
 /**
@@ -87,6 +100,11 @@ function folderName(store: string, { createHash }: NodeModules): string {
   if (name.length <= NAME_LENGTH_MAX) return name;
   const hash = createHash('sha256').update(store).digest('hex').slice(0, HASH_LENGTH);
   return `${name.slice(0, NAME_LENGTH_MAX - HASH_LENGTH - 1)}~${hash}`;
+}
+
+async function markedName(folder: string): Promise<string | undefined> {
+  const { join, readFile } = await importNode();
+  return readFile(join(folder, MARKER), 'utf8').catch(() => undefined);
 }
 
 async function filesIn(folder: string): Promise<string[]> {

@@ -44,11 +44,11 @@ export function forget(store: string, storage: StorageOption | Place, discard: u
 async function refuseUnsaved(store: string, place: Place): Promise<void> {
   const remedy = 'or pass `{ discard: true }` to delete it nevertheless';
   const wasOpen = isOpen(store, place);
-  const { sync } = await inspect(store, place, ({ host }) => settledStatus(host, wasOpen)).catch((error) => {
+  const isSaved = await inspect(store, place, ({ host }) => untilSettled(host, wasOpen)).catch((error) => {
     const { code, message } = toFailure(error);
     throw { code, message: `the store was not deleted, because it may have unsaved writes: ${message}; ${remedy}` };
   });
-  if (sync === 'saved') return;
+  if (isSaved) return;
   const reason = 'no member or mailbox has confirmed all of its writes';
   throw new GossipStoreError(
     'UnsavedWrites',
@@ -56,19 +56,20 @@ async function refuseUnsaved(store: string, place: Place): Promise<void> {
   );
 }
 
-/** Returns the status. If the store is in use and is saving, waits a little for the end of that. */
-async function settledStatus(host: StoreHost, wasOpen: boolean): Promise<Status> {
+/** Returns whether all is saved. If the store is in use and is saving, waits a little for that. */
+async function untilSettled(host: StoreHost, wasOpen: boolean): Promise<boolean> {
+  if (await host.call({ call: 'addingFiles' })) return false;
   const signal = AbortSignal.timeout(SAVING_TIMEOUT_MS);
   const isSettled = ({ sync, role }: Status) =>
     signal.aborted || (sync !== 'saving' && sync !== 'checking') || (!wasOpen && role === 'leader');
-  return untilStatus(host, isSettled, signal);
+  return (await untilStatus(host, isSettled, signal)).sync === 'saved';
 }
 
 /** A store in memory is closed, and one in the database with the same name stays. */
 async function removeFromProcess(store: string, place: Exclude<Place, 'indexeddb'>): Promise<void> {
   const host = unregister(store, place);
   if (host && !host.hasEnded) await host.call({ call: 'close' });
-  if (place !== 'memory') await removeDirectory(place.folder);
+  if (place !== 'memory') await removeDirectory(place.folder, store);
 }
 
 /** Deletes the store's database and its recovery copy. Resolves when both are gone. */

@@ -53,7 +53,8 @@ export class Leader {
     tab.resumeFrom = undefined;
     const disconnected = tab.state?.status.disconnected;
     try {
-      await this.host.call({ ...tab.request, ...this.#settings, call: 'open', takesOver, resumeFrom, disconnected });
+      const options = { ...tab.request, ...this.#settings, ...tab.admission };
+      await this.host.call({ ...options, call: 'open', takesOver, resumeFrom, disconnected });
     } catch (error) {
       await this.#fail(error as Failure);
       return;
@@ -104,6 +105,7 @@ export class Leader {
   /** Reopens the store if the tab has newer options than those with which it is open. */
   applySettings(): void {
     if (this.#server && !areEqual(this.#settings, this.#tab.settings)) void this.#reopen(this.#server);
+    else if (this.#server) this.host.setAdmission(this.#tab.admission ?? {});
   }
 
   syncWatched(): void {

@@ -9,7 +9,7 @@ import type { Settings } from './settings.js';
  * The version of this protocol. Tabs with different versions cannot share a store, so old tabs of
  * an updated application have to be reloaded.
  */
-export const TABS_VERSION = 15;
+export const TABS_VERSION = 16;
 
 /** Messages to all tabs. */
 export type Announcement =

@@ -4,7 +4,7 @@
  */
 import type { CheckedOptions } from '../options.js';
 
-const NAMES = ['relays', 'ice', 'cache', 'files', 'mailbox', 'referrals'] as const;
+const NAMES = ['relays', 'ice', 'cache', 'files', 'mailbox', 'referrals', 'connection'] as const;
 
 /** Options of one tab; `undefined`: the tab has not set this one. */
 export type SharedOptions = Partial<Pick<CheckedOptions, (typeof NAMES)[number]>>;

@@ -100,7 +100,8 @@ export class SharedHost implements StoreHost {
       case 'configure': {
         const before = tab.settings;
         tab.settings = mergeSettings(before, toSettings(request));
-        if (!areEqual(before, tab.settings)) role.applySettings();
+        tab.setAdmission(request);
+        if (role instanceof Leader || !areEqual(before, tab.settings)) role.applySettings();
         return Promise.resolve();
       }
       case 'watch':
@@ -157,7 +158,7 @@ export class SharedHost implements StoreHost {
       onFailed: (failure) => this.#end(failure),
     });
     this.#tab = tab;
-    this.#pingTimer = setInterval(() => this.#ping(tab), PING_INTERVAL_MS);
+
     this.#follow(tab).findLeader();
   }
 
@@ -182,6 +183,13 @@ export class SharedHost implements StoreHost {
       });
     }
     if (this.#role instanceof Follower) this.#role.ping();
+    // A leader with an open store has nobody to ask, and a page may lead many idle stores.
+    else if (this.#role?.isReady) this.#stopPings();
+  }
+
+  #stopPings(): void {
+    clearInterval(this.#pingTimer);
+    this.#pingTimer = undefined;
   }
 
   // ── Changes between follower and leader ──
@@ -203,6 +211,7 @@ export class SharedHost implements StoreHost {
     this.#role?.end();
     tab.outbox.requeue();
     this.#role = role;
+    this.#pingTimer ??= setInterval(() => this.#ping(tab), PING_INTERVAL_MS);
   }
 
   /** Stops leading, because another tab has taken the store over. */
@@ -240,7 +249,7 @@ export class SharedHost implements StoreHost {
     if (!role && !this.#pendingOpen) return;
     this.#role = undefined;
     this.#failure = failure;
-    clearInterval(this.#pingTimer);
+    this.#stopPings();
     if (role instanceof Follower) role.leave();
     role?.end();
     const status = tab?.state?.status;

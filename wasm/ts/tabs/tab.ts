@@ -1,4 +1,4 @@
-import type { Calls, Failure, HostEvent, Request } from '../engine/host.js';
+import type { Admission, Calls, Failure, HostEvent, Request } from '../engine/host.js';
 import type { StoreState } from '../engine/store-state.js';
 import { Leadership, type LeadershipEvents } from './leadership.js';
 import { type Announcement, TabChannel, type ToFollower, type ToLeader } from './messages.js';
@@ -39,6 +39,8 @@ export class Tab {
   readonly outbox = new Outbox(this.id);
   /** The newest options that this tab knows. */
   settings: Settings;
+  /** The latest options of this tab that have a token. Other tabs cannot send it elsewhere. */
+  admission: Admission | undefined;
   /** The prefixes that this tab watches. */
   watched: readonly string[] = [];
   /** The presence that this tab publishes. */
@@ -53,8 +55,13 @@ export class Tab {
     this.request = request;
     this.events = events;
     this.settings = toSettings(request);
+    this.setAdmission(request);
     this.tabChannel = new TabChannel(request.name, this.id, events.onAnnouncement, events.onMessage);
     this.leadership = new Leadership(request.name, this.id, events);
+  }
+
+  setAdmission({ token, relays, referrals }: Admission): void {
+    if (token) this.admission = { token, relays, referrals };
   }
 
   /** Disconnects this tab from the others. Pending calls fail. */

@@ -67,7 +67,7 @@ export async function openBoard(settings: Settings, onError: (error: unknown) =>
 /** Opens a second replica of a board. It has no relay: its only link is to the first. */
 export async function openSecondReplica({ store }: Board): Promise<Board> {
   const options = { name: `phone of ${store.id}`, relays: [] };
-  const isStored = (await GossipStore.list()).includes(options.name);
+  const isStored = (await GossipStore.list()).some(({ name }) => name === options.name);
   const isMember = isStored && store.members.current.some(({ id }) => id === load('phone', ''));
   const board = new Board(
     await (isMember

@@ -168,12 +168,6 @@ fn dials_introduced_members_through_their_introducer_when_no_relay_works() {
         assert!(waited <= BACKOFF.cap);
     }
 
-    // While a circuit through the introducer exists, the member counts as connecting. If no
-    // link follows, it is dialled again.
-    fixture.members.on_signalling_circuit(member, fixture.now);
-    assert_eq!(fixture.tick(), []);
-    fixture.on_disconnected(&member);
-    assert_eq!(fixture.wait().1, [dial(member, introducer)]);
     fixture.on_disconnected(&member);
 
     // A new list of introductions replaces the previous one, and ends with the link to the
@@ -193,7 +187,7 @@ fn a_network_change_retries_unreachable_members_but_not_those_whose_link_was_sur
     fixture.tick();
     for _ in 0..3 {
         fixture.on_disconnected(&failed);
-        fixture.members.on_signalling_circuit(failed, fixture.now);
+        fixture.members.members.get_mut(&failed).unwrap().state = State::Connecting;
     }
     fixture.on_disconnected(&failed);
     let member = fixture.members.members.get_mut(&pruned).unwrap();
@@ -204,16 +198,15 @@ fn a_network_change_retries_unreachable_members_but_not_those_whose_link_was_sur
 }
 
 #[test]
-fn does_not_dial_a_member_that_is_already_connecting() {
-    let [signalling, entry] = [(); 2].map(|()| PeerId::random());
-    let mut fixture = Fixture::with_reported(&[entry]);
-    for member in [signalling, entry] {
-        fixture.members.on_signalling_circuit(member, fixture.now);
-    }
-    assert_eq!(fixture.tick(), []);
-    fixture.members.on_connected(signalling, None, fixture.now);
-    fixture.on_disconnected(&entry);
-    assert_eq!(dialled(&fixture.wait().1), [entry]);
+fn forgets_a_device_that_does_not_have_the_store_open() {
+    let device = PeerId::random();
+    let mut fixture = Fixture::with_reported(&[device]);
+    assert_eq!(
+        (dialled(&fixture.tick()), fixture.members.is_connecting(&device)),
+        (vec![device], true)
+    );
+    fixture.members.on_refused(&device);
+    assert_eq!((fixture.tick(), fixture.members.poll_timeout()), (vec![], None));
 }
 
 #[test]

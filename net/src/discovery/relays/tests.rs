@@ -5,6 +5,12 @@ use crate::transport::address;
 
 const ADDRESS: &str = "/ip4/127.0.0.1/tcp/9091/ws/p2p/12D3KooWPjceQrSwdWXPyLLeABRXmuqt69Rg3sBYbU1Nft9HyQ6X";
 
+fn relays_at(addresses: &[RelayAddress], now: Timestamp) -> Relays {
+    let mut relays = Relays::new(KnownRelays::default());
+    relays.set_wanted(addresses, &[], now, &mut SmallRng::seed_from_u64(7));
+    relays
+}
+
 struct Fixture {
     relays: Relays,
     address: RelayAddress,
@@ -19,7 +25,7 @@ impl Fixture {
         let address = addresses[0].clone();
         let now = Timestamp(1_000_000);
         Self {
-            relays: Relays::new(addresses.clone(), KnownRelays::new(&addresses), now),
+            relays: relays_at(&addresses, now),
             peer: address.peer.unwrap(),
             address,
             now,
@@ -51,7 +57,7 @@ impl Fixture {
         let listener = ListenerId::next();
         self.relays
             .on_connected(&self.peer, ConnectionId::new_unchecked(0), self.now);
-        let expected = [self.reserve_action(), RelayAction::Connected(self.peer)];
+        let expected = [RelayAction::Connected(self.peer), self.reserve_action()];
         assert_eq!(self.actions(), expected);
         self.relays.on_reserving(&self.peer, listener);
         self.relays.on_reserved(&self.peer, self.now);
@@ -60,7 +66,10 @@ impl Fixture {
     }
 
     fn state(&self) -> (RelayState, Option<String>) {
-        let status = self.relays.status(self.now, Instant::now()).remove(0);
+        let status = self
+            .relays
+            .status(std::slice::from_ref(&self.address), self.now, Instant::now())
+            .remove(0);
         (status.state, status.error)
     }
 }
@@ -227,8 +236,9 @@ fn shows_a_refused_service_only_while_the_relay_is_connected() {
 #[test]
 fn one_relay_at_two_urls_is_used_once() {
     let addresses = address::parse(&["ws://localhost:1".to_owned(), "ws://127.0.0.1:1".to_owned()]).unwrap();
-    let (known, now, peer) = (KnownRelays::new(&addresses), Timestamp(1_000_000), PeerId::random());
-    let mut relays = Relays::new(addresses.clone(), known.clone(), now);
+    let (now, peer) = (Timestamp(1_000_000), PeerId::random());
+    let mut relays = relays_at(&addresses, now);
+    let known = relays.known().clone();
     relays.tick(now, &mut SmallRng::seed_from_u64(7));
     for (address, connection) in addresses.iter().zip([1, 2]) {
         assert_eq!(relays.next_action(), Some(RelayAction::Dial(address.clone())));
@@ -239,13 +249,13 @@ fn one_relay_at_two_urls_is_used_once() {
         relays.on_connected(&peer, ConnectionId::new_unchecked(connection), now);
     }
     let circuit = addresses[0].circuit(peer);
+    assert_eq!(relays.next_action(), Some(RelayAction::Connected(peer)));
     assert_eq!(
         relays.next_action(),
         Some(RelayAction::Reserve { relay: peer, circuit })
     );
-    assert_eq!(relays.next_action(), Some(RelayAction::Connected(peer)));
     assert_eq!(relays.next_action(), None);
-    let status = relays.status(now, Instant::now());
+    let status = relays.status(&addresses, now, Instant::now());
     assert_eq!(
         [status[0].state, status[1].state],
         [RelayState::Connecting, RelayState::Waiting]
@@ -254,4 +264,11 @@ fn one_relay_at_two_urls_is_used_once() {
         status[1].error.as_deref(),
         Some("it leads to the same relay as `ws://localhost:1`")
     );
+    // A store that knows only the second address keeps the connection of the first.
+    relays.set_wanted(&addresses[1..], &[], now, &mut SmallRng::seed_from_u64(7));
+    assert_eq!(
+        (relays.next_action(), relays.connected_at(&addresses[1])),
+        (None, Some(peer))
+    );
+    assert_eq!(relays.status(&addresses[1..], now, Instant::now())[0].error, None);
 }

@@ -49,6 +49,21 @@ fn an_idle_member_with_a_circuit_sends_four_pings_a_minute() {
 }
 
 #[test]
+fn an_idle_direct_connection_is_pinged_twice_a_minute_and_at_once_when_it_is_used() {
+    let mut liveness = connected(|_| Kind::Direct);
+    liveness.remove(id(RELAY), Timestamp(0));
+    run(&mut liveness, 120_000, &[MEMBER]);
+    let pings = run(&mut liveness, 180_000, &[MEMBER]);
+    assert_eq!(pings.len(), 2);
+    let now = pings[1].0 + 20_000;
+    liveness.on_used(id(MEMBER), Timestamp(now));
+    assert_eq!(
+        run(&mut liveness, now + 1_200, &[]).pop(),
+        Some((now + 1_200, MEMBER, Unresponsive(true)))
+    );
+}
+
+#[test]
 fn reports_a_vanished_member_long_before_it_is_closed() {
     assert_eq!(
         run(&mut connected(|_| Kind::Direct), 15_000, &[RELAY]),

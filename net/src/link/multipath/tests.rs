@@ -101,12 +101,12 @@ impl Pair {
             match output {
                 Output::Command(id, ToHandler::Send(frame)) => self.transmit(end, id, frame),
                 Output::Close(id) => self.cut(id),
-                Output::Report(LinkEvent::Received { frame: Some(frame), .. }) => {
+                Output::Report(Report::Received { frame: Some(frame), .. }) => {
                     assert_eq!(frame[..8], self.received.to_be_bytes());
                     self.received += 1;
                 }
-                Output::Report(LinkEvent::Lost { .. }) => self.lost += 1,
-                Output::Report(LinkEvent::Failed(error)) => panic!("{error}"),
+                Output::Report(Report::Lost(_)) => self.lost += 1,
+                Output::Report(Report::Failed(error)) => panic!("{error}"),
                 _ => {}
             }
         }
@@ -205,7 +205,7 @@ fn keeps_the_queue_of_a_slow_line_short() {
 }
 
 #[test]
-fn gossip_stays_on_the_circuit_until_the_direct_connection_is_authenticated() {
+fn gossip_stays_on_the_circuit_until_the_direct_connection_is_open() {
     let mut pair = Pair::new();
     let circuit = pair.connect(PeerPath::Relayed, 1_000_000, 100);
     pair.links[0].add(Connection::new(ConnectionId::new_unchecked(99), None, true, pair.now));
@@ -243,18 +243,14 @@ fn closes_a_connection_that_names_frames_which_were_never_sent() {
 }
 
 #[test]
-fn closes_a_link_whose_other_end_acknowledges_nothing() {
+fn takes_no_more_frames_than_its_window_if_the_other_end_acknowledges_nothing() {
     let mut pair = Pair::new();
     pair.connect(PeerPath::Relayed, 1, 1);
+    pair.run(1);
     let link = &mut pair.links[0];
     let sent = (1..).find(|_| {
         link.send(vec![0; FRAME_BYTES]);
-        link.connections().is_empty()
+        !link.has_room()
     });
-    assert_eq!(sent, Some(503));
-    assert!(
-        link.outputs
-            .iter()
-            .any(|output| matches!(output, Output::Report(LinkEvent::Lost { .. })))
-    );
+    assert_eq!(sent, Some(6));
 }

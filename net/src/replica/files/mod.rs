@@ -130,6 +130,15 @@ impl SharedReplica {
         Box::pin(written.map(|written| written.unwrap_or(Err(StoreError::Closed))))
     }
 
+    /// Writes the changes of the catalog with the next transaction. Otherwise a closed store would
+    /// count files as unsent that a mailbox has just confirmed.
+    pub(crate) fn flush_catalog(&self) {
+        let files = &mut self.lock().files;
+        if files.catalog.is_dirty() {
+            files.queued.1.push(oneshot::channel().0);
+        }
+    }
+
     /// Returns whether [`Self::take_file_transaction`] has one.
     pub(crate) fn has_file_updates(&self) -> bool {
         self.lock().files.has_work()
@@ -185,7 +194,7 @@ impl SharedReplica {
             .chain(mailboxes)
             .chain(members(false))
             .collect();
-        let is_alone = state.peers.is_empty() && (state.relays.is_empty() || state.is_disconnected);
+        let is_alone = state.peers.is_empty() && (state.relays.is_empty() || state.network.settings.is_disconnected);
         (state.phase == Phase::Open && !is_alone).then_some(sources)
     }
 

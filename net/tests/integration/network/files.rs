@@ -253,14 +253,36 @@ async fn no_read_returns_the_wrong_bytes_of_a_member_or_a_relay() {
         liar.handle.files().add_chunk(file, chunk, wrong).await.unwrap();
     }
     let (_, path) = largest(relay.data.as_ref().unwrap().path()).unwrap();
-    let mut stored = fs::read(&path).unwrap();
-    let range = file.sealed_range(1);
-    stored.splice(
-        range.start as usize..range.end as usize,
-        file.key.seal(1, vec![0; CHUNK_BYTES]),
-    );
-    stored[file.sealed_range(2).start as usize] ^= 1;
-    fs::write(path, stored).unwrap();
+    let sealed = |chunk: u32| {
+        file.key.seal(
+            chunk,
+            contents(7, 2 * MB)[chunk as usize * CHUNK_BYTES..][..CHUNK_BYTES].into(),
+        )
+    };
+    let mut flipped = sealed(2);
+    flipped[0] ^= 1;
+    for (right, wrong) in [
+        (sealed(1), file.key.seal(1, vec![0; CHUNK_BYTES])),
+        (sealed(2), flipped),
+    ] {
+        let objects = path
+            .parent()
+            .unwrap()
+            .read_dir()
+            .unwrap()
+            .map(|entry| entry.unwrap().path());
+        let mut places = objects.filter_map(|path| {
+            let stored = fs::read(&path).unwrap();
+            Some((
+                stored.windows(32).position(|start| *start == right[..32])?,
+                stored,
+                path,
+            ))
+        });
+        let (at, mut stored, path) = places.next().unwrap();
+        stored.splice(at..at + wrong.len(), wrong);
+        fs::write(path, stored).unwrap();
+    }
 
     let reader = visit(&relay).await;
     link(&reader, &liar);

@@ -4,16 +4,16 @@
 use futures::{AsyncWriteExt as _, StreamExt as _};
 use gossipstore_core::{
     id::{AuthorId, Digest, Dot, PresenceHost},
-    membership::CHALLENGE_BYTES,
+    membership::{Membership, Secret},
     sync::SessionError,
     wire::{FRAME_BYTES_MAX, Frame, Gossip},
 };
-use gossipstore_net::{NodeEvent, Refusals};
+use gossipstore_net::{Endpoints, NodeEvent, Refusals};
 
 #[cfg(target_os = "linux")]
 use super::member_process::MemberProcess;
 use super::{
-    hostile_peer::{HostileEvent, HostilePeer, SYNC, fake_presence, frame, hello, send, txn},
+    hostile_peer::{CLOSE, HostileEvent, HostilePeer, SYNC, fake_presence, frame, hello, send, txn},
     presence::{presences, set_presence},
     support::{Member, RunningRelay, TIMEOUT},
 };
@@ -40,7 +40,7 @@ async fn assert_healthy(friend: &Member, victim: &Member) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_after_a_frame_with_an_invalid_length() {
-    for length in [FRAME_BYTES_MAX as u32 + 1, u32::MAX] {
+    for length in [FRAME_BYTES_MAX as u32 + 10, u32::MAX] {
         let store = &format!("length {length}");
         let (relay, friend, victim) = two_members(store).await;
         let mut hostile = HostilePeer::attack(store, &relay, &friend).await;
@@ -230,30 +230,31 @@ async fn disconnects_a_peer_without_the_store_secret() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rejects_a_man_in_the_middle_who_forwards_the_handshake() {
-    let (relay, friend, victim) = two_members("in the middle").await;
-    // The relay itself could do this, because it has a connection to both members.
-    let mut to_victim = HostilePeer::attack("nothing", &relay, &friend).await;
-    let mut to_friend = HostilePeer::attack("nothing", &relay, &victim).await;
-    let (mut at_victim, mut at_friend) = (to_victim.open_stream().await, to_friend.open_stream().await);
-    let (of_victim, of_friend) = (to_victim.challenge().await, to_friend.challenge().await);
-    send(&mut at_victim, &of_friend).await;
-    send(&mut at_friend, &of_victim).await;
-    let (of_victim, of_friend) = (to_victim.proof().await, to_friend.proof().await);
-    send(&mut at_victim, &of_friend).await;
-    send(&mut at_friend, &of_victim).await;
-    to_victim.until_rejected().await;
-    to_friend.until_rejected().await;
-    for member in [&victim, &friend] {
-        assert_eq!(
-            member.handle.status().refused,
-            Refusals {
-                unauthenticated: 1,
-                ..Refusals::default()
-            }
-        );
+async fn tells_a_member_of_one_store_nothing_about_another() {
+    let relay = RunningRelay::start_for_strangers().await;
+    let devices = [Endpoints::default(), Endpoints::default()];
+    let [[friend, victim], [_private_friend, private]] = ["common", "private"].map(|store| {
+        devices
+            .each_ref()
+            .map(|device| Member::open_on(device, store, &relay.address))
+    });
+    private.until_in_sync_with(1).await;
+    let (mut hostile, mut stream) = HostilePeer::join("common", &relay, &friend, &victim).await;
+    private.put("secret", "value").await;
+    private.until_in_sync_with(1).await;
+
+    // Without the secret, a store that is open looks like one that is not.
+    for (id, store) in [(3, "a guess"), (5, "another guess")] {
+        let proof = hostile.prove(&Membership::of_owner(Secret::from_name(store)));
+        assert_eq!(hostile.open_channel(&mut stream, id, &proof).await, (CLOSE, Vec::new()));
     }
-    assert_healthy(&friend, &victim).await;
+    // Frames for channels that it has not opened reach no store.
+    for channel in 2..8 {
+        stream.write_all(&[3, channel, 0xff, 0xff]).await.unwrap();
+    }
+    assert_eq!(hostile.open_channel(&mut stream, 7, &[0; 32]).await.0, CLOSE);
+    let status = private.handle.status();
+    assert_eq!((status.peers.len(), status.refused), (1, Refusals::default()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -261,7 +262,7 @@ async fn rejects_a_replayed_handshake() {
     let (relay, friend, victim) = two_members("replayed").await;
     let mut member = HostilePeer::attack("replayed", &relay, &friend).await;
     let stream = member.open_stream_as_member().await;
-    let (theirs, own) = (member.proof().await, member.own_proof);
+    let (theirs, own) = (member.their_proof.clone().try_into().unwrap(), member.own_proof);
     victim
         .until_status("the member", |status| status.peers.len() == 2)
         .await;
@@ -274,9 +275,7 @@ async fn rejects_a_replayed_handshake() {
     for recorded in [theirs, own] {
         let mut stranger = HostilePeer::attack("nothing", &relay, &friend).await;
         let mut stream = stranger.open_stream().await;
-        send(&mut stream, &[7; CHALLENGE_BYTES]).await;
-        stranger.challenge().await;
-        send(&mut stream, &recorded).await;
+        assert_eq!(stranger.open_channel(&mut stream, 1, &recorded).await.0, CLOSE);
         stranger.until_rejected().await;
     }
     assert_eq!(victim.handle.status().refused.unauthenticated, 2);

@@ -5,7 +5,7 @@ use futures::{AsyncReadExt as _, AsyncWriteExt as _, StreamExt as _, io::WriteHa
 use gossipstore_core::{
     causality::{Event, Key, Kind, Op, Txn},
     id::{AuthorId, MemberId, PresenceHost, PresenceId},
-    membership::{CHALLENGE_BYTES, Credential, Keys, Membership, PROOF_BYTES, Purpose, Role, Secret, Side},
+    membership::{Credential, Keys, Membership, Proof, Purpose, Role, Secret},
     roster::Envelope,
     time::Hlc,
     wire::{AuthorTable, Base, Hello, HelloFlags, Presence, Tag},
@@ -25,6 +25,12 @@ use super::support::{Member, RunningRelay, TIMEOUT};
 
 pub(crate) const SYNC: StreamProtocol = StreamProtocol::new("/gossipstore/sync/1");
 const GOSSIP: StreamProtocol = StreamProtocol::new("/gossipstore/gossip/1");
+
+/// The channel of the attacked store.
+const CHANNEL: u8 = 1;
+const OPEN: u8 = 28;
+pub(crate) const ACCEPT: u8 = 29;
+pub(crate) const CLOSE: u8 = 30;
 
 #[derive(NetworkBehaviour)]
 struct Behaviour {
@@ -48,12 +54,13 @@ pub(crate) struct HostilePeer {
     pub(crate) roles: [Role; 2],
     local: PeerId,
     pub(crate) victim: PeerId,
-    /// The first frame of the victim's stream, and the second.
-    challenges: mpsc::UnboundedReceiver<[u8; CHALLENGE_BYTES]>,
-    proofs: mpsc::UnboundedReceiver<[u8; PROOF_BYTES]>,
+    /// The frames of the victim, each with the number of its channel.
+    pub(crate) frames: mpsc::UnboundedReceiver<Vec<u8>>,
     /// The direction of the victim's stream that carries acknowledgements.
     pub(crate) ack_streams: mpsc::UnboundedReceiver<WriteHalf<libp2p::Stream>>,
-    pub(crate) own_proof: [u8; PROOF_BYTES],
+    pub(crate) own_proof: Proof,
+    /// Empty if the victim has refused the channel.
+    pub(crate) their_proof: Vec<u8>,
     pub(crate) control: libp2p_stream::Control,
     events: mpsc::UnboundedReceiver<HostileEvent>,
     /// Its stream for gossip, once it is open.
@@ -70,34 +77,25 @@ impl HostilePeer {
     pub(crate) async fn attack_as(membership: Membership, relay: &RunningRelay, friend: &Member) -> Self {
         friend.until_in_sync_with(1).await;
         let victim = friend.handle.status().peers[0].id.parse::<PeerId>().unwrap();
-        let mut swarm = swarm();
+        let mut swarm = swarm(&victim);
 
         let local = *swarm.local_peer_id();
         let mut control = swarm.behaviour().stream.new_control();
         let mut theirs = control.accept(SYNC).unwrap();
         let mut their_gossip = control.accept(GOSSIP).unwrap();
-        let (challenge_sender, challenges) = mpsc::unbounded_channel();
-        let (proof_sender, proofs) = mpsc::unbounded_channel();
+        let (frame_sender, frames) = mpsc::unbounded_channel();
         let (ack_sender, ack_streams) = mpsc::unbounded_channel();
         tokio::spawn(async move {
             // Reads the frames of the victim, as a member would.
             while let Some((_, stream)) = theirs.next().await {
                 let (mut stream, writing) = stream.split();
                 let _ = ack_sender.send(writing);
-                let (challenge_sender, proof_sender) = (challenge_sender.clone(), proof_sender.clone());
+                let frame_sender = frame_sender.clone();
                 tokio::spawn(async move {
-                    let mut first = [0; 1 + CHALLENGE_BYTES];
-                    if let Ok([length, challenge @ ..]) = stream.read_exact(&mut first).await.map(|()| first) {
-                        assert_eq!(usize::from(length), CHALLENGE_BYTES);
-                        let _ = challenge_sender.send(challenge);
+                    let _link_id = read_frame(&mut stream).await;
+                    while let Some(frame) = read_frame(&mut stream).await {
+                        let _ = frame_sender.send(frame);
                     }
-                    let mut second = [0; 1 + PROOF_BYTES];
-                    if let Ok([length, proof @ ..]) = stream.read_exact(&mut second).await.map(|()| second) {
-                        assert_eq!(usize::from(length), PROOF_BYTES);
-                        let _ = proof_sender.send(proof);
-                    }
-                    let mut buffer = [0; 1024];
-                    while stream.read(&mut buffer).await.is_ok_and(|count| count > 0) {}
                 });
             }
         });
@@ -139,10 +137,10 @@ impl HostilePeer {
             roles: [Role::Admin; 2],
             local,
             victim,
-            challenges,
-            proofs,
+            frames,
             ack_streams,
-            own_proof: [0; PROOF_BYTES],
+            own_proof: Proof::default(),
+            their_proof: Vec::new(),
             control,
             events,
             gossip: None,
@@ -184,20 +182,41 @@ impl HostilePeer {
             .unwrap_or_else(|_| panic!("timed out while waiting for {expected:?}"));
     }
 
+    /// Opens the stream for frames, and sends the id of the link.
     pub(crate) async fn open_stream(&mut self) -> libp2p::Stream {
-        self.control.open_stream(self.victim, SYNC).await.unwrap()
+        let mut stream = self.control.open_stream(self.victim, SYNC).await.unwrap();
+        stream.write_all(&with_length(8, &[7; 8])).await.unwrap();
+        stream
     }
 
-    pub(crate) async fn challenge(&mut self) -> [u8; CHALLENGE_BYTES] {
-        let challenge = tokio::time::timeout(TIMEOUT, self.challenges.recv()).await;
-        challenge
-            .expect("the victim sends a challenge")
-            .expect("the swarm is running")
+    /// Asks for a channel. Returns the kind of the victim's answer, and the proof in it. No other
+    /// channel may be mentioned before.
+    pub(crate) async fn open_channel(&mut self, stream: &mut libp2p::Stream, id: u8, proof: &Proof) -> (u8, Vec<u8>) {
+        let open = [&[0, OPEN, id][..], proof].concat();
+        stream.write_all(&with_length(open.len() as u32, &open)).await.unwrap();
+        stream.flush().await.unwrap();
+        let answer = async {
+            loop {
+                match &self.frames.recv().await.expect("the swarm is running")[..] {
+                    [0, kind @ (ACCEPT | CLOSE), channel, proof @ ..] if *channel == id => {
+                        return (*kind, proof.into());
+                    }
+                    [0, OPEN | ACCEPT | CLOSE, ..] | [2..=u8::MAX, ..] => {
+                        panic!("the victim has named another channel")
+                    }
+                    _ => {}
+                }
+            }
+        };
+        tokio::time::timeout(TIMEOUT, answer).await.expect("the victim answers")
     }
 
-    pub(crate) async fn proof(&mut self) -> [u8; PROOF_BYTES] {
-        let proof = tokio::time::timeout(TIMEOUT, self.proofs.recv()).await;
-        proof.expect("the victim sends a proof").expect("the swarm is running")
+    /// Returns the proof of this peer for the victim.
+    pub(crate) fn prove(&self, membership: &Membership) -> Proof {
+        membership
+            .discovery
+            .prover()
+            .prove(&self.local.to_bytes(), &self.victim.to_bytes())
     }
 
     /// Waits until the victim disconnects. It must not have gossiped anything to the hostile peer.
@@ -220,20 +239,9 @@ impl HostilePeer {
     pub(crate) async fn open_stream_as_member(&mut self) -> libp2p::Stream {
         self.gossip = Some(self.control.open_stream(self.victim, GOSSIP).await.unwrap());
         let mut stream = self.open_stream().await;
-        let ours = [7; CHALLENGE_BYTES];
-        send(&mut stream, &ours).await;
-        let theirs = self.challenge().await;
-        let (local, remote) = (self.local.to_bytes(), self.victim.to_bytes());
-        let local = Side {
-            peer: &local,
-            challenge: &ours,
-        };
-        let remote = Side {
-            peer: &remote,
-            challenge: &theirs,
-        };
-        self.own_proof = self.membership.discovery.prover().prove(local, remote);
-        send(&mut stream, &self.own_proof).await;
+        self.own_proof = self.prove(&self.membership);
+        let own_proof = self.own_proof;
+        (_, self.their_proof) = self.open_channel(&mut stream, CHANNEL, &own_proof).await;
         let Credential { identity, key } = self.keys.credential();
         let signed = [&identity.0[..], &self.local.to_bytes()].concat();
         let signature = self
@@ -272,15 +280,19 @@ impl HostilePeer {
     pub(crate) async fn gossip_as(&mut self, member: MemberId, message: &[u8]) {
         let envelope = Envelope::seal([message], member, &self.keys.pair.signing, self.membership.owner());
         let stream = self.gossip.as_mut().expect("the stream is open");
-        let message = [&[0; 8], &envelope[..]].concat();
+        let message = [&[0; 8][..], &envelope[..]].concat();
         if stream.write_all(&frame(message.len() as u32, &message)).await.is_ok() {
             let _ = stream.flush().await;
         }
     }
 }
 
-fn swarm() -> Swarm<Behaviour> {
-    let keypair = Keypair::generate_ed25519();
+/// Returns a swarm whose peer id is the lower one, so that it may open odd channels.
+fn swarm(victim: &PeerId) -> Swarm<Behaviour> {
+    let is_lower = |keypair: &Keypair| keypair.public().to_peer_id().to_bytes() < victim.to_bytes();
+    let keypair = std::iter::repeat_with(Keypair::generate_ed25519)
+        .find(is_lower)
+        .unwrap();
     let (circuits, relay) = relay::client::new(keypair.public().to_peer_id());
     let sockets = websocket::Config::new(tcp::tokio::Transport::new(tcp::Config::default()));
     let noise = noise::Config::new(&keypair).unwrap();
@@ -303,13 +315,32 @@ fn swarm() -> Swarm<Behaviour> {
     Swarm::new(transport, behaviour, keypair.public().to_peer_id(), config)
 }
 
-/// Sends a frame of the handshake.
+/// Sends a frame of the attacked store.
 pub(crate) async fn send(stream: &mut libp2p::Stream, bytes: &[u8]) {
     stream.write_all(&frame(bytes.len() as u32, bytes)).await.unwrap();
     stream.flush().await.unwrap();
 }
 
+/// Returns a frame or a gossip message of the attacked store that claims to have `length` bytes.
 pub(crate) fn frame(length: u32, bytes: &[u8]) -> Vec<u8> {
+    with_length(length.saturating_add(1), &[&[CHANNEL], bytes].concat())
+}
+
+async fn read_frame(stream: &mut (impl futures::AsyncRead + Unpin)) -> Option<Vec<u8>> {
+    let mut length = 0;
+    for shift in (0..28).step_by(7) {
+        let mut byte = [0];
+        stream.read_exact(&mut byte).await.ok()?;
+        length |= usize::from(byte[0] & 0x7f) << shift;
+        if byte[0] < 0x80 {
+            break;
+        }
+    }
+    let mut frame = vec![0; length];
+    stream.read_exact(&mut frame).await.ok().map(|()| frame)
+}
+
+fn with_length(length: u32, bytes: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     let mut rest = length;
     while rest >= 0x80 {

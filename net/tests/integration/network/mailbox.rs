@@ -202,11 +202,13 @@ async fn an_erased_copy_is_gone_until_the_next_write() {
     let relay = start().await;
     let member = Member::open("mailbox", &[&relay]);
     let mailboxes = spawn_sync(&member);
-    member.put("key", "value").await;
+    member.put("key", &"value".repeat(2_000)).await;
+    until_saved(&member).await;
     mailboxes.erase(false).await.unwrap();
     assert!(mailboxes.last_requests().is_empty() && member.handle.status().mailboxes.is_empty());
-    let (_, left) = largest(relay.data.as_ref().unwrap().path()).unwrap();
-    assert!(left.ends_with("log"), "{left:?}");
+    // Only the membership log stays, and it lies in the index.
+    let (bytes, left) = largest(relay.data.as_ref().unwrap().path()).unwrap();
+    assert!(left.ends_with("index") && bytes < 2_000, "{left:?} has {bytes} bytes");
     assert_eq!(left.parent().unwrap().read_dir().unwrap().count(), 1);
     member.put("later", "value").await;
     until_saved(&member).await;

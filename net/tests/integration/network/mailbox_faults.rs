@@ -175,13 +175,25 @@ async fn the_text_of_a_refusal_is_shortened_and_has_no_control_characters() {
 }
 
 #[tokio::test]
-async fn a_rotten_pack_is_reported_and_kept_until_a_member_with_its_data_replaces_it() {
+async fn a_rotten_cut_or_lost_pack_is_reported_and_kept_until_a_member_with_its_data_replaces_it() {
+    let damages: [fn(&Path); 3] = [
+        |path| {
+            let mut bytes = fs::read(path).unwrap();
+            bytes[100] ^= 1;
+            fs::write(path, bytes).unwrap();
+        },
+        |path| fs::write(path, "cut").unwrap(),
+        |path| fs::remove_file(path).unwrap(),
+    ];
+    futures::future::join_all(damages.map(assert_reported_and_replaced)).await;
+}
+
+async fn assert_reported_and_replaced(damage: fn(&Path)) {
     let relay = start().await;
     let backup = fill(&relay).await;
     let (_, path) = largest(relay.data.as_ref().unwrap().path()).unwrap();
-    let mut bytes = fs::read(&path).unwrap();
-    bytes[100] ^= 1;
-    fs::write(&path, bytes).unwrap();
+    assert!(!path.ends_with("index"));
+    damage(&path);
 
     let newcomer = open(&relay);
     newcomer.put("new", "value").await;
@@ -195,19 +207,17 @@ async fn a_rotten_pack_is_reported_and_kept_until_a_member_with_its_data_replace
             .contains("eraseMailbox")
     );
     newcomer.close().await;
-    assert!(path.exists());
 
     // The author has no reason to read the pack, and learns of the damage from the newcomer's.
     let author = Member::open("mailbox", &[&relay]);
     author.handle.import(backup).await.unwrap();
     spawn_sync(&author).flush().await;
     author.close().await;
-    assert!(!path.exists());
     assert_eq!(visit(&relay).await.len(), 1_001);
 }
 
 #[tokio::test]
-async fn members_repair_a_cut_or_lost_copy() {
+async fn members_repair_a_mailbox_whose_index_is_cut_or_lost() {
     let damages: [fn(&Path); 2] = [
         |path| fs::write(path, "cut").unwrap(),
         |path| fs::remove_file(path).unwrap(),
@@ -215,7 +225,12 @@ async fn members_repair_a_cut_or_lost_copy() {
     for damage in damages {
         let relay = start().await;
         let backup = fill(&relay).await;
-        damage(&largest(relay.data.as_ref().unwrap().path()).unwrap().1);
+        damage(
+            &largest(relay.data.as_ref().unwrap().path())
+                .unwrap()
+                .1
+                .with_file_name("index"),
+        );
 
         let newcomer = open(&relay);
         newcomer.put("new", "value").await;

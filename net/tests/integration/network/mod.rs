@@ -20,4 +20,5 @@ mod members;
 mod partition;
 mod presence;
 mod relays;
+mod several_stores;
 mod support;

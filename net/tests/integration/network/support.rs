@@ -16,7 +16,7 @@ use gossipstore_core::{
     replica::{Change, Write},
 };
 use gossipstore_net::{
-    Handle, Node, NodeEvent, Options, RelayState, Secret, Status, open, open_stored, storage::RedbStorage,
+    Endpoints, Handle, Node, NodeEvent, Options, RelayState, Secret, Status, open, open_stored, storage::RedbStorage,
 };
 use gossipstore_relay::{Identity, Limits, MailboxOptions, Relay};
 use tempfile::TempDir;
@@ -128,6 +128,7 @@ pub(crate) struct Proxy {
     forwarding: watch::Sender<bool>,
     /// The bytes of both directions.
     pub(crate) bytes: Arc<AtomicU64>,
+    pub(crate) connections: Arc<AtomicU64>,
 }
 
 impl Proxy {
@@ -141,8 +142,11 @@ impl Proxy {
         let socket = relay.socket;
         let bytes = Arc::<AtomicU64>::default();
         let counted = bytes.clone();
+        let connections = Arc::<AtomicU64>::default();
+        let accepted = connections.clone();
         tokio::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
+                accepted.fetch_add(1, Ordering::Relaxed);
                 let (is_forwarding, counted) = (is_forwarding.clone(), counted.clone());
                 tokio::spawn(async move {
                     let server = TcpStream::connect(socket).await.unwrap();
@@ -158,6 +162,7 @@ impl Proxy {
             address,
             forwarding,
             bytes,
+            connections,
         }
     }
 
@@ -221,6 +226,12 @@ impl Member {
         let events = handle.events();
         let task = tokio::spawn(node.run());
         (Self { handle, task }, events)
+    }
+
+    /// Opens a member that shares its connections with the other stores of a device.
+    pub(crate) fn open_on(device: &Endpoints, store: &str, relay: &str) -> Self {
+        let (node, handle) = open(Options::new(store).secret(Secret::from_name(store)).relays([relay])).unwrap();
+        Self::run((node.sharing(device), handle))
     }
 
     /// Opens a member whose data is in a file.

@@ -1,20 +1,21 @@
-//! Mailboxes on the disk: their rules, crashes and expiry.
+//! The contract of mailboxes: their rules, limits and crashes. It holds for a folder, and for a
+//! bucket in `npm run test:long -- s3`.
 
 use std::{
-    fs,
-    io::{BufRead as _, BufReader, Read as _, Write as _},
+    io::{Read as _, Write as _},
     net::TcpStream,
     time::{Duration, Instant, SystemTime},
 };
 
 use gossipstore_core::{
     mailbox::{
-        AccessKey, Action, AnswerChecksum, CLOCK_TOLERANCE, ListHead, Listing, LogOffer, PackId, Part, Request,
+        AccessKey, Action, AnswerChecksum, CLOCK_TOLERANCE, FileId, ListHead, Listing, LogOffer, PackId, Part, Request,
         STATUS_OUTDATED, read_list,
     },
     membership::{Keys, Secret},
 };
 use gossipstore_net::mailbox::{HttpClient as _, NativeHttpClient};
+use gossipstore_relay_protocol::admission::with_token;
 
 use super::RelayProcess;
 
@@ -24,12 +25,13 @@ const PART_BYTES: usize = 20_000;
 /// The HTTP status of a refusal, or `None` without an answer.
 type Refused = Option<u16>;
 
-struct Mailbox {
+pub(super) struct Mailbox {
     http: NativeHttpClient,
     url: String,
     access: u8,
     /// The keys of the store's owner.
     keys: Keys,
+    pub(super) token: Option<String>,
 }
 
 fn owner() -> Keys {
@@ -42,20 +44,26 @@ fn id(number: u128) -> PackId {
 
 impl Mailbox {
     /// Returns a mailbox that has the log of its store.
-    async fn at(relay: &RelayProcess, access: u8) -> Self {
+    pub(super) async fn at(relay: &RelayProcess, access: u8) -> Self {
+        Self::with_token(relay, access, None).await.unwrap()
+    }
+
+    pub(super) async fn with_token(relay: &RelayProcess, access: u8, token: Option<&str>) -> Result<Self, Refused> {
+        let token = token.map(str::to_owned);
         let mailbox = Self {
             keys: owner(),
             http: NativeHttpClient::default(),
             url: format!("http://127.0.0.1:{}/mailbox", relay.port()),
             access,
+            token,
         };
         let key = mailbox.keys.key_operation(mailbox.keys.identity());
         let offer = LogOffer {
             ids: Vec::new(),
             operations: key.bytes(),
         };
-        mailbox.send(Action::List(None, Some(offer))).await.unwrap();
-        mailbox
+        mailbox.send(Action::List(None, Some(offer))).await?;
+        Ok(mailbox)
     }
 
     fn request<'a>(&self, action: Action<'a>) -> Request<'a> {
@@ -68,7 +76,7 @@ impl Mailbox {
         }
     }
 
-    async fn send(&self, action: Action<'_>) -> Result<Vec<u8>, Refused> {
+    pub(super) async fn send(&self, action: Action<'_>) -> Result<Vec<u8>, Refused> {
         self.post(self.request(action).encode(&self.keys.pair.signing)).await
     }
 
@@ -76,7 +84,12 @@ impl Mailbox {
         let checksum = AnswerChecksum::new(&request);
         let answer = self
             .http
-            .post(&self.url, request, 1 << 24, Duration::from_secs(60))
+            .post(
+                &self.url,
+                with_token(self.token.as_deref(), request),
+                1 << 24,
+                Duration::from_secs(60),
+            )
             .await;
         Ok(checksum.verify(answer.map_err(|error| error.status)?).unwrap())
     }
@@ -98,7 +111,7 @@ impl Mailbox {
     }
 
     /// Sends a request on a new connection, and returns that without reading from it.
-    fn send_unread(&self, relay: &RelayProcess, action: Action<'_>, headers: &str) -> TcpStream {
+    pub(super) fn send_unread(&self, relay: &RelayProcess, action: Action<'_>, headers: &str) -> TcpStream {
         let body = self.request(action).encode(&self.keys.pair.signing);
         let head = format!(
             "POST /mailbox HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Length: {}\r\n{headers}\r\n",
@@ -109,7 +122,7 @@ impl Mailbox {
         socket
     }
 
-    async fn put(&self, pack: u128, parent: Option<u128>, replaces: &[u128]) -> Result<(), Refused> {
+    pub(super) async fn put(&self, pack: u128, parent: Option<u128>, replaces: &[u128]) -> Result<(), Refused> {
         for index in 0..3 {
             let listing = Listing {
                 parent: parent.map(id),
@@ -128,7 +141,7 @@ impl Mailbox {
     }
 
     /// Returns the listed packs. Checks that each is complete, and follows its parent.
-    async fn list(&self) -> Vec<u128> {
+    pub(super) async fn list(&self) -> Vec<u128> {
         let mut packs = Vec::new();
         let answer = self.send(Action::List(None, None)).await.unwrap();
         for pack in read_list(ListHead::split(&answer).unwrap().1).unwrap() {
@@ -231,24 +244,35 @@ async fn a_killed_relay_loses_no_acknowledged_pack() {
 }
 
 #[tokio::test]
-async fn a_mailbox_expires_unless_it_is_visited() {
+async fn files_grow_resume_and_survive_a_restart_until_the_mailbox_is_erased() {
     let data = tempfile::tempdir().unwrap();
-    let relay = RelayProcess::with_data(data.path(), &[]);
-    let folder = |access| {
-        let name = blake3::keyed_hash(&[access; 32], &owner().identity().0).to_hex();
-        data.path().join("mailboxes").join(&name[..2]).join(&name[2..])
+    let (id, bytes) = (
+        FileId([1; 16]),
+        Vec::from_iter((0..300_000_u32).map(|at| (at % 251) as u8)),
+    );
+    let write = |range: std::ops::Range<usize>| Action::Write {
+        id,
+        offset: range.start as u64,
+        total: 300_000,
+        bytes: &bytes[range],
     };
-    for access in [1, 2] {
-        Mailbox::at(&relay, access).await.put(1, None, &[]).await.unwrap();
-        let long_ago = SystemTime::now() - Duration::from_secs(10 * 24 * 60 * 60);
-        fs::File::open(folder(access)).unwrap().set_modified(long_ago).unwrap();
-    }
-    Mailbox::at(&relay, 2).await.list().await;
+    let read = |offset, length| Action::Read { id, offset, length };
+    let relay = RelayProcess::with_data(data.path(), &[]);
+    let mailbox = Mailbox::at(&relay, 1).await;
+    mailbox.send(write(0..100_000)).await.unwrap();
+    assert_eq!(mailbox.send(write(100_001..200_000)).await, Err(Some(STATUS_OUTDATED)));
+    mailbox.send(write(50_000..200_000)).await.unwrap();
     drop(relay);
-    let mut relay = RelayProcess::with_data(data.path(), &["--mailbox-days", "9", "-v"]);
-    let mut log = BufReader::new(relay.child.stderr.as_mut().unwrap()).lines();
-    assert!(log.any(|line| line.unwrap().contains("measured all mailboxes")));
-    assert_eq!([1, 2].map(|access| folder(access).exists()), [false, true]);
+
+    let relay = RelayProcess::with_data(data.path(), &[]);
+    let mailbox = Mailbox::at(&relay, 1).await;
+    assert_eq!(mailbox.send(read(150_000, 100_000)).await.unwrap(), b"");
+    mailbox.send(write(200_000..300_000)).await.unwrap();
+    assert!(mailbox.send(read(99_999, 150_000)).await.unwrap() == bytes[99_999..249_999]);
+    mailbox.send(Action::Erase).await.unwrap();
+    assert_eq!(mailbox.send(read(0, 1)).await.unwrap(), b"");
+    // The log and the index.
+    relay.until("/metrics", &format!("mailbox_bytes {}\n", 2 * 4_096));
 }
 
 #[tokio::test]
@@ -294,11 +318,24 @@ async fn clients_that_do_not_read_a_long_list_hold_little_memory() {
                 .iter()
                 .all(|pack| pack.summary == summary && pack.pack == Some(b"pack"))
     );
+    let stall = || {
+        let sockets = [(); 100].map(|()| mailbox.send_unread(&relay, Action::List(None, None), ""));
+        assert!(sockets.iter().all(|socket| socket.peek(&mut [0]).unwrap() == 1));
+        sockets
+    };
+    // With a bucket, a fixed number of downloads may hold more.
+    let _first = stall();
     let before = super::peak_memory(relay.child.id());
-    let sockets = [(); 100].map(|()| mailbox.send_unread(&relay, Action::List(None, None), ""));
-    assert!(sockets.iter().all(|socket| socket.peek(&mut [0]).unwrap() == 1));
+    let sockets = stall();
     let each = (super::peak_memory(relay.child.id()) - before) / sockets.len() as u64;
-    assert!(each < 400, "{each} KiB per connection");
+    assert!(each < 500, "{each} KiB per connection");
+    let list = mailbox.send(Action::List(None, None)).await.unwrap();
+    assert!(
+        read_list(ListHead::split(&list).unwrap().1)
+            .unwrap()
+            .iter()
+            .all(|pack| pack.summary == summary)
+    );
 }
 
 #[tokio::test]

@@ -3,6 +3,9 @@
 
 #![cfg(unix)]
 
+mod admission;
+#[cfg(feature = "s3")]
+mod bucket;
 mod cluster;
 mod mailboxes;
 mod operations;
@@ -30,6 +33,15 @@ fn command(arguments: &[&str]) -> Command {
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
+    command
+}
+
+/// With the variable `GOSSIPSTORE_TEST_STORAGE`, the folder has only the key, and the mailboxes are
+/// in that bucket.
+fn command_with_data(data: &Path, arguments: &[&str]) -> Command {
+    let mut command = command(&ANY_PORT);
+    command.arg("--data").arg(data).args(arguments);
+    command.args(std::env::var("GOSSIPSTORE_TEST_STORAGE").map(|url| format!("--storage={url}")));
     command
 }
 
@@ -72,11 +84,15 @@ impl RelayProcess {
 
     /// Starts a relay with a data folder.
     fn with_data(data: &Path, arguments: &[&str]) -> Self {
-        Self::spawn(command(&ANY_PORT).arg("--data").arg(data).args(arguments))
+        Self::spawn(&mut command_with_data(data, arguments))
     }
 
     /// Returns the whole answer to a GET request. Each of the `headers` ends with a line break.
     fn get(&self, path: &str, headers: &str) -> String {
+        self.request("GET", path, headers)
+    }
+
+    fn request(&self, method: &str, path: &str, headers: &str) -> String {
         let mut socket = TcpStream::connect(("127.0.0.1", self.port())).unwrap();
         let host = if headers.contains("Host:") {
             ""
@@ -85,7 +101,7 @@ impl RelayProcess {
         };
         write!(
             socket,
-            "GET {path} HTTP/1.1\r\n{host}Connection: close\r\n{headers}\r\n"
+            "{method} {path} HTTP/1.1\r\n{host}Connection: close\r\n{headers}\r\n"
         )
         .unwrap();
         std::io::read_to_string(socket).unwrap()

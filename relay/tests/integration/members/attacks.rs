@@ -129,7 +129,7 @@ async fn a_client_with_all_registrations_loses_some_to_others() {
     for _ in 0..8 {
         let mut client = Client::new(&proxied);
         client.connect().await;
-        for name in 0..16 {
+        for name in 0..128 {
             client.register_default(&name.to_string()).await;
         }
         greedy.push(client);

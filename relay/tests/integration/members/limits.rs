@@ -29,10 +29,10 @@ async fn a_flood_of_registrations_is_refused_and_leaves_one() {
             Ok(_) => registered += 1,
             Err(error) => break error,
         }
-        assert!(registered < 1_000, "the rate limit was not reached");
+        assert!(registered < 10_000, "the rate limit was not reached");
     };
     assert_eq!(refusal, ErrorCode::Unavailable);
-    assert!(registered >= 32, "fewer registrations than a member needs");
+    assert!(registered >= 1_024, "fewer registrations than a member needs");
     assert_eq!(
         flooder.discover(Some("store"), None, None).await,
         Err(ErrorCode::Unavailable)
@@ -64,7 +64,7 @@ async fn a_full_registry_accepts_only_replacements() {
             Ok(_) => registered.push(namespace),
             Err(error) => break error,
         }
-        assert!(registered.len() < 16, "the limit of the relay was not reached");
+        assert!(registered.len() <= 64, "the limit of the relay was not reached");
     };
     assert_eq!(refusal, ErrorCode::Unavailable);
     for namespace in &registered {

@@ -4,6 +4,7 @@
 //! Each test starts its own relay. No test sleeps: it waits for an event, and fails after
 //! [`client::TIMEOUT`].
 
+mod admission;
 mod attacks;
 mod circuits;
 mod client;

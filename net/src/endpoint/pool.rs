@@ -1,0 +1,121 @@
+//! The endpoints of a page or process, and the choice of one for a store.
+
+use std::{
+    io,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use futures::channel::{mpsc, oneshot};
+use gossipstore_core::id::StoreId;
+
+use crate::{limits::STORES_MAX, options::IceServer, replica::SharedReplica, transport::address::RelayAddress};
+
+/// The network endpoints that stores share; see [`Node::sharing`](crate::Node::sharing). Cheap to
+/// clone.
+///
+/// An endpoint has one peer id, one connection to each relay and one link to each other device.
+/// Mostly one endpoint serves all stores. Another one is started for other ICE servers, for the
+/// token of another user, for a second replica of a store, and after 256 stores. It ends with its
+/// last store.
+#[derive(Clone, Debug, Default)]
+pub struct Endpoints(Arc<Mutex<Vec<Running>>>);
+
+#[derive(Debug)]
+struct Running {
+    profile: Profile,
+    stores: Vec<StoreId>,
+    /// Dropping it ends the endpoint. At most one arrival of each store waits here.
+    arrivals: mpsc::UnboundedSender<Arrival>,
+}
+
+/// What all stores of an endpoint have in common.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Profile {
+    /// The STUN and TURN servers of the options. Without them, the relays serve as STUN servers.
+    pub(super) ice: Option<Vec<IceServer>>,
+    /// The user to whom relays charge the connections.
+    pub(super) subject: Option<Arc<str>>,
+}
+
+/// A store that needs a driver.
+#[derive(Debug)]
+pub(super) struct Arrival {
+    pub(super) replica: Arc<SharedReplica>,
+    pub(super) relays: Vec<RelayAddress>,
+    pub(super) seat: Seat,
+    /// Dropped when the store has left.
+    pub(super) left: oneshot::Sender<()>,
+}
+
+/// The place of a store at an endpoint. Dropping it frees that.
+#[derive(Debug)]
+pub(super) struct Seat {
+    endpoints: Endpoints,
+    endpoint: mpsc::UnboundedSender<Arrival>,
+    store: StoreId,
+}
+
+impl Endpoints {
+    /// Sends a store to an endpoint. `start` runs a new one. The receiver resolves when the store
+    /// has left it.
+    pub(super) fn seat(
+        &self,
+        replica: &Arc<SharedReplica>,
+        relays: &[RelayAddress],
+        profile: Profile,
+        start: impl FnOnce(Profile, mpsc::UnboundedReceiver<Arrival>) -> io::Result<()>,
+    ) -> io::Result<oneshot::Receiver<()>> {
+        let store = replica.read(|replica| replica.id());
+        let fits = |endpoint: &Running| {
+            endpoint.profile == profile && endpoint.stores.len() < STORES_MAX && !endpoint.stores.contains(&store)
+        };
+        let mut all = self.lock();
+        let index = match all.iter().position(fits) {
+            Some(index) => index,
+            None => {
+                let (arrivals, receiver) = mpsc::unbounded();
+                start(profile.clone(), receiver)?;
+                all.push(Running {
+                    profile,
+                    stores: Vec::new(),
+                    arrivals,
+                });
+                all.len() - 1
+            }
+        };
+        all[index].stores.push(store);
+        let endpoint = all[index].arrivals.clone();
+        drop(all);
+        let (left, has_left) = oneshot::channel();
+        let seat = Seat {
+            endpoints: self.clone(),
+            endpoint: endpoint.clone(),
+            store,
+        };
+        let arrival = Arrival {
+            replica: Arc::clone(replica),
+            relays: relays.into(),
+            seat,
+            left,
+        };
+        endpoint
+            .unbounded_send(arrival)
+            .map_err(|_| io::Error::other("the runtime has stopped"))?;
+        Ok(has_left)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<Running>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for Seat {
+    fn drop(&mut self) {
+        self.endpoints.lock().retain_mut(|endpoint| {
+            if endpoint.arrivals.same_receiver(&self.endpoint) {
+                endpoint.stores.retain(|store| *store != self.store);
+            }
+            !endpoint.stores.is_empty()
+        });
+    }
+}

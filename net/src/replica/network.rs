@@ -1,0 +1,244 @@
+//! The state that a store shares with its driver at an endpoint, and with the task for mailboxes.
+
+use std::{sync::atomic::Ordering, task::Context, time::Duration};
+
+use gossipstore_core::{id::Peer, replica::Input, time::Timestamp};
+use libp2p::PeerId;
+use web_time::Instant;
+
+use super::{Outgoing, Phase, SharedReplica, State, events::NodeEvent, peer_numbers::PeerNumbers};
+use crate::{
+    link::rate_limit::Cost, options::Token, runtime::pace::Pace, status::RelayState, transport::address::RelayAddress,
+};
+
+/// A relay reports whole seconds, and its answer takes time. A smaller difference is no difference.
+const CLOCK_TOLERANCE_MS: u64 = 5_000;
+
+const DISCONNECTED: &str = "the application has disconnected the store; call `reconnect`";
+
+/// How a store wants to use the network.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Settings {
+    /// Whether the application has switched the network off.
+    pub(crate) is_disconnected: bool,
+    pub(crate) needs_token: bool,
+    pub(crate) token: Option<Token>,
+    /// The relays that a cluster has named.
+    pub(crate) referred: Vec<RelayAddress>,
+    /// How often a caller has reported a change of the network.
+    pub(crate) network_changes: u64,
+}
+
+impl Settings {
+    /// Returns whether the relays may be used.
+    pub(crate) fn is_online(&self) -> bool {
+        !self.is_disconnected && (self.token.is_some() || !self.needs_token)
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct NetworkState {
+    pub(super) settings: Settings,
+    pub(super) peer_numbers: PeerNumbers,
+    pace: Pace,
+    /// The peer whose frame or message left the replica with unfinished work.
+    work_source: Option<Peer>,
+    /// The time of that work, until the driver has charged it to the peer's rate limit.
+    uncharged: Option<(Peer, Duration)>,
+    /// The members whose links have waited too long for their admission.
+    pub(super) overdue: Vec<PeerId>,
+    /// The times of the relays at an instant, and the last value of [`Input::RelayClock`].
+    relay_times: Vec<(Timestamp, Instant)>,
+    relay_ahead_ms: Option<i64>,
+}
+
+// Called by the handle and the task for mailboxes.
+impl SharedReplica {
+    pub(crate) fn settings(&self) -> Settings {
+        self.lock().network.settings.clone()
+    }
+
+    /// Changes the settings, and tells all who follow them.
+    pub(crate) fn update_settings(&self, update: impl FnOnce(&mut Settings)) {
+        {
+            let mut state = self.lock();
+            update(&mut state.network.settings);
+            state.subscribers.notify(&NodeEvent::StatusChanged);
+        }
+        self.wake_all();
+    }
+
+    pub(crate) fn is_disconnected(&self) -> bool {
+        self.lock().network.settings.is_disconnected
+    }
+
+    pub(crate) fn set_disconnected(&self, is_disconnected: bool) {
+        {
+            let state = &mut *self.lock();
+            let was_disconnected = std::mem::replace(&mut state.network.settings.is_disconnected, is_disconnected);
+            // At once, so that no upload begins while the connections close, and so that a call
+            // right after the end waits for the relays.
+            for relay in state.relays.iter_mut().filter(|_| was_disconnected != is_disconnected) {
+                relay.fail(DISCONNECTED);
+                if !is_disconnected {
+                    (relay.state, relay.error) = (RelayState::Connecting, None);
+                }
+            }
+        }
+        self.update_settings(|settings| settings.network_changes += 1);
+    }
+
+    pub(crate) fn set_token(&self, token: Result<Token, String>) {
+        match token {
+            Ok(token) => self.update_settings(|settings| settings.token = Some(token)),
+            Err(reason) if self.settings().token.is_none() => {
+                let mut relays = self.relays();
+                relays.iter_mut().for_each(|relay| relay.fail(&reason));
+                self.set_relay_status(relays);
+            }
+            Err(reason) => tracing::info!(reason, "the token was not renewed"),
+        }
+    }
+
+    pub(crate) fn pace(&self) -> Pace {
+        self.lock().network.pace
+    }
+}
+
+// Called by the node.
+impl SharedReplica {
+    /// Gives the replica an [`Input::Tick`]. Work that a peer has left counts towards its rate
+    /// limit.
+    pub(crate) fn tick(&self) {
+        let mut state = self.lock();
+        // The own clock may have jumped.
+        state.report_relay_clock();
+        let start = Instant::now();
+        state.feed(Input::Tick);
+        if let Some(peer) = state.network.work_source {
+            let before = state.network.uncharged.filter(|(other, _)| *other == peer);
+            state.network.uncharged = Some((peer, start.elapsed() + before.map(|(_, work)| work).unwrap_or_default()));
+            state.network.work_source = Some(peer).filter(|_| state.replica.has_work());
+        }
+    }
+
+    pub(super) fn wake_all(&self) {
+        self.node.wake();
+        self.wake_driver();
+    }
+
+    pub(super) fn wake_driver(&self) {
+        self.is_driver_woken.store(true, Ordering::Release);
+        self.driver.wake();
+    }
+}
+
+// Called by the driver.
+impl SharedReplica {
+    /// Registers the driver's waker. Returns whether it was woken since the last call.
+    pub(crate) fn poll_driver(&self, cx: &mut Context<'_>) -> bool {
+        self.driver.register(cx.waker());
+        self.is_driver_woken.swap(false, Ordering::AcqRel)
+    }
+
+    /// Lets the node handle the consequences of the driver's inputs.
+    pub(crate) fn wake_node(&self) {
+        self.node.wake();
+    }
+
+    /// Gives the replica an input that comes from a peer. Returns the cost, which counts towards
+    /// the peer's rate limit.
+    pub(crate) fn feed_from(&self, peer: Peer, input: Input) -> Cost {
+        let mut state = self.lock();
+        let (start, staged, was_busy) = (
+            Instant::now(),
+            state.replica.staged_bytes(peer),
+            state.replica.has_work(),
+        );
+        state.feed(input);
+        if !was_busy {
+            state.network.work_source = state.replica.has_work().then_some(peer);
+        }
+        Cost {
+            bytes: state.replica.staged_bytes(peer).saturating_sub(staged),
+            work: start.elapsed(),
+        }
+    }
+
+    pub(crate) fn take_uncharged_work(&self) -> Option<(Peer, Duration)> {
+        self.lock().network.uncharged.take()
+    }
+
+    /// Returns the members whose links have waited too long for their admission.
+    pub(crate) fn take_overdue_links(&self) -> Vec<PeerId> {
+        std::mem::take(&mut self.lock().network.overdue)
+    }
+
+    /// Returns the sender of each frame that the replica has refused since the last call. The
+    /// replica may refuse an input long after it was given.
+    pub(crate) fn take_violations(&self) -> Vec<Peer> {
+        let state = &mut *self.lock();
+        let locals = &state.locals;
+        let from_members = state.violations.extract_if(.., |peer| !locals.contains_key(peer));
+        from_members.collect()
+    }
+
+    /// Returns the next frame or message to send.
+    pub(crate) fn next_outgoing(&self) -> Option<Outgoing> {
+        self.lock().outgoing.pop()
+    }
+
+    /// Returns the number of a member. It gets the same one again, also from another endpoint.
+    pub(crate) fn peer_number(&self, member: &PeerId) -> Peer {
+        self.lock().network.peer_numbers.get_or_assign(member)
+    }
+
+    pub(crate) fn set_pace(&self, pace: Pace) {
+        self.lock().network.pace = pace;
+    }
+
+    pub(crate) fn set_relay_times(&self, times: Vec<(Timestamp, Instant)>) {
+        let mut state = self.lock();
+        state.network.relay_times = times;
+        state.report_relay_clock();
+    }
+}
+
+impl State {
+    pub(super) fn has_work_for_driver(&self) -> bool {
+        !self.outgoing.is_empty()
+            || !self.violations.is_empty()
+            || !self.network.overdue.is_empty()
+            || self.network.uncharged.is_some()
+    }
+
+    /// Tells the replica the time of the relay whose clock is nearest to its own.
+    fn report_relay_clock(&mut self) {
+        let now = self.clock.now();
+        let ahead = |(time, at): &(Timestamp, Instant)| {
+            (*time + at.elapsed())
+                .0
+                .cast_signed()
+                .saturating_sub(now.0.cast_signed())
+        };
+        let Some(ahead_ms) = self
+            .network
+            .relay_times
+            .iter()
+            .map(ahead)
+            .min_by_key(|ms| ms.unsigned_abs())
+        else {
+            return;
+        };
+        let ahead_ms = if ahead_ms.unsigned_abs() <= CLOCK_TOLERANCE_MS {
+            0
+        } else {
+            ahead_ms
+        };
+        let has_changed = |last: i64| last.abs_diff(ahead_ms) > CLOCK_TOLERANCE_MS;
+        if self.phase == Phase::Open && self.network.relay_ahead_ms.is_none_or(has_changed) {
+            self.network.relay_ahead_ms = Some(ahead_ms);
+            self.feed(Input::RelayClock { ahead_ms });
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! The connections and the traffic of each subject. They exist in memory only.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Instant,
+};
+
+use super::{denial::Denial, options::TokenOptions};
+use crate::{
+    source::Source,
+    token_bucket::{Rate, TokenBucket},
+};
+
+/// Number of accounts from which on the idle ones are removed.
+const PRUNE_THRESHOLD: usize = 1_024;
+
+/// The accounts of all subjects that have used the relay lately.
+#[derive(Debug)]
+pub(crate) struct Accounts {
+    connections_max: usize,
+    traffic: Rate,
+    accounts: Mutex<HashMap<Arc<str>, Arc<Account>>>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Account {
+    pub(crate) subject: Arc<str>,
+    /// Stands for the subject in all limits that otherwise apply to an address.
+    pub(crate) source: Source,
+    /// The bytes of its circuits and of its requests to mailboxes.
+    pub(crate) traffic: Arc<Mutex<TokenBucket>>,
+    /// Each connection holds a clone.
+    connections: Arc<()>,
+    connections_max: usize,
+}
+
+/// Counts as one connection of an account.
+#[derive(Debug)]
+pub(super) struct Seat(#[expect(dead_code, reason = "its clones are counted")] Arc<()>);
+
+impl Accounts {
+    pub(super) fn new(options: &TokenOptions) -> Self {
+        let burst = options.subject_bytes_per_day;
+        Self {
+            connections_max: options.subject_connections,
+            traffic: Rate {
+                burst,
+                per_second: burst.div_ceil(24 * 60 * 60).max(1),
+            },
+            accounts: Mutex::default(),
+        }
+    }
+
+    pub(super) fn open(&self, subject: &Arc<str>, now: Instant) -> Arc<Account> {
+        let mut accounts = lock(&self.accounts);
+        if accounts.len() >= PRUNE_THRESHOLD && accounts.len() == accounts.capacity() {
+            accounts.retain(|_, account| Arc::strong_count(account) > 1 || !lock(&account.traffic).is_full(now));
+        }
+        let new = || {
+            Arc::new(Account {
+                subject: Arc::clone(subject),
+                source: Source::subject(subject),
+                traffic: Arc::new(Mutex::new(TokenBucket::new(self.traffic, now))),
+                connections: Arc::default(),
+                connections_max: self.connections_max,
+            })
+        };
+        Arc::clone(accounts.entry(Arc::clone(subject)).or_insert_with(new))
+    }
+
+    pub(crate) fn all(&self) -> Vec<Arc<Account>> {
+        lock(&self.accounts).values().cloned().collect()
+    }
+}
+
+impl Account {
+    pub(crate) fn connections(&self) -> usize {
+        Arc::strong_count(&self.connections) - 1
+    }
+
+    pub(super) fn take_seat(&self) -> Result<Seat, Denial> {
+        let max = self.connections_max;
+        (self.connections() < max)
+            .then(|| Seat(Arc::clone(&self.connections)))
+            .ok_or(Denial::TooManyConnections { max })
+    }
+
+    /// Counts bytes, even beyond the limit.
+    pub(crate) fn charge(&self, bytes: usize, now: Instant) {
+        lock(&self.traffic).take(bytes as u64, now);
+    }
+
+    /// Returns whether the limit allows more bytes.
+    pub(crate) fn has_traffic_left(&self, now: Instant) -> bool {
+        lock(&self.traffic).try_take_all(0, now)
+    }
+
+    /// Returns how many bytes of the daily limit are used.
+    pub(crate) fn traffic_bytes(&self, now: Instant) -> u64 {
+        lock(&self.traffic).used(now)
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,120 @@
+//! Reads the bytes of a [`Blob`](super::index::Blob), and measures it.
+
+use std::{
+    collections::VecDeque,
+    fmt,
+    io::{self, Read},
+    ops::Range,
+    sync::Arc,
+};
+
+use super::index::Piece;
+use crate::storage::{Name, ObjectId, Objects};
+
+/// Size of a block on a disk, in bytes. Most file systems store even one byte in a whole block, so
+/// every limit counts whole blocks.
+pub(super) const BLOCK_BYTES: u64 = 4 * 1024;
+
+/// Returns the room that so many bytes take in whole blocks.
+pub(super) fn in_blocks(length: u64) -> u64 {
+    length.checked_next_multiple_of(BLOCK_BYTES).unwrap_or(u64::MAX)
+}
+
+pub(super) fn length(blob: &[Piece]) -> u64 {
+    blob.iter().map(Piece::length).sum()
+}
+
+pub(super) fn objects(blob: &[Piece]) -> impl Iterator<Item = ObjectId> + '_ {
+    blob.iter().filter_map(Piece::object)
+}
+
+impl Piece {
+    pub(super) fn length(&self) -> u64 {
+        match self.object_length {
+            0 => self.bytes.len() as u64,
+            length => length,
+        }
+    }
+
+    pub(super) fn object(&self) -> Option<ObjectId> {
+        let id = self.bytes[..].try_into().ok();
+        id.filter(|_| self.object_length > 0).map(ObjectId)
+    }
+}
+
+/// The objects of one mailbox.
+#[derive(Clone, Debug)]
+pub(super) struct Blobs {
+    pub(super) storage: Arc<dyn Objects>,
+    pub(super) name: Name,
+}
+
+/// Reads a part of a blob, one object after the other.
+///
+/// Bytes that the storage has lost read as zeros. Members check all bytes, and replace a pack that
+/// is damaged; an error would keep them from the other packs.
+pub(super) struct BlobReader {
+    blobs: Blobs,
+    current: Box<dyn Read + Send>,
+    rest: VecDeque<(Piece, Range<u64>)>,
+}
+
+impl Blobs {
+    pub(super) fn reader(&self, blob: &[Piece], range: Range<u64>) -> BlobReader {
+        let mut end = 0;
+        let overlap = |piece: &Piece| {
+            let start = end;
+            end += piece.length();
+            let within = range.start.saturating_sub(start)..range.end.min(end).saturating_sub(start);
+            (!within.is_empty()).then(|| (piece.clone(), within))
+        };
+        BlobReader {
+            blobs: self.clone(),
+            current: Box::new(io::empty()),
+            rest: blob.iter().filter_map(overlap).collect(),
+        }
+    }
+
+    pub(super) fn read(&self, blob: &[Piece]) -> io::Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        self.reader(blob, 0..u64::MAX).read_to_end(&mut bytes)?;
+        Ok(bytes)
+    }
+
+    fn open(&self, piece: Piece, range: Range<u64>) -> io::Result<Box<dyn Read + Send>> {
+        let count = range.end - range.start;
+        let bytes = match piece.object() {
+            Some(id) => self.storage.open(self.name, id, range)?.unwrap_or_else(|| {
+                tracing::warn!(mailbox = %self.name, object = %id, "an object is missing");
+                Box::new(io::empty())
+            }),
+            None => {
+                let mut bytes = io::Cursor::new(piece.bytes);
+                bytes.set_position(range.start);
+                Box::new(bytes)
+            }
+        };
+        Ok(Box::new(bytes.chain(io::repeat(0)).take(count)))
+    }
+}
+
+impl Read for BlobReader {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let count = self.current.read(buffer)?;
+            if count > 0 || buffer.is_empty() {
+                return Ok(count);
+            }
+            let Some((piece, range)) = self.rest.pop_front() else {
+                return Ok(0);
+            };
+            self.current = self.blobs.open(piece, range)?;
+        }
+    }
+}
+
+impl fmt::Debug for BlobReader {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("BlobReader").finish_non_exhaustive()
+    }
+}

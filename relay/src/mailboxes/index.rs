@@ -1,0 +1,175 @@
+//! The index of a mailbox, and the tables of its files: their fields and their bytes.
+//!
+//! ```text
+//! stored = copy, copy
+//! copy   = the message in protobuf, its BLAKE3 hash keyed by the format's name
+//! ```
+//!
+//! Everything in a mailbox depends on these bytes, so a flipped bit must not lose them. All times
+//! are seconds since 1970.
+
+use prost::Message;
+
+const FORMAT_KEY: &[u8; 32] = b"GossipStore mailbox, version two";
+
+/// The state of a mailbox.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Index {
+    /// New random bytes with each change, because a bucket may derive versions from contents.
+    #[prost(bytes = "vec", tag = "1")]
+    pub(super) revision: Vec<u8>,
+    /// The last visit of a member, to a day.
+    #[prost(uint64, tag = "2")]
+    pub(super) visited: u64,
+    /// The name of the store in the cluster, or nothing.
+    #[prost(bytes = "vec", tag = "3")]
+    pub(super) locator: Vec<u8>,
+    /// The membership log, and its hash.
+    #[prost(message, repeated, tag = "4")]
+    pub(super) log: Blob,
+    #[prost(bytes = "vec", tag = "5")]
+    pub(super) log_hash: Vec<u8>,
+    /// The listed packs, oldest first.
+    #[prost(message, repeated, tag = "6")]
+    pub(super) packs: Vec<Pack>,
+    /// The replaced packs that can still be read, oldest first.
+    #[prost(message, repeated, tag = "7")]
+    pub(super) replaced: Vec<Pack>,
+    /// The unfinished uploads, the one with the latest part last.
+    #[prost(message, repeated, tag = "8")]
+    pub(super) uploads: Vec<Pack>,
+    /// The tables of the files, by their number. Empty if there never was a file.
+    #[prost(message, repeated, tag = "9")]
+    pub(super) shards: Vec<Shard>,
+    /// Assigns files to tables, so that a writer cannot put all into one.
+    #[prost(bytes = "vec", tag = "10")]
+    pub(super) salt: Vec<u8>,
+    /// The subject that has stored the first byte, or nothing.
+    #[prost(string, tag = "11")]
+    pub(super) creator: String,
+    /// The bytes that count towards the quota of each subject.
+    #[prost(message, repeated, tag = "12")]
+    pub(super) charges: Vec<Charge>,
+}
+
+/// Bytes in pieces.
+pub(super) type Blob = Vec<Piece>;
+
+/// An object, or a few bytes that lie in the index itself.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Piece {
+    /// The id of the object, or the bytes.
+    #[prost(bytes = "vec", tag = "1")]
+    pub(super) bytes: Vec<u8>,
+    /// The length of the object, or 0 for bytes in the index.
+    #[prost(uint64, tag = "2")]
+    pub(super) object_length: u64,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Pack {
+    #[prost(bytes = "vec", tag = "1")]
+    pub(super) id: Vec<u8>,
+    /// Empty for a snapshot.
+    #[prost(bytes = "vec", tag = "2")]
+    pub(super) parent: Vec<u8>,
+    #[prost(message, repeated, tag = "3")]
+    pub(super) data: Blob,
+    #[prost(message, repeated, tag = "4")]
+    pub(super) summary: Blob,
+    /// The time of its last part, or at which it was replaced.
+    #[prost(uint64, tag = "5")]
+    pub(super) modified: u64,
+}
+
+/// A [`FileTable`], and the facts that are needed without reading it.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Shard {
+    #[prost(message, repeated, tag = "1")]
+    pub(super) table: Blob,
+    /// The room that its files take, in bytes.
+    #[prost(uint64, tag = "2")]
+    pub(super) size: u64,
+    #[prost(uint64, tag = "3")]
+    pub(super) count: u64,
+    /// The earliest [`File::garbage_since`].
+    #[prost(uint64, optional, tag = "4")]
+    pub(super) garbage_since: Option<u64>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct FileTable {
+    /// Sorted by id.
+    #[prost(message, repeated, tag = "1")]
+    pub(super) files: Vec<File>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct File {
+    #[prost(bytes = "vec", tag = "1")]
+    pub(super) id: Vec<u8>,
+    #[prost(message, repeated, tag = "2")]
+    pub(super) data: Blob,
+    /// The time from which on members no longer name it.
+    #[prost(uint64, optional, tag = "3")]
+    pub(super) garbage_since: Option<u64>,
+}
+
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(super) struct Charge {
+    /// Empty for requests without a token.
+    #[prost(string, tag = "1")]
+    pub(super) subject: String,
+    #[prost(uint64, tag = "2")]
+    pub(super) bytes: u64,
+}
+
+pub(super) fn encode(message: &impl Message) -> Vec<u8> {
+    let mut copy = message.encode_to_vec();
+    copy.extend(blake3::keyed_hash(FORMAT_KEY, &copy).as_bytes());
+    copy.repeat(2)
+}
+
+/// Returns `None` if both copies are damaged.
+pub(super) fn decode<M: Message + Default>(stored: &[u8]) -> Option<M> {
+    let (first, second) = stored.split_at(stored.len() / 2);
+    [first, second].into_iter().find_map(|copy| {
+        let (message, hash) = copy.split_last_chunk()?;
+        (blake3::keyed_hash(FORMAT_KEY, message) == *hash).then(|| M::decode(message).ok())?
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn survives_any_flipped_bit_and_detects_worse() {
+        let index = Index {
+            creator: "ann".into(),
+            visited: 7,
+            ..Index::default()
+        };
+        let stored = encode(&index);
+        for bit in 0..8 * stored.len() {
+            let mut damaged = stored.clone();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            assert_eq!(decode(&damaged).as_ref(), Some(&index));
+            damaged[(bit / 8 + stored.len() / 2) % stored.len()] ^= 1;
+            assert_eq!(decode::<Index>(&damaged), None);
+        }
+        assert_eq!(decode::<Index>(&[]), None);
+    }
+
+    #[test]
+    fn an_empty_index_is_short_enough_for_a_listing_to_skip_it() {
+        assert_eq!(
+            encode(&Index {
+                revision: vec![0; 16],
+                ..Index::default()
+            })
+            .len(),
+            100
+        );
+    }
+}

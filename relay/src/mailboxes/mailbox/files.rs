@@ -1,0 +1,200 @@
+//! The files of a mailbox: sealed bytes that grow at their end.
+//!
+//! They are listed in several tables beside the index, so that a request for packs does not read
+//! them, and a write rewrites only one. A file that members no longer name becomes garbage, until
+//! one names it again or it is deleted.
+
+use std::{collections::HashSet, io, mem};
+
+use gossipstore_relay_protocol::mailbox::{FileId, NAMED_FILES_MAX};
+
+use super::Mailbox;
+use crate::{
+    mailboxes::{
+        blob::{self, in_blocks},
+        index::{self, Blob, File, FileTable, Shard},
+        refusal::Refusal,
+    },
+    storage::ObjectId,
+};
+
+/// Seconds for which a file stays after members have stopped naming it, if there is room.
+pub(in crate::mailboxes) const GARBAGE_RETENTION: u64 = 24 * 60 * 60;
+
+const SHARDS: usize = 16;
+
+/// The most files of a mailbox: those that members can name, and as much garbage.
+const FILES_MAX: u64 = 2 * NAMED_FILES_MAX as u64;
+
+impl Mailbox {
+    /// Returns the room that the files take, with the garbage, in bytes.
+    pub(in crate::mailboxes) fn files_size(&self) -> u64 {
+        self.index.shards.iter().map(|shard| shard.size).sum()
+    }
+
+    /// Returns the bytes of a file, also of garbage. A missing file has none.
+    pub(in crate::mailboxes) fn file(&self, id: FileId) -> io::Result<Blob> {
+        let mut table = self.table(self.shard_of(id))?;
+        Ok(find(&table, id)
+            .map(|at| table.swap_remove(at).data)
+            .unwrap_or_default())
+    }
+
+    /// Returns the length of each file. Garbage counts as missing.
+    pub(in crate::mailboxes) fn file_lengths(&self, ids: &[FileId]) -> io::Result<Vec<u64>> {
+        let mut lengths = vec![0; ids.len()];
+        for (shard, positions) in self
+            .by_shard(ids)
+            .iter()
+            .enumerate()
+            .filter(|(_, positions)| !positions.is_empty())
+        {
+            fill_lengths(&self.table(shard)?, ids, positions, &mut lengths);
+        }
+        Ok(lengths)
+    }
+
+    /// Keeps these files, and returns the length of each. With `is_complete`, all others become
+    /// garbage.
+    pub(in crate::mailboxes) fn name_files(&mut self, ids: &[FileId], is_complete: bool) -> io::Result<Vec<u64>> {
+        let named: HashSet<_> = ids.iter().map(|id| &id.0[..]).collect();
+        let mut lengths = vec![0; ids.len()];
+        for (shard, positions) in self.by_shard(ids).iter().enumerate() {
+            if positions.is_empty() && !is_complete {
+                continue;
+            }
+            let mut table = self.table(shard)?;
+            let mut is_changed = false;
+            for file in &mut table {
+                let since = file.garbage_since.or(is_complete.then_some(self.now));
+                let since = since.filter(|_| !named.contains(&file.id[..]));
+                is_changed |= mem::replace(&mut file.garbage_since, since) != since;
+            }
+            fill_lengths(&table, ids, positions, &mut lengths);
+            if is_changed {
+                self.set_table(shard, table)?;
+            }
+        }
+        Ok(lengths)
+    }
+
+    /// Stores the bytes that a file lacks of these. `admit` gets the present size of all files and
+    /// the room that the bytes add, and may refuse them.
+    pub(in crate::mailboxes) fn write_file(
+        &mut self,
+        id: FileId,
+        offset: u64,
+        bytes: &[u8],
+        admit: impl FnOnce(u64, u64) -> Result<(), Refusal>,
+    ) -> Result<(), Refusal> {
+        if self.index.shards.is_empty() {
+            self.index.salt = ObjectId::random()?.0.into();
+        }
+        let shard = self.shard_of(id);
+        let mut table = self.table(shard)?;
+        let position = find(&table, id);
+        let stored = position.map_or(0, |at| blob::length(&table[at].data));
+        let known = stored.checked_sub(offset).ok_or(Refusal::Gap { stored })?;
+        let new = usize::try_from(known)
+            .ok()
+            .and_then(|known| bytes.get(known..))
+            .unwrap_or_default();
+        if new.is_empty() && !position.is_ok_and(|at| table[at].garbage_since.is_some()) {
+            return Ok(());
+        }
+        if position.is_err() && self.index.shards.iter().map(|shard| shard.count).sum::<u64>() >= FILES_MAX {
+            return Err(Refusal::TooManyFiles { max: FILES_MAX });
+        }
+        admit(
+            self.files_size(),
+            in_blocks(stored + new.len() as u64) - in_blocks(stored),
+        )?;
+        let at = position.unwrap_or_else(|at| {
+            table.insert(
+                at,
+                File {
+                    id: id.0.into(),
+                    ..File::default()
+                },
+            );
+            at
+        });
+        table[at].data = self.append(&table[at].data, new)?;
+        table[at].garbage_since = None;
+        Ok(self.set_table(shard, table)?)
+    }
+
+    /// Deletes the files that have been garbage for so many seconds.
+    pub(in crate::mailboxes) fn collect_garbage(&mut self, retention: u64) -> io::Result<()> {
+        let now = self.now;
+        let is_due = |since: Option<u64>| since.is_some_and(|since| now.saturating_sub(since) >= retention);
+        for shard in 0..self.index.shards.len() {
+            if is_due(self.index.shards[shard].garbage_since) {
+                let (garbage, kept): (Vec<_>, _) = self
+                    .table(shard)?
+                    .into_iter()
+                    .partition(|file| is_due(file.garbage_since));
+                self.set_table(shard, kept)?;
+                garbage.iter().for_each(|file| self.drop_blob(&file.data));
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads a table. A damaged one is empty, and members upload its files again.
+    pub(super) fn table(&self, shard: usize) -> io::Result<Vec<File>> {
+        let Some(shard) = self.index.shards.get(shard).filter(|shard| shard.count > 0) else {
+            return Ok(Vec::new());
+        };
+        let table = index::decode::<FileTable>(&self.blobs.read(&shard.table)?);
+        if table.is_none() {
+            tracing::warn!(mailbox = %self.blobs.name, "a table of files is damaged");
+        }
+        Ok(table.unwrap_or_default().files)
+    }
+
+    fn set_table(&mut self, at: usize, files: Vec<File>) -> io::Result<()> {
+        let shard = Shard {
+            size: files.iter().map(|file| in_blocks(blob::length(&file.data))).sum(),
+            count: files.len() as u64,
+            garbage_since: files.iter().filter_map(|file| file.garbage_since).min(),
+            table: if files.is_empty() {
+                Blob::new()
+            } else {
+                self.store(&index::encode(&FileTable { files }))?
+            },
+        };
+        let shards = &mut self.change().shards;
+        shards.resize_with(SHARDS, Shard::default);
+        let old = mem::replace(&mut shards[at], shard);
+        self.drop_blob(&old.table);
+        Ok(())
+    }
+
+    fn shard_of(&self, id: FileId) -> usize {
+        let hash = blake3::Hasher::new().update(&self.index.salt).update(&id.0).finalize();
+        usize::from(hash.as_bytes()[0]) % SHARDS
+    }
+
+    /// Returns for each table the positions of its files in a list.
+    fn by_shard(&self, ids: &[FileId]) -> [Vec<usize>; SHARDS] {
+        let mut positions = [const { Vec::new() }; SHARDS];
+        ids.iter()
+            .enumerate()
+            .for_each(|(at, id)| positions[self.shard_of(*id)].push(at));
+        positions
+    }
+}
+
+fn find(table: &[File], id: FileId) -> Result<usize, usize> {
+    table.binary_search_by(|file| file.id[..].cmp(&id.0))
+}
+
+fn fill_lengths(table: &[File], ids: &[FileId], positions: &[usize], lengths: &mut [u64]) {
+    for &position in positions {
+        let file = find(table, ids[position]).ok().map(|at| &table[at]);
+        lengths[position] = file
+            .filter(|file| file.garbage_since.is_none())
+            .map_or(0, |file| blob::length(&file.data));
+    }
+}

@@ -1,0 +1,201 @@
+//! The packs of a mailbox: their upload in parts, and the rules of the list.
+
+use std::{collections::HashSet, mem};
+
+use gossipstore_relay_protocol::mailbox::{ListDigest, Listing, PACKS_MAX, PackId, Part};
+
+use super::Mailbox;
+use crate::mailboxes::{
+    blob::{self, in_blocks},
+    index::Pack,
+    quota::Growth,
+    refusal::Refusal,
+};
+
+/// Seconds for which a replaced pack can still be read, by members that have just read the list.
+const REPLACED_RETENTION: u64 = 10 * 60;
+
+/// Seconds after which an upload without new parts is deleted. Until then, a member's next visit
+/// resumes it.
+const UPLOAD_RETENTION: u64 = 24 * 60 * 60;
+
+/// Maximum number of unfinished uploads. The oldest one makes room for a new one. Members upload
+/// one pack at a time, and most packs in a single request.
+const UPLOADS_MAX: usize = 16;
+
+impl Pack {
+    pub(in crate::mailboxes) fn pack_id(&self) -> PackId {
+        PackId(self.id[..].try_into().unwrap_or_default())
+    }
+
+    pub(in crate::mailboxes) fn parent_id(&self) -> Option<PackId> {
+        self.parent[..].try_into().ok().map(PackId)
+    }
+
+    pub(super) fn size(&self) -> u64 {
+        in_blocks(blob::length(&self.data) + blob::length(&self.summary))
+    }
+}
+
+impl Mailbox {
+    pub(in crate::mailboxes) fn digest(&self) -> ListDigest {
+        self.index.packs.iter().map(Pack::pack_id).collect()
+    }
+
+    /// Returns a pack that is listed, or was until a few minutes ago.
+    pub(in crate::mailboxes) fn pack(&self, id: PackId) -> Option<&Pack> {
+        self.index
+            .packs
+            .iter()
+            .chain(&self.index.replaced)
+            .find(|pack| pack.id == id.0)
+    }
+
+    /// Stores a part of a pack, and lists the pack with its last part. `admit` may refuse the new
+    /// bytes. Returns how many bytes of the pack are stored.
+    pub(in crate::mailboxes) fn put(
+        &mut self,
+        part: &Part<'_>,
+        admit: impl FnOnce(Growth) -> Result<(), Refusal>,
+    ) -> Result<u64, Refusal> {
+        if let Some(pack) = self.pack(part.id) {
+            // The client repeats a request whose answer was lost.
+            return Ok(blob::length(&pack.data));
+        }
+        let upload = self.index.uploads.iter().find(|upload| upload.id == part.id.0);
+        let before = upload.map(|upload| upload.data.clone()).unwrap_or_default();
+        let stored = blob::length(&before);
+        let end = part.offset.saturating_add(part.bytes.len() as u64);
+        let replaced = match &part.listing {
+            Some(listing) => self.check(listing)?,
+            None if end <= stored => return Ok(stored),
+            None => HashSet::new(),
+        };
+        let new = match part.bytes {
+            _ if end == stored => &[],
+            bytes if part.offset == stored => bytes,
+            _ => return Err(Refusal::Gap { stored }),
+        };
+        if let Err(refusal) = admit(self.growth(part, stored, &replaced)) {
+            // The rest would be refused, too.
+            self.drop_packs(|mailbox| &mut mailbox.index.uploads, |_, upload| upload.id == part.id.0);
+            return Err(refusal);
+        }
+        let is_whole = stored == 0 && part.listing.is_some();
+        let pack = Pack {
+            id: part.id.0.into(),
+            parent: part
+                .listing
+                .iter()
+                .flat_map(|listing| listing.parent)
+                .flat_map(|id| id.0)
+                .collect(),
+            data: if is_whole {
+                self.store(new)?
+            } else {
+                self.append(&before, new)?
+            },
+            summary: self.store(part.listing.as_ref().map_or(&[], |listing| listing.summary))?,
+            modified: self.now,
+        };
+        let now = self.now;
+        let index = self.change();
+        index.uploads.retain(|upload| upload.id != pack.id);
+        let unlisted = index.packs.extract_if(.., |pack| replaced.contains(&pack.pack_id()));
+        index
+            .replaced
+            .extend(unlisted.map(|pack| Pack { modified: now, ..pack }));
+        match part.listing {
+            Some(_) => index.packs.push(pack),
+            None => index.uploads.push(pack),
+        }
+        Ok(end)
+    }
+
+    /// Deletes the uploads and the replaced packs that are too old or too many, or take more than
+    /// `bytes_max`. A member that still wants a replaced pack reads the list again.
+    pub(in crate::mailboxes) fn trim(&mut self, bytes_max: u64) {
+        let now = self.now;
+        let is_older = |pack: &Pack, seconds| now.saturating_sub(pack.modified) >= seconds;
+        self.drop_packs(
+            |mailbox| &mut mailbox.index.uploads,
+            |newer, upload| newer >= UPLOADS_MAX || is_older(upload, UPLOAD_RETENTION),
+        );
+        let mut bytes = 0;
+        self.drop_packs(
+            |mailbox| &mut mailbox.index.replaced,
+            |newer, pack| {
+                bytes += pack.size();
+                newer >= PACKS_MAX || bytes > bytes_max || is_older(pack, REPLACED_RETENTION)
+            },
+        );
+    }
+
+    /// Deletes packs of a list. `is_dropped` gets them newest first, with the number of newer ones.
+    fn drop_packs(&mut self, list: fn(&mut Self) -> &mut Vec<Pack>, mut is_dropped: impl FnMut(usize, &Pack) -> bool) {
+        for (newer, pack) in mem::take(list(self)).into_iter().rev().enumerate() {
+            if is_dropped(newer, &pack) {
+                self.drop_objects(blob::objects(&pack.data).chain(blob::objects(&pack.summary)).collect());
+            } else {
+                list(self).push(pack);
+            }
+        }
+        list(self).reverse();
+    }
+
+    /// Returns what a part adds to the mailbox, of which `stored` bytes are there already.
+    fn growth(&self, part: &Part<'_>, stored: u64, replaced: &HashSet<PackId>) -> Growth {
+        let summary = part.listing.as_ref().map_or(0, |listing| listing.summary.len());
+        let size = in_blocks(part.offset + (part.bytes.len() + summary) as u64);
+        let sum = |packs: &[Pack], counts: &dyn Fn(PackId) -> bool| -> u64 {
+            packs.iter().filter(|pack| counts(pack.pack_id())).map(Pack::size).sum()
+        };
+        let (packs, added) = (&self.index.packs, size - in_blocks(stored));
+        // Uploads and listed packs are limited separately, so that a full mailbox can be merged.
+        let Some(listing) = &part.listing else {
+            let mailbox = sum(&self.index.uploads, &|id| id != part.id) + size;
+            return Growth {
+                mailbox,
+                added,
+                credit: sum(packs, &|_| true),
+                is_exempt: false,
+            };
+        };
+        // A full mailbox still takes a new key pack, which is longer by what the log has grown.
+        let may_be_keys = listing.parent.is_none() && !replaced.is_empty();
+        let allowance = u64::from(may_be_keys) * 2 * in_blocks(blob::length(&self.index.log));
+        let credit = sum(packs, &|id| replaced.contains(&id));
+        Growth {
+            mailbox: (sum(packs, &|id| !replaced.contains(&id)) + size).saturating_sub(allowance),
+            added,
+            credit: credit + allowance,
+            is_exempt: size <= credit,
+        }
+    }
+
+    /// Checks the rules for a new pack. They guarantee that the parent of each listed pack is
+    /// listed, too. Returns the listed packs that the new one replaces.
+    fn check(&self, listing: &Listing<'_>) -> Result<HashSet<PackId>, Refusal> {
+        let is_listed = |id: &PackId| self.index.packs.iter().any(|pack| pack.id == id.0);
+        let replaced = listing.replaces.iter().copied().filter(is_listed);
+        let replaced = replaced.collect::<HashSet<_>>();
+        let mut remaining = self
+            .index
+            .packs
+            .iter()
+            .filter(|pack| !replaced.contains(&pack.pack_id()));
+        if listing.parent.is_some_and(|parent| !is_listed(&parent)) {
+            return Err(Refusal::Conflict("the new pack's parent is not listed"));
+        }
+        if listing.parent.is_some_and(|parent| replaced.contains(&parent)) {
+            return Err(Refusal::Conflict("the new pack replaces its own parent"));
+        }
+        if remaining.any(|pack| pack.parent_id().is_some_and(|parent| replaced.contains(&parent))) {
+            return Err(Refusal::Conflict("another pack builds on a replaced one"));
+        }
+        if self.index.packs.len() - replaced.len() >= PACKS_MAX {
+            return Err(Refusal::TooManyPacks);
+        }
+        Ok(replaced)
+    }
+}

@@ -1,0 +1,107 @@
+//! The limits on new bytes: of a mailbox, of a subject, of an address, and of the whole relay.
+
+use std::{sync::Arc, time::Instant};
+
+use super::{options::MailboxOptions, refusal::Refusal, usage::Usage};
+use crate::{metrics::Metrics, site_buckets::SiteBuckets, source::Source, storage::Objects, token_bucket::Rate};
+
+const GIB: u64 = 1024 * 1024 * 1024;
+
+/// Bytes that one address or subject may upload: 2 GiB at once, then 2 GiB a day. 400 people in one
+/// building can upload a store of 5 MB each.
+const UPLOAD_RATE: Rate = Rate {
+    burst: 2 * GIB,
+    per_second: 2 * GIB / (24 * 60 * 60),
+};
+
+/// The sender of a request.
+#[derive(Clone, Debug)]
+pub(crate) struct Payer {
+    pub(crate) source: Source,
+    /// The subject of its token. Empty if the relay needs no tokens.
+    pub(crate) subject: Arc<str>,
+    /// Whether another subject has created the mailbox. It is known once that is read.
+    pub(crate) is_guest: bool,
+}
+
+/// What a request wants to add, in bytes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Growth {
+    /// The size that is compared with the limit for one mailbox.
+    pub(super) mailbox: u64,
+    pub(super) added: u64,
+    /// The bytes that the new ones replace, or may replace when their upload ends.
+    pub(super) credit: u64,
+    /// Whether the mailbox shrinks. That is allowed to a subject above its quota.
+    pub(super) is_exempt: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Quota {
+    options: MailboxOptions,
+    storage: Arc<dyn Objects>,
+    pub(super) usage: Usage,
+    uploads: SiteBuckets,
+}
+
+impl Growth {
+    pub(super) fn of(added: u64) -> Self {
+        Self {
+            added,
+            ..Self::default()
+        }
+    }
+}
+
+impl Quota {
+    pub(super) fn new(options: MailboxOptions, storage: Arc<dyn Objects>, metrics: Arc<Metrics>) -> Self {
+        Self {
+            options,
+            storage,
+            usage: Usage::new(metrics),
+            uploads: SiteBuckets::new(UPLOAD_RATE),
+        }
+    }
+
+    /// Checks all limits for new bytes. Requests that run at the same time may together exceed
+    /// those of a subject and of the relay by a few MiB each.
+    pub(super) fn admit(&self, growth: Growth, payer: &Payer) -> Result<(), Refusal> {
+        let MailboxOptions {
+            mailbox_bytes: max,
+            total_bytes,
+            ..
+        } = self.options;
+        if growth.mailbox > max {
+            return Err(Refusal::MailboxFull { max });
+        }
+        self.check_subject(growth, payer)?;
+        if self.usage.total().saturating_add(growth.added) > total_bytes {
+            return Err(Refusal::RelayFull);
+        }
+        self.charge(growth.added, payer)
+    }
+
+    pub(super) fn check_subject(&self, growth: Growth, payer: &Payer) -> Result<(), Refusal> {
+        let max = self.options.subject_bytes;
+        let stored = self.usage.of(&payer.subject);
+        let fits = |used: u64, max: u64| used.saturating_add(growth.added) <= max.saturating_add(growth.credit);
+        // A device also uploads the writes of other members, and the relay cannot tell whose they
+        // are. So the stores of others must not be able to take a subject's whole quota.
+        let has_room = fits(stored.bytes, max) && (!payer.is_guest || fits(stored.guest_bytes, max / 2));
+        match payer.subject.is_empty() || growth.is_exempt || has_room {
+            true => Ok(()),
+            false => Err(Refusal::SubjectFull { max }),
+        }
+    }
+
+    /// Checks only that the storage has room, and the rate of the sender's uploads.
+    pub(super) fn charge(&self, added: u64, payer: &Payer) -> Result<(), Refusal> {
+        if !self.storage.has_room(added)? {
+            return Err(Refusal::RelayFull);
+        }
+        match self.uploads.try_take(payer.source, added, Instant::now()) {
+            true => Ok(()),
+            false => Err(Refusal::OverQuota),
+        }
+    }
+}

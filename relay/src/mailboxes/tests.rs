@@ -1,0 +1,156 @@
+//! The rules that depend on the time, and damage to the storage.
+
+use std::{fs, path::PathBuf, sync::Arc};
+
+use gossipstore_relay_protocol::mailbox::{AccessKey, FileId};
+use libp2p::PeerId;
+use tempfile::TempDir;
+
+use super::{
+    MailboxOptions, Refusal,
+    blob::Blobs,
+    mailbox::{GARBAGE_RETENTION, Mailbox},
+    sweep::sweep_one,
+};
+use crate::storage::{Name, ObjectId};
+
+const IDS: [FileId; 3] = [FileId([0; 16]), FileId([1; 16]), FileId([2; 16])];
+const DAY: u64 = 24 * 60 * 60;
+
+struct Fixture {
+    data: TempDir,
+    options: MailboxOptions,
+    blobs: Blobs,
+    /// In seconds since 1970.
+    now: u64,
+}
+
+impl Fixture {
+    fn new() -> Self {
+        let data = tempfile::tempdir().unwrap();
+        let options = MailboxOptions::new(data.path().into());
+        let owner =
+            gossipstore_core::membership::Keys::of_member(&gossipstore_core::membership::Secret::new([1; 32]), None);
+        let blobs = Blobs {
+            storage: options.storage.open(PeerId::random()).unwrap(),
+            name: Name::of(&AccessKey([1; 32]), owner.identity()),
+        };
+        Self {
+            data,
+            options,
+            blobs,
+            now: 1_000 * DAY,
+        }
+    }
+
+    fn open(&self) -> Mailbox {
+        Mailbox::open(
+            Blobs {
+                storage: Arc::clone(&self.blobs.storage),
+                ..self.blobs
+            },
+            self.now,
+        )
+        .unwrap()
+    }
+
+    fn update<T>(&self, change: impl FnOnce(&mut Mailbox) -> T) -> T {
+        let mut mailbox = self.open();
+        let result = change(&mut mailbox);
+        mailbox.commit("").unwrap().unwrap();
+        result
+    }
+
+    fn write(&self, id: FileId, offset: u64, bytes: &[u8]) -> Result<(), Refusal> {
+        self.update(|mailbox| mailbox.write_file(id, offset, bytes, |_, _| Ok(())))
+    }
+
+    fn read(&self, id: FileId) -> Vec<u8> {
+        self.blobs.read(&self.open().file(id).unwrap()).unwrap()
+    }
+
+    fn objects(&self) -> Vec<ObjectId> {
+        let found = (0..=u8::MAX).flat_map(|first_byte| self.blobs.storage.list(first_byte).unwrap());
+        found.flat_map(|(_, objects)| objects).collect()
+    }
+
+    fn sweep(&self) {
+        let objects = self.objects();
+        self.update(|mailbox| sweep_one(&self.options, mailbox, &objects).unwrap());
+    }
+
+    fn index_path(&self) -> PathBuf {
+        let [outer, inner] = self.blobs.name.segments();
+        self.data.path().join("mailboxes").join(outer).join(inner).join("index")
+    }
+}
+
+#[test]
+fn a_file_grows_without_gaps() {
+    let fixture = Fixture::new();
+    fixture.write(IDS[0], 0, b"abc").unwrap();
+    assert!(matches!(
+        fixture.write(IDS[0], 4, b"e"),
+        Err(Refusal::Gap { stored: 3 })
+    ));
+    fixture.write(IDS[0], 2, b"cde").unwrap();
+    assert_eq!(fixture.read(IDS[0]), b"abcde");
+    assert_eq!(fixture.open().file_lengths(&IDS).unwrap(), [5, 0, 0]);
+    assert_eq!(fixture.objects().len(), 1);
+}
+
+#[test]
+fn a_file_that_is_no_longer_named_is_deleted_later_unless_it_is_named_again() {
+    let mut fixture = Fixture::new();
+    IDS.iter().for_each(|id| fixture.write(*id, 0, b"x").unwrap());
+    fixture.update(|mailbox| mailbox.name_files(&IDS[..1], true).unwrap());
+    fixture.now += GARBAGE_RETENTION - 1;
+    fixture.sweep();
+    assert_eq!(fixture.read(IDS[2]), b"x");
+    fixture.update(|mailbox| mailbox.name_files(&IDS[1..2], false).unwrap());
+    fixture.now += 1;
+    fixture.sweep();
+    assert_eq!(fixture.open().file_lengths(&IDS).unwrap(), [1, 1, 0]);
+    assert_eq!(fixture.objects().len(), 2);
+}
+
+#[test]
+fn a_mailbox_expires_unless_it_is_visited() {
+    let mut fixture = Fixture::new();
+    fixture.write(IDS[0], 0, b"x").unwrap();
+    for (days, is_visited, is_kept) in [(89, true, true), (89, false, true), (2, false, false)] {
+        fixture.now += days * DAY;
+        fixture.sweep();
+        if is_visited {
+            fixture.update(Mailbox::record_visit);
+        }
+        assert_eq!(
+            (fixture.open().size() > 0, fixture.objects().len()),
+            (is_kept, is_kept.into())
+        );
+    }
+}
+
+#[test]
+fn the_sweep_deletes_the_objects_of_an_unfinished_request_and_changes_the_index_under_it() {
+    let fixture = Fixture::new();
+    fixture.write(IDS[0], 0, b"kept").unwrap();
+    let mut at_another_relay = fixture.open();
+    at_another_relay.write_file(IDS[1], 0, b"late", |_, _| Ok(())).unwrap();
+    fixture.sweep();
+    assert_eq!(fixture.objects().len(), 1);
+    // In a bucket, that makes the commit of the request fail.
+    assert_ne!(fixture.open().index().revision, at_another_relay.index().revision);
+    assert_eq!(fixture.read(IDS[0]), b"kept");
+}
+
+#[test]
+fn the_sweep_keeps_the_objects_of_a_damaged_index() {
+    let fixture = Fixture::new();
+    fixture.write(IDS[0], 0, b"kept").unwrap();
+    let backup = fs::read(fixture.index_path()).unwrap();
+    fs::write(fixture.index_path(), "damaged").unwrap();
+    fixture.sweep();
+    fs::write(fixture.index_path(), backup).unwrap();
+    assert_eq!(fixture.read(IDS[0]), b"kept");
+}

@@ -1,0 +1,176 @@
+//! The sizes of all mailboxes and the use of each subject, so that no request has to scan the
+//! storage. The indexes are the source: each request and the sweep report what they have read.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use gossipstore_relay_protocol::mailbox::Locator;
+
+use super::index::Index;
+use crate::{metrics::Metrics, storage::Name};
+
+/// The table. A mailbox takes at least two blocks, so the limit for all mailboxes also bounds it:
+/// 16 GiB are at most 2 million entries.
+#[derive(Debug)]
+pub(super) struct Usage {
+    table: Mutex<Table>,
+    metrics: Arc<Metrics>,
+}
+
+/// What one subject has stored.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Stored {
+    /// Its part of all mailboxes, in bytes.
+    pub(crate) bytes: u64,
+    /// Those of them that lie in mailboxes of other creators.
+    pub(crate) guest_bytes: u64,
+    /// The number of mailboxes that it has created.
+    pub(crate) mailboxes: u64,
+}
+
+#[derive(Debug, Default)]
+struct Table {
+    mailboxes: HashMap<Name, Entry>,
+    subjects: HashMap<Arc<str>, Stored>,
+    total: u64,
+    is_complete: bool,
+}
+
+#[derive(Debug)]
+struct Entry {
+    size: u64,
+    locator: Option<Box<Locator>>,
+    /// What the mailbox adds to the use of subjects.
+    subjects: Box<[(Arc<str>, Stored)]>,
+}
+
+impl Usage {
+    pub(super) fn new(metrics: Arc<Metrics>) -> Self {
+        Self {
+            table: Mutex::default(),
+            metrics,
+        }
+    }
+
+    /// Returns the size of all mailboxes in bytes.
+    pub(super) fn total(&self) -> u64 {
+        self.lock().total
+    }
+
+    pub(super) fn of(&self, subject: &str) -> Stored {
+        self.lock().subjects.get(subject).copied().unwrap_or_default()
+    }
+
+    pub(super) fn subjects(&self) -> HashMap<Arc<str>, Stored> {
+        self.lock().subjects.clone()
+    }
+
+    /// Returns the mailboxes that a subject has created or is charged for.
+    pub(super) fn used_by(&self, subject: &str) -> Vec<Name> {
+        let table = self.lock();
+        let used = table
+            .mailboxes
+            .iter()
+            .filter(|(_, entry)| entry.subjects.iter().any(|(other, _)| **other == *subject));
+        used.map(|(name, _)| *name).collect()
+    }
+
+    pub(super) fn locators(&self) -> Vec<Locator> {
+        self.lock()
+            .mailboxes
+            .values()
+            .filter_map(|entry| entry.locator.as_deref().copied())
+            .collect()
+    }
+
+    /// Returns whether a sweep has measured all mailboxes.
+    pub(super) fn is_complete(&self) -> bool {
+        self.lock().is_complete
+    }
+
+    pub(super) fn set_complete(&self) {
+        self.lock().is_complete = true;
+    }
+
+    /// Records the stored state of a mailbox. The caller holds its lock.
+    pub(super) fn set(&self, name: Name, index: &Index, size: u64, locator: Option<Locator>) {
+        let mut table = self.lock();
+        table.remove(name);
+        if size > 0 {
+            let charges = index.charges.iter().map(|charge| {
+                (
+                    &charge.subject,
+                    Stored {
+                        bytes: charge.bytes,
+                        guest_bytes: if charge.subject == index.creator {
+                            0
+                        } else {
+                            charge.bytes
+                        },
+                        mailboxes: 0,
+                    },
+                )
+            });
+            let uses = charges.chain([(
+                &index.creator,
+                Stored {
+                    mailboxes: 1,
+                    ..Stored::default()
+                },
+            )]);
+            let uses = uses.filter(|(subject, _)| !subject.is_empty());
+            let subjects = uses
+                .map(|(subject, stored)| (table.add(subject, stored), stored))
+                .collect();
+            table.total += size;
+            table.mailboxes.insert(
+                name,
+                Entry {
+                    size,
+                    locator: locator.map(Box::new),
+                    subjects,
+                },
+            );
+        }
+        self.metrics.set_mailboxes(table.mailboxes.len(), table.total);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Table> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Table {
+    /// Adds to the use of a subject. Returns its name, which all its entries share.
+    fn add(&mut self, subject: &str, stored: Stored) -> Arc<str> {
+        let name = self
+            .subjects
+            .get_key_value(subject)
+            .map_or_else(|| subject.into(), |(name, _)| Arc::clone(name));
+        let sum = self.subjects.entry(Arc::clone(&name)).or_default();
+        sum.bytes += stored.bytes;
+        sum.guest_bytes += stored.guest_bytes;
+        sum.mailboxes += stored.mailboxes;
+        name
+    }
+
+    fn remove(&mut self, name: Name) {
+        let Some(entry) = self.mailboxes.remove(&name) else {
+            return;
+        };
+        self.total -= entry.size;
+        for (subject, stored) in entry.subjects {
+            let Some(sum) = self.subjects.get_mut(&subject) else {
+                continue;
+            };
+            sum.bytes -= stored.bytes;
+            sum.guest_bytes -= stored.guest_bytes;
+            sum.mailboxes -= stored.mailboxes;
+            if *sum == Stored::default() {
+                self.subjects.remove(&subject);
+            }
+        }
+    }
+}

@@ -1,0 +1,220 @@
+//! Executes one request on its mailbox.
+
+use std::{ops::Range, sync::Arc, time::Instant};
+
+use gossipstore_relay_protocol::{
+    list::{ListHead, LogOffer},
+    mailbox::{Action, FileId, ListDigest, PART_BYTES_MAX, Request, RequestSignature},
+    members::{Log, LogError, Role},
+};
+
+use super::{
+    Shared,
+    blob::{self, BLOCK_BYTES, in_blocks},
+    mailbox::Mailbox,
+    quota::{Growth, Payer},
+    refusal::Refusal,
+    reply::Content,
+};
+use crate::token_bucket::Rate;
+
+/// Microseconds of processor time for the membership logs that one address offers: 20 s at once,
+/// then a tenth of a core. The longest log takes about a second.
+pub(super) const MERGE_TIME: Rate = Rate {
+    burst: 20_000_000,
+    per_second: 100_000,
+};
+
+/// A new locator counts as so many bytes of its sender's uploads: about 2,000 stores a day. It
+/// takes memory at several relays.
+const LOCATOR_COST: u64 = 1024 * 1024;
+
+/// A request that is being answered.
+pub(super) struct Visit<'a> {
+    pub(super) shared: &'a Shared,
+    pub(super) request: &'a Request<'a>,
+    pub(super) signature: &'a RequestSignature,
+    pub(super) payer: &'a Payer,
+    /// The time in seconds since 1970.
+    pub(super) now: u64,
+}
+
+impl Visit<'_> {
+    pub(super) fn execute(&self, mailbox: &mut Mailbox) -> Result<Content, Refusal> {
+        let (action, quota) = (&self.request.action, &self.shared.quota);
+        let log = self.shared.logs.read(mailbox, self.request.store)?;
+        // LIST may bring the signer's membership, so it checks the role after the merge.
+        let role = (!matches!(action, Action::List(..))).then(|| self.role(&log)).flatten();
+        if let Some(required) = action.required_role().filter(|required| role < Some(*required)) {
+            return Err(Refusal::NotAllowed(required));
+        }
+        match action {
+            Action::List(known, offer) => self.list(mailbox, log, *known, offer.as_ref()),
+            Action::Files {
+                all_of: Some(digest), ..
+            } if *digest != mailbox.digest() => Err(Refusal::Conflict("the packs have changed")),
+            Action::Files { ids, all_of } => Ok(Content::numbers(match role >= Some(Role::Writer) {
+                true => mailbox.name_files(ids, all_of.is_some())?,
+                false => mailbox.file_lengths(ids)?,
+            })),
+            Action::Read { id, offset, length } => {
+                let (file, end) = (mailbox.file(*id)?, offset.saturating_add(*length as u64));
+                let range = if end <= blob::length(&file) { *offset..end } else { 0..0 };
+                Ok(Content::range(&mailbox.blobs, &file, range))
+            }
+            Action::Write {
+                id,
+                offset,
+                total,
+                bytes,
+            } => {
+                self.write_file(mailbox, *id, *offset..*total, bytes)?;
+                Ok(Content::default())
+            }
+            Action::Get { id, offset } => {
+                let data = &mailbox.pack(*id).ok_or(Refusal::NoSuchPack)?.data;
+                let length = blob::length(data);
+                let count = length.checked_sub(*offset).ok_or(Refusal::BeyondEnd { length })?;
+                Ok(Content::range(
+                    &mailbox.blobs,
+                    data,
+                    *offset..offset + count.min(PART_BYTES_MAX as u64),
+                ))
+            }
+            Action::Put(part) => {
+                let stored = mailbox.put(part, |growth| quota.admit(growth, self.payer));
+                mailbox.trim(self.shared.options.mailbox_bytes);
+                Ok(Content::numbers([stored?]))
+            }
+            Action::Locate(_) if role < Some(Role::Writer) => Err(Refusal::NotAllowed(Role::Writer)),
+            Action::Locate(locator) => {
+                if mailbox.locator() != Some(*locator) {
+                    let growth = Growth {
+                        credit: LOCATOR_COST - BLOCK_BYTES,
+                        ..Growth::of(LOCATOR_COST)
+                    };
+                    quota.admit(growth, self.payer)?;
+                    mailbox.set_locator(*locator);
+                }
+                Ok(Content::default())
+            }
+            Action::Erase => {
+                mailbox.erase()?;
+                Ok(Content::default())
+            }
+        }
+    }
+
+    /// Verifies the signature, and returns the role of the signer.
+    fn role(&self, log: &Log) -> Option<Role> {
+        log.role_for(self.request, self.signature, self.now)
+    }
+
+    /// Stores the first bytes of the rest of a file. If there is no room for that rest, garbage
+    /// goes before its time.
+    fn write_file(&self, mailbox: &mut Mailbox, id: FileId, rest: Range<u64>, bytes: &[u8]) -> Result<(), Refusal> {
+        let (quota, max) = (&self.shared.quota, self.shared.options.files_bytes);
+        let size_before = mailbox.files_size();
+        let admit = |size: u64, added: u64| {
+            let needed = if added > 0 {
+                added.max(rest.end.saturating_sub(rest.start))
+            } else {
+                0
+            };
+            if size.saturating_add(needed) > max {
+                return Err(Refusal::FilesFull { max });
+            }
+            let credit = size_before - size;
+            quota.check_subject(
+                Growth {
+                    credit,
+                    ..Growth::of(needed)
+                },
+                self.payer,
+            )?;
+            quota.admit(
+                Growth {
+                    credit,
+                    ..Growth::of(added)
+                },
+                self.payer,
+            )
+        };
+        match mailbox.write_file(id, rest.start, bytes, admit) {
+            Err(Refusal::FilesFull { .. } | Refusal::TooManyFiles { .. } | Refusal::SubjectFull { .. }) => {
+                mailbox.collect_garbage(0)?;
+                mailbox.write_file(id, rest.start, bytes, admit)
+            }
+            result => result,
+        }
+    }
+
+    /// Merges the membership logs, and shows the packs to members.
+    fn list(
+        &self,
+        mailbox: &mut Mailbox,
+        mut log: Arc<Log>,
+        known: Option<ListDigest>,
+        offer: Option<&LogOffer<'_>>,
+    ) -> Result<Content, Refusal> {
+        if let Some(offer) = offer.filter(|offer| !offer.operations.is_empty())
+            && let Some(merged) = self.merge(&log, offer.operations)?
+        {
+            log = Arc::new(merged);
+            self.store_log(mailbox, &log)?;
+        }
+        let is_member = self.role(&log).is_some();
+        if is_member {
+            mailbox.record_visit();
+        }
+        let operations = offer.map(|offer| log.encode(&offer.ids, is_member));
+        let head = ListHead {
+            is_unchanged: is_member && known == Some(mailbox.digest()),
+            has_files: is_member && mailbox.files_size() > 0,
+            time: self.now,
+            log: log.digest(is_member),
+            denied_by: (!is_member).then_some(&self.shared.peer),
+            offer: operations.as_deref().map(|operations| LogOffer {
+                ids: log.ids(is_member),
+                operations,
+            }),
+        };
+        let packs = if is_member && !head.is_unchanged {
+            mailbox.index().packs.clone()
+        } else {
+            Vec::new()
+        };
+        Ok(Content::list(head.encode(), mailbox.blobs.clone(), packs))
+    }
+
+    /// Returns the log with the offered operations, if they change it. Anybody may offer some, so
+    /// the time for this is limited.
+    fn merge(&self, log: &Log, offered: &[u8]) -> Result<Option<Log>, Refusal> {
+        let (merge_time, source, start) = (&self.shared.merge_time, self.payer.source, Instant::now());
+        if !merge_time.try_take(source, 1, start) {
+            return Err(Refusal::Busy);
+        }
+        let merged = log.merge_offer(self.request, self.signature, offered, self.now);
+        // A changed log is written as a whole, which takes about a microsecond for 100 bytes.
+        let written = merged.iter().flatten().map(|log| log.bytes() as u64 / 100).sum::<u64>();
+        merge_time.take(source, start.elapsed().as_micros() as u64 + written, start);
+        match merged {
+            Err(LogError::Signature) => Err(Refusal::ForgedLog),
+            // The member sees that its operations are missing, and may still read.
+            Err(LogError::Full) => Ok(None),
+            Ok(merged) => Ok(merged),
+        }
+    }
+
+    fn store_log(&self, mailbox: &mut Mailbox, log: &Arc<Log>) -> Result<(), Refusal> {
+        let (quota, stored) = (&self.shared.quota, blob::length(&mailbox.index().log));
+        let added = in_blocks(log.bytes() as u64).saturating_sub(in_blocks(stored));
+        // The limits of the subject and of the relay must not keep a removal out.
+        match stored {
+            0 => quota.admit(Growth::of(added + BLOCK_BYTES), self.payer)?,
+            _ if added == 0 => {}
+            _ => quota.charge(added, self.payer)?,
+        }
+        Ok(self.shared.logs.write(mailbox, log)?)
+    }
+}

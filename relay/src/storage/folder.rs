@@ -1,0 +1,180 @@
+//! Mailboxes in a folder of this machine: a folder for each, with a file for each object.
+
+use std::{
+    fs::{self, File, TryLockError},
+    io::{self, Read, Seek as _, SeekFrom, Write as _},
+    ops::Range,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use super::{Found, INDEX, Name, ObjectId, Objects, SweepPlan, Version};
+use crate::folder;
+
+/// An index is written under this name first, so that a crash leaves the old one.
+const NEW_INDEX: &str = "index.new";
+
+/// The part of the disk that stays free for other programs, and the most that this can be.
+const FREE_SPACE_DIVISOR: u64 = 10;
+const FREE_BYTES_MAX: u64 = 1024 * 1024 * 1024;
+#[cfg(unix)]
+const FREE_INODES_MAX: u64 = 100_000;
+
+/// The folder of all mailboxes. A lock keeps other relays out, so an index needs no versions.
+#[derive(Debug)]
+pub(super) struct Folder {
+    root: PathBuf,
+    lock: File,
+}
+
+impl Folder {
+    pub(super) fn open(root: PathBuf) -> io::Result<Self> {
+        folder::create(&root)?;
+        let lock = File::options()
+            .create(true)
+            .write(true)
+            .truncate(false)
+            .open(root.join("lock"))?;
+        // Some file systems do not support locks. The relay starts nevertheless.
+        if let Err(TryLockError::WouldBlock) = lock.try_lock() {
+            return Err(io::Error::new(
+                io::ErrorKind::ResourceBusy,
+                "another relay uses this folder",
+            ));
+        }
+        Ok(Self { root, lock })
+    }
+
+    fn path(&self, name: Name) -> PathBuf {
+        let [outer, inner] = name.segments();
+        self.root.join(outer).join(inner)
+    }
+
+    /// Writes a file of a mailbox durably, except for its name. Returns the mailbox's folder.
+    fn write(&self, name: Name, file: &str, bytes: &[u8]) -> io::Result<PathBuf> {
+        let mailbox = self.path(name);
+        // Without an index, the folders may be new, or left by a run that was killed before this.
+        if !mailbox.join(INDEX).exists() {
+            folder::create(&mailbox)?;
+            mailbox.ancestors().skip(1).take(3).try_for_each(folder::sync)?;
+        }
+        let path = mailbox.join(file);
+        let written = File::create(&path).and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()));
+        if written.is_err() {
+            // A full disk gets the room back. The caller reports the first error.
+            let _ = fs::remove_file(path);
+        }
+        written.map(|()| mailbox)
+    }
+}
+
+impl Objects for Folder {
+    fn read_index(&self, name: Name) -> io::Result<Option<(Vec<u8>, Version)>> {
+        let bytes = found(fs::read(self.path(name).join(INDEX)))?;
+        Ok(bytes.map(|bytes| (bytes, Version(String::new()))))
+    }
+
+    fn swap_index(&self, name: Name, _: Option<&Version>, bytes: Vec<u8>) -> io::Result<bool> {
+        let mailbox = self.write(name, NEW_INDEX, &bytes)?;
+        fs::rename(mailbox.join(NEW_INDEX), mailbox.join(INDEX))?;
+        folder::sync(&mailbox).map(|()| true)
+    }
+
+    fn put(&self, name: Name, id: ObjectId, bytes: Vec<u8>) -> io::Result<()> {
+        folder::sync(&self.write(name, &id.to_string(), &bytes)?)
+    }
+
+    fn open(&self, name: Name, id: ObjectId, range: Range<u64>) -> io::Result<Option<Box<dyn Read + Send>>> {
+        let Some(mut file) = found(File::open(self.path(name).join(id.to_string())))? else {
+            return Ok(None);
+        };
+        file.seek(SeekFrom::Start(range.start))?;
+        Ok(Some(Box::new(file.take(range.end - range.start))))
+    }
+
+    fn delete(&self, name: Name, ids: &[ObjectId]) -> io::Result<()> {
+        let mailbox = self.path(name);
+        ids.iter()
+            .try_for_each(|id| found(fs::remove_file(mailbox.join(id.to_string()))).map(drop))
+    }
+
+    fn list(&self, first_byte: u8) -> io::Result<Vec<Found>> {
+        let outer = names_in(&self.root.join(format!("{first_byte:02x}")))?;
+        let names = outer.iter().filter_map(|inner| Name::parse(first_byte, inner));
+        // A mailbox that cannot be read must not hide the others. Its own visit reports it.
+        let files = |name| names_in(&self.path(name)).unwrap_or_default();
+        Ok(names
+            .map(|name| {
+                (
+                    name,
+                    files(name).iter().filter_map(|file| ObjectId::parse(file)).collect(),
+                )
+            })
+            .collect())
+    }
+
+    fn retire(&self, name: Name) -> io::Result<()> {
+        found(fs::remove_dir_all(self.path(name))).map(drop)
+    }
+
+    fn has_room(&self, new: u64) -> io::Result<bool> {
+        let disk = fs4::statvfs(&self.root)?;
+        let reserve = (disk.total_space() / FREE_SPACE_DIVISOR).min(FREE_BYTES_MAX);
+        Ok(disk.available_space() >= reserve.saturating_add(new) && has_inodes(&self.root)?)
+    }
+
+    fn sweep_plan(&self) -> SweepPlan {
+        SweepPlan {
+            interval: Duration::from_secs(60 * 60),
+            threads: 1,
+        }
+    }
+
+    fn close(&self) {
+        // If this fails, the lock ends with the process.
+        let _ = self.lock.unlock();
+    }
+}
+
+fn names_in(folder: &Path) -> io::Result<Vec<String>> {
+    let entries = found(fs::read_dir(folder))?.into_iter().flatten();
+    entries
+        .map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()))
+        .collect()
+}
+
+/// Turns the error of a missing file into `None`.
+fn found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+/// Returns whether enough inodes stay free. Tiny mailboxes use them up before the bytes.
+#[cfg(unix)]
+fn has_inodes(folder: &Path) -> io::Result<bool> {
+    let disk = rustix::fs::statvfs(folder)?;
+    Ok(disk.f_favail >= reserved_inodes(disk.f_files))
+}
+
+/// Returns how many inodes stay free. File systems without a fixed number of them report 0.
+#[cfg(unix)]
+fn reserved_inodes(total: u64) -> u64 {
+    (total / FREE_SPACE_DIVISOR).min(FREE_INODES_MAX)
+}
+
+#[cfg(not(unix))]
+fn has_inodes(_: &Path) -> io::Result<bool> {
+    Ok(true)
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_tenth_of_the_inodes_stays_free_up_to_a_limit() {
+        assert_eq!([0, 65_536, 1 << 30].map(reserved_inodes), [0, 6_553, 100_000]);
+    }
+}
