@@ -24,12 +24,14 @@ const NAMES = [
   'durable',
   'files',
   'direct',
+  'stores',
   'members',
   'networks',
   'engine',
   'frames',
   'joining',
   'relay',
+  'devices',
   'lru',
 ];
 const SUITES = new Map();

@@ -1,5 +1,6 @@
 /** Gives a suite its rounds, browsers, sites, relay and Rust benches, and cleans up after it. */
 
+import { once } from 'node:events';
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { cpus, tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,8 +8,8 @@ import { setTimeout } from 'node:timers/promises';
 import { chromium } from '@playwright/test';
 import * as esbuild from 'esbuild';
 import { CHROMIUM_FLAGS } from '../../scripts/chromium.mjs';
-import { dim, Failure, run } from '../../scripts/console.mjs';
-import { findChromium, PACKAGE_DIST, ROOT, relayBinary } from '../../scripts/paths.mjs';
+import { dim, Failure, run, start } from '../../scripts/console.mjs';
+import { findChromium, npmBin, PACKAGE_DIST, ROOT, relayBinary } from '../../scripts/paths.mjs';
 import { freePort, startRelay } from '../../scripts/relay.mjs';
 import { serve } from '../../scripts/serve.mjs';
 import { packagesOf } from '../rivals.mjs';
@@ -124,6 +125,16 @@ export class Harness {
     const relay = await startRelay({ binary: this.relayBinary, port, identity: join(folder, 'relay.key') });
     this.defer(() => relay.stop());
     return { port, folder, pid: relay.pid };
+  }
+
+  /** Starts the signaling server of y-webrtc. Returns its port. */
+  async startSignaling() {
+    const port = await freePort();
+    const server = start(npmBin('y-webrtc-signaling'), [], { env: { PORT: String(port) } });
+    this.defer(() => server.kill());
+    // Its first output means that it is listening.
+    await once(server.stdout, 'data');
+    return port;
   }
 
   /** Returns a new context of the suite's browser, or of a new browser with a profile folder. */

@@ -1,7 +1,3 @@
-import { once } from 'node:events';
-import { start } from '../../scripts/console.mjs';
-import { npmBin } from '../../scripts/paths.mjs';
-import { freePort } from '../../scripts/relay.mjs';
 import { higher, lower, OURS } from '../harness/rows.mjs';
 import { percentile } from '../harness/statistics.mjs';
 
@@ -16,7 +12,7 @@ const MODULES = { [OURS]: 'direct/gossipstore.mjs', Yjs: 'direct/yjs.mjs', RTCDa
 export async function measure(harness) {
   const origins = await harness.serveEach(MODULES);
   const relay = await harness.startRelay();
-  const signaling = await startSignaling(harness);
+  const signaling = `ws://127.0.0.1:${await harness.startSignaling()}`;
 
   /** Opens a tab with a new store. Its `join()` opens a tab of another member. */
   const newStore = async (storage = '') => {
@@ -85,6 +81,7 @@ async function opening(harness, { newStore }) {
   const { open, relay, peer, direct } = await harness.rounds('opening', 50, [OURS], async () => {
     const tab = await first.join();
     const milestones = await tab.call('connected');
+    await tab.call('leave');
     await tab.close();
     await first.call('connected', 0, 0);
     return milestones;
@@ -143,13 +140,3 @@ async function group(harness, { newStore }) {
 }
 
 const closeAll = (tabs) => Promise.all(tabs.map((tab) => tab.close()));
-
-/** Starts the signalling server of y-webrtc. Returns its URL. */
-async function startSignaling(harness) {
-  const port = await freePort();
-  const server = start(npmBin('y-webrtc-signaling'), [], { env: { PORT: String(port) } });
-  harness.defer(() => server.kill());
-  // Its first output means that it is listening.
-  await once(server.stdout, 'data');
-  return `ws://127.0.0.1:${port}`;
-}

@@ -1,7 +1,8 @@
 //! Puts the relay under load, on Linux. Prints JSON for `npm run bench -- relay`.
 //!
 //! The relay is a process of its own. Its clients are real members: each reserves, registers,
-//! searches and pings like a tab. `GOSSIPSTORE_RELAY` may name another build of the relay.
+//! searches and pings like a tab. `GOSSIPSTORE_RELAY` may name another build of the relay. With the
+//! argument `stores`, each client has many stores.
 
 #[expect(dead_code, reason = "the tests use the rest")]
 #[path = "../tests/integration/members/client.rs"]
@@ -15,7 +16,12 @@ use std::{
 
 use futures::{StreamExt as _, stream};
 use gossipstore_core::replica::Write;
-use gossipstore_net::{Handle, Options, RelayState, Secret, Status, open};
+use gossipstore_net::{
+    Endpoints, Handle, MailboxState, Options, RelayState, Secret, Status, Token,
+    mailbox::{NativeHttpClient, Referrals},
+    open,
+};
+use jsonwebtoken::{EncodingKey, Header};
 use libp2p::{Multiaddr, PeerId};
 use serde_json::{Value, json};
 
@@ -27,6 +33,11 @@ const WRITE_BYTES: usize = 4_000;
 const WRITE_INTERVAL: Duration = Duration::from_millis(200);
 const NEWCOMERS: usize = 600 / DIVISOR;
 const NEWCOMER_INTERVAL: Duration = Duration::from_millis(100);
+const DEVICES: usize = 5_000 / DIVISOR;
+const STORES_EACH: usize = 20;
+/// The time in which each store of such a device polls its mailbox once.
+const POLL_PERIOD: Duration = Duration::from_secs(240 / DIVISOR as u64);
+const TOKEN_SECRET: &str = "the secret of the backend in this bench";
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 struct Relay {
@@ -37,14 +48,14 @@ struct Relay {
 
 impl Relay {
     fn start() -> Self {
+        Self::start_with(&["--ephemeral-identity"])
+    }
+
+    fn start_with(arguments: &[&str]) -> Self {
         let built = env!("CARGO_BIN_EXE_gossipstore-relay");
         let mut process = Command::new(std::env::var_os("GOSSIPSTORE_RELAY").unwrap_or(built.into()))
-            .args([
-                "--listen-ws=127.0.0.1:0",
-                "--ephemeral-identity",
-                "--max-reservations=6000",
-                "-q",
-            ])
+            .args(["--listen-ws=127.0.0.1:0", "--max-reservations=6000", "-q"])
+            .args(arguments)
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();
@@ -195,6 +206,66 @@ async fn time_newcomers(relay: &Relay) -> (Vec<Duration>, Vec<Duration>) {
     times.into_iter().unzip()
 }
 
+/// Opens the stores of one user, and waits until the mailbox of each has a write.
+async fn device(number: usize, relay: &Relay) -> Vec<Handle> {
+    let claims = json!({ "sub": format!("user {number}"), "aud": "relay", "exp": u32::MAX });
+    let key = EncodingKey::from_secret(TOKEN_SECRET.as_bytes()).unwrap();
+    let token = Token::new(&jsonwebtoken::encode(&Header::default(), &claims, &key).unwrap(), "");
+    let (endpoints, http) = (Endpoints::default(), NativeHttpClient::default());
+    let mut stores = Vec::new();
+    for name in (0..STORES_EACH).map(|store| format!("{number}/{store}")) {
+        let options = Options {
+            needs_token: true,
+            ..Options::new(&name)
+        };
+        let (node, store) = open(
+            options
+                .secret(Secret::from_name(&name))
+                .relays([format!("ws://{}", relay.host)]),
+        )
+        .unwrap();
+        store.set_token(token.clone());
+        tokio::spawn(node.sharing(&endpoints).run());
+        put(&store, "key", vec![1; 100]).await;
+        tokio::spawn(store.mailboxes(http.clone(), Referrals::default()).run());
+        stores.push(store);
+    }
+    for store in &stores {
+        until(store, |status| {
+            status.pending == 0 && status.mailboxes[0].state == MailboxState::Saved
+        })
+        .await;
+    }
+    stores
+}
+
+/// Measures a relay with tokens and mailboxes, whose users have many stores open.
+async fn many_stores() -> Value {
+    let data = tempfile::tempdir().unwrap();
+    let folder = data.path().to_str().unwrap();
+    let relay = Relay::start_with(&[
+        "--data",
+        folder,
+        "--no-stun",
+        "--token-secret",
+        TOKEN_SECRET,
+        "--token-audience=relay",
+    ]);
+    let devices = stream::iter(0..DEVICES).map(|number| device(number, &relay));
+    let devices: Vec<_> = devices.buffer_unordered(16).collect().await;
+    let ticks = relay.ticks();
+    tokio::time::sleep(POLL_PERIOD).await;
+    let is_served =
+        |store: &&Handle| store.status().relays[0].error.is_none() && store.status().mailboxes[0].error.is_none();
+    json!({
+        "megabytes": relay.megabytes(),
+        "processorPercent": (relay.ticks() - ticks) / POLL_PERIOD.as_secs_f64(),
+        "unserved": DEVICES * STORES_EACH - devices.iter().flatten().filter(is_served).count(),
+        "refusals": relay.metric("refusals"),
+        "mailboxBytes": relay.metric("mailbox_bytes") / (DEVICES * STORES_EACH) as u64,
+    })
+}
+
 fn percentiles(mut times: Vec<Duration>) -> Value {
     times.sort();
     let millis = |percent: usize| times[times.len() * percent / 100].as_secs_f64() * 1e3;
@@ -204,6 +275,11 @@ fn percentiles(mut times: Vec<Duration>) -> Value {
 #[tokio::main]
 async fn main() {
     rlimit::increase_nofile_limit(u64::MAX).unwrap();
+    if std::env::args().any(|argument| argument == "stores") {
+        println!("{}", many_stores().await);
+        // Closing so many stores takes minutes.
+        std::process::exit(0);
+    }
     let drain_time = drain().await;
 
     let relay = Relay::start();

@@ -27,6 +27,9 @@ export async function invite() {
   return store.invite();
 }
 
+/** Closes the store. Without that, others may notice the end of the tab only by a timeout. */
+export const leave = () => store.close();
+
 export const peerCount = () => store.status.peers.length;
 
 /** Waits for a number of peers that are all direct and in sync. Returns the milestones. */

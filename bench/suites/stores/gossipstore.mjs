@@ -1,0 +1,22 @@
+/** A tab with many stores. */
+
+import './connections.mjs';
+import { GossipStore } from '@gossipstore/core';
+import { until } from './connections.mjs';
+
+export { connections, directBytes } from './connections.mjs';
+
+let stores;
+
+export async function open(count, round, relay) {
+  const openOne = async (_, n) => {
+    const secret = new Uint8Array(32).fill(n).fill(round, 16);
+    const store = await GossipStore.open(`${n}`, { relays: [relay], secret });
+    await store.set(crypto.randomUUID(), 'value');
+    return store;
+  };
+  stores = await Promise.all(Array.from({ length: count }, openOne));
+}
+
+export const linked = () =>
+  until(() => stores.every(({ size, status }) => size === 2 && status.peers[0]?.path === 'direct'));
