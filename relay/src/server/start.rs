@@ -49,20 +49,6 @@ impl Relay {
         let (cluster, commands) = Cluster::new(options.identity.peer_id());
         let admission = Admission::start(&options.admission, &mut tasks).await;
         let admission = Arc::new(admission.map_err(|error| StartError::Tokens { error })?);
-        let AdmissionOptions { origins, tokens, .. } = &options.admission;
-        tracing::info!(
-            "admitting {}, and pages of {}",
-            if tokens.is_some() {
-                "only clients with a token"
-            } else {
-                "everybody"
-            },
-            if origins.is_empty() {
-                "any origin"
-            } else {
-                "the allowed origins"
-            },
-        );
         let mailboxes = open_mailboxes(&options, &cluster, &metrics).await?;
         let tls = options.tls.as_ref().map(|tls| tls::start(tls, &mut tasks)).transpose();
         let tls = tls.map_err(|error| StartError::Tls { error })?;
@@ -123,6 +109,7 @@ impl Relay {
         if options.stun.is_some() {
             tracing::info!("answering STUN requests on UDP port {}", services.stun_port);
         }
+        log_settings(&options);
         Ok(relay)
     }
 
@@ -161,6 +148,27 @@ impl Relay {
     }
 }
 
+/// Lets an operator see that a relay has started without its settings.
+fn log_settings(options: &Options) {
+    let AdmissionOptions { origins, tokens, .. } = &options.admission;
+    tracing::info!(
+        "admitting {}, and pages of {}",
+        if tokens.is_some() {
+            "only clients with a token"
+        } else {
+            "everybody"
+        },
+        if origins.is_empty() {
+            "any origin"
+        } else {
+            "the allowed origins"
+        },
+    );
+    if let Some(mailboxes) = &options.mailboxes {
+        tracing::info!("the mailboxes are in {}", mailboxes.storage);
+    }
+}
+
 async fn open_mailboxes(
     options: &Options,
     cluster: &Cluster,
@@ -169,7 +177,6 @@ async fn open_mailboxes(
     let Some(mailboxes) = &options.mailboxes else {
         return Ok(None);
     };
-    tracing::info!("the mailboxes are in {}", mailboxes.storage);
     let cluster = options.cluster.is_some().then(|| cluster.clone());
     let opened = Mailboxes::open(
         mailboxes.clone(),
