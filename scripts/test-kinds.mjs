@@ -19,13 +19,14 @@ const PAGES_AND_RELAY = ['package', 'testPrograms', 'demo', 'testPage', 'playgro
 
 /**
  * The kinds in the order in which they run: those that fail quickly come first. `tools` are set up
- * and `parts` are built before `run`, which resolves to the results.
+ * and `parts` are built before `run`, which resolves to the results. One that `isLongOnly` runs in
+ * the short form only if it is named.
  */
 export const KINDS = {
   scripts: { title: 'scripts', run: () => nodeTests(['scripts', 'wasm/scripts']) },
   bare: { title: 'core without an OS', tools: ['bare'], run: bare },
   rust: { title: 'Rust', parts: ['testPrograms'], takesFilters: true, run: rust },
-  ...(isLong() && { s3: { title: 'relay with a bucket', run: s3 } }),
+  s3: { title: 'relay with a bucket', isLongOnly: true, run: s3 },
   fuzz: { title: 'fuzzing', tools: ['fuzz'], run: fuzzBriefly },
   facade: { title: 'API', tools: ['chromium'], parts: ['package'], ...vitest('wasm') },
   demo: { title: 'demo', parts: ['package'], ...vitest('web-demo') },

@@ -56,7 +56,8 @@ function parse(args) {
   if (filters.length > 0 && !(names.length === 1 && available[names[0]].takesFilters)) {
     throw new Failure(`unknown kind of test: '${filters[0]}'`, `choose from: ${Object.keys(available).join(', ')}`);
   }
-  const chosen = Object.keys(available).filter((name) => names.length === 0 || names.includes(name));
+  const isDefault = (name) => names.length === 0 && (flags.includes('--long') || !available[name].isLongOnly);
+  const chosen = Object.keys(available).filter((name) => isDefault(name) || names.includes(name));
   return { kinds: chosen.map((name) => available[name]), filters, profile: isRelease ? 'release' : 'dev' };
 }
 
