@@ -17,8 +17,13 @@ const secret = new Uint8Array(32).fill(7);
 const store = await GossipStore.open('chaos', { secret, storage: { directory }, relays, cache });
 const workload = await Workload.start(store, settings, log, { storage: { directory }, relays });
 
+if (skewMs > 0) await workload.beforeClockAhead();
+
 const calls = {
-  skewClock: (ms) => (skewMs = ms),
+  async skewClock(ms) {
+    if (ms > 0) await workload.beforeClockAhead();
+    skewMs = ms;
+  },
   close: () => store.close(),
   syncedWithPeer: () => store.synced({ peers: 1 }),
 };

@@ -52,6 +52,7 @@ export class Workload {
   #operations = 0;
   #disturbances = 0;
   #additions;
+  #wasClockAhead = false;
   #isRunning = false;
   #loops = [];
 
@@ -110,6 +111,15 @@ export class Workload {
     while (!isSafe(this.#store.status)) {
       await new Promise((resolve) => this.#store.addEventListener('status', resolve, { once: true }));
     }
+  }
+
+  /**
+   * Ends the writes that have to expire within the run. The keys of a writer whose clock is ahead
+   * expire late (PROTOCOL.md, Expiry), and the engine's clock never goes back.
+   */
+  async beforeClockAhead() {
+    this.#wasClockAhead = true;
+    await this.#store.has('any');
   }
 
   status() {
@@ -220,7 +230,10 @@ export class Workload {
       case 'attach':
         return { run: () => store.set(`file/${id}`, fileOf(id, dice.chance(0.1) ? 1_200_000 : 2_000)) };
       case 'expire': {
-        const write = (tx) => [tx.set(`brief/${id}`, 1, { ttl: 1 }), tx.set(`lasting/${id}`, 1, { ttl: YEAR_MS })];
+        const write = (tx) => {
+          if (!this.#wasClockAhead) tx.set(`brief/${id}`, 1, { ttl: 1 });
+          tx.set(`lasting/${id}`, 1, { ttl: YEAR_MS });
+        };
         return { run: () => store.transaction(write) };
       }
       case 'restore':
