@@ -49,9 +49,10 @@ const PARTS = {
   testPrograms: () =>
     run('relay, command line and Rust tests', 'cargo', ['test', '--locked', '--workspace', '--no-run']),
   inspector: buildInspector,
-  demo: () => buildInspector().then(() => buildPage('board', ['web-demo', 'inspector'], DEMO_DIST)),
-  playground: () => buildPage('playground', ['playground', SITE_STYLE], PLAYGROUND_DIST),
-  testPage: () => buildInspector().then(() => buildPage('test page', ['e2e/page', 'inspector'], TEST_PAGE_DIST)),
+  demo: () => buildInspector().then(() => buildPage('board', ['web-demo', 'packages/inspector'], DEMO_DIST)),
+  playground: () => buildPage('playground', ['docs/playground', SITE_STYLE], PLAYGROUND_DIST),
+  testPage: () =>
+    buildInspector().then(() => buildPage('test page', ['tests/e2e/page', 'packages/inspector'], TEST_PAGE_DIST)),
   docs: buildDocs,
   examples: () => buildPage('examples', ['examples', SITE_STYLE], EXAMPLES_DIST),
   site: buildSite,
@@ -79,10 +80,10 @@ function cargoBuild(label, profile, ...packages) {
 }
 
 function buildInspector() {
-  const sources = fingerprint(['inspector', 'tsconfig.base.json'], lastBuilt('package'));
+  const sources = fingerprint(['packages/inspector', 'tsconfig.base.json'], lastBuilt('package'));
   return unlessBuilt('inspector', sources, INSPECTOR_DIST, () => {
     rmSync(INSPECTOR_DIST, { recursive: true, force: true });
-    return run('inspector', npmBin('tsc'), ['--project', 'inspector']);
+    return run('inspector', npmBin('tsc'), ['--project', 'packages/inspector']);
   });
 }
 
@@ -110,11 +111,11 @@ async function buildSite(profile) {
 
 /** Builds the peers for the tests with js-libp2p into one page. */
 function buildInterop() {
-  const sources = fingerprint(['Cargo.toml', 'Cargo.lock', 'package-lock.json', 'webrtc/src', 'interop']);
+  const sources = fingerprint(['Cargo.toml', 'Cargo.lock', 'package-lock.json', 'webrtc/src', 'tests/interop']);
   return unlessBuilt('interop', sources, INTEROP_DIST, async () => {
     await cargoBuild('peer in Rust', 'dev', '--lib', ...WASM_TESTS);
     // Vite must run first, because it empties the folder.
-    await vite('page of the peers', 'interop');
+    await vite('page of the peers', 'tests/interop');
     await bindgen(join(TARGET, WASM32, 'debug', 'gossipstore_interop.wasm'), join(INTEROP_DIST, 'rust'), 'interop');
   });
 }

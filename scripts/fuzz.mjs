@@ -1,11 +1,12 @@
-// Fuzzes the core: builds the fuzz targets in `fuzz/` with the stable toolchain and runs them.
+// Fuzzes the core: builds the fuzz targets in `tests/fuzz/` with the stable toolchain and runs
+// them.
 //
 // `npm run fuzz -- [target …]` fuzzes each target for a minute, `--long` for ten minutes and
 // `--seconds N` for N seconds. Each run continues with the inputs of the last one. Useful new
-// inputs are stored in `fuzz/found`, and failing ones in `fuzz/artifacts`. `--corpus` writes the
-// seeds in `fuzz/corpus` again, and adds the inputs of `fuzz/found` that cover more code. The tests
-// use a short form with a fixed number of runs and a fixed seed, so that the result is the same
-// each time.
+// inputs are stored in `tests/fuzz/found`, and failing ones in `tests/fuzz/artifacts`. `--corpus`
+// writes the seeds in `tests/fuzz/corpus` again, and adds the inputs of `tests/fuzz/found` that
+// cover more code. The tests use a short form with a fixed number of runs and a fixed seed, so that
+// the result is the same each time.
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -13,10 +14,11 @@ import { Failure, heading, isMain, main, outputOf, run } from './console.mjs';
 import { ROOT, TARGET } from './paths.mjs';
 import { failed, passed, sum } from './results.mjs';
 
-const FUZZ = join(ROOT, 'fuzz');
+const FUZZ = join(ROOT, 'tests', 'fuzz');
 const MANIFEST = join(FUZZ, 'Cargo.toml');
 /**
- * A separate target folder, because the code is instrumented and `fuzz/` is a workspace of its own.
+ * A separate target folder, because the code is instrumented and `tests/fuzz/` is a workspace of
+ * its own.
  */
 export const FUZZ_TARGET = join(TARGET, 'fuzz');
 
@@ -111,7 +113,7 @@ export async function fuzzBriefly() {
 }
 
 function remedy(target) {
-  return `  → the input is in fuzz/artifacts/${target}; when the bug is understood, move it to fuzz/crashers/${target}/<name of the bug>`;
+  return `  → the input is in tests/fuzz/artifacts/${target}; when the bug is understood, move it to tests/fuzz/crashers/${target}/<name of the bug>`;
 }
 
 /** Writes the seeds again, and adds the found inputs that cover more code. */
@@ -121,7 +123,7 @@ async function renewCorpus(binaries, targets) {
   for (const target of targets) {
     const folders = [folder('corpus', target), folder('found', target)];
     await fuzz(binaries, target, folders, ['-set_cover_merge=1', '-use_counters=0'], { mayFail: false });
-    console.log(`  fuzz/corpus/${target}: ${readdirSync(folders[0]).length} inputs`);
+    console.log(`  tests/fuzz/corpus/${target}: ${readdirSync(folders[0]).length} inputs`);
   }
 }
 

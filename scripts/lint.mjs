@@ -10,7 +10,7 @@ import { setup } from './setup.mjs';
 import { WASM32 } from './versions.mjs';
 
 const DENY = ['--', '-D', 'warnings'];
-const FUZZ = ['--manifest-path', 'fuzz/Cargo.toml'];
+const FUZZ = ['--manifest-path', 'tests/fuzz/Cargo.toml'];
 /** Links in doc comments must lead somewhere. */
 const RUSTDOC = [
   '--config',
@@ -47,7 +47,7 @@ const CHECKS = [
   ],
   ['no circular imports in Rust', process.execPath, [join('scripts', 'modules.mjs')]],
   ['npm package', npmBin('publint'), ['run', PACKAGE_DIST, '--strict', '--pack', 'npm']],
-  ['npm package of the inspector', npmBin('publint'), ['run', 'inspector', '--strict', '--pack', 'npm']],
+  ['npm package of the inspector', npmBin('publint'), ['run', 'packages/inspector', '--strict', '--pack', 'npm']],
   ['docs without dead links', process.execPath, [join('scripts', 'build.mjs'), '--dev', 'docs']],
   // `require` is not supported. The wasm files have no types.
   [
@@ -63,7 +63,7 @@ const CHECKS = [
       'gossipstore_debug.wasm',
     ],
   ],
-  ...['wasm', 'web-demo', 'playground', 'inspector', 'examples', 'bench', 'e2e', 'interop']
+  ...['wasm', 'web-demo', 'docs/playground', 'packages/inspector', 'examples', 'tests/e2e', 'tests/interop']
     .filter((folder) => existsSync(join(ROOT, folder, 'tsconfig.json')))
     .map((folder) => [`tsc ${folder}`, npmBin('tsc'), ['--noEmit', '-p', folder]]),
 ];

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { ROOT } from './paths.mjs';
 
-const FOLDERS = ['core/src', 'net/src', 'relay/protocol/src', 'wasm/src', 'webrtc/src'];
+const FOLDERS = ['core/src', 'net/src', 'protocol/src', 'wasm/src', 'webrtc/src'];
 const FOR_TESTS = /\/(sim|testing)\/|\/(tests|simulation|contract)\.rs$/;
 const TESTS_BELOW = /^#\[cfg\((all\()?test\b.*\nmod \w+ \{[\s\S]*/m;
 /** The messages of panics are left out of the engine, too. */

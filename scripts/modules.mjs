@@ -3,7 +3,7 @@
 import toposort from 'toposort';
 import { Failure, main, outputOf } from './console.mjs';
 
-const CRATES = ['cli', 'core', 'interop', 'net', 'relay', 'relay/protocol', 'wasm', 'webrtc'];
+const CRATES = ['cli', 'core', 'net', 'protocol', 'relay', 'tests/interop', 'wasm', 'webrtc'];
 
 /**
  * Returns an import as an edge between two modules of one folder, so that a cycle between folders

@@ -33,14 +33,14 @@ export const LICENCES = ['LICENSE-MIT', 'LICENSE-APACHE'];
 export const PACKAGE_DIST = join(ROOT, 'wasm', 'dist');
 export const DEMO_DIST = join(ROOT, 'web-demo', 'dist');
 export const DOCS_DIST = join(ROOT, 'docs', 'dist');
-export const PLAYGROUND_DIST = join(ROOT, 'playground', 'dist');
-export const INSPECTOR_DIST = join(ROOT, 'inspector', 'dist');
+export const PLAYGROUND_DIST = join(ROOT, 'docs', 'playground', 'dist');
+export const INSPECTOR_DIST = join(ROOT, 'packages', 'inspector', 'dist');
 export const EXAMPLES_DIST = join(ROOT, 'examples', 'dist');
 /** The board, the playground, the docs and the examples as one static site. */
 export const SITE_DIST = join(ROOT, 'dist');
 /** The page that the browser tests of the engine drive. */
-export const TEST_PAGE_DIST = join(ROOT, 'e2e', 'page', 'dist');
-export const INTEROP_DIST = join(ROOT, 'interop', 'dist');
+export const TEST_PAGE_DIST = join(ROOT, 'tests', 'e2e', 'page', 'dist');
+export const INTEROP_DIST = join(ROOT, 'tests', 'interop', 'dist');
 
 /** The servers that tests put in front of the relay, unpacked from Debian's packages. */
 export const SERVERS = join(TOOLS, 'servers');

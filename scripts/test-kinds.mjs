@@ -35,38 +35,38 @@ export const KINDS = {
     title: 'with js-libp2p',
     tools: ['chromium'],
     parts: ['testPrograms', 'interop'],
-    ...playwright('interop'),
+    ...playwright('tests/interop'),
   },
   e2e: {
     title: 'e2e in Chromium',
     tools: ['chromium'],
     parts: [...PAGES_AND_RELAY, 'docs'],
-    ...playwright('e2e', ['--project=chromium'], ['--project=chromium-alone']),
+    ...playwright('tests/e2e', ['--project=chromium'], ['--project=chromium-alone']),
   },
   chaos: {
     title: 'under crashes and bad lines',
     tools: ['chromium'],
     parts: ['package', 'testPrograms'],
     // Members in Node mostly wait, so three runs fit beside each other.
-    ...playwright('e2e', ['--project=chaos', '--workers=3']),
+    ...playwright('tests/e2e', ['--project=chaos', '--workers=3']),
   },
   firefox: {
     title: 'e2e in Firefox',
     tools: ['chromium', 'firefox'],
     parts: PAGES_AND_RELAY,
-    ...playwright('e2e', ['--project=firefox', '--project=*-first', '--workers=1']),
+    ...playwright('tests/e2e', ['--project=firefox', '--project=*-first', '--workers=1']),
   },
   deployment: {
     title: 'deployment and routers',
     tools: ['chromium', 'firefox', 'netlab'],
     parts: PAGES_AND_RELAY,
-    ...playwright('e2e', ['--project=netlab']),
+    ...playwright('tests/e2e', ['--project=netlab']),
   },
   consumers: {
     title: 'in other tools',
     tools: ['chromium'],
     parts: ['package', 'testPrograms', 'inspector'],
-    run: () => nodeTests(['e2e/consumers']),
+    run: () => nodeTests(['tests/e2e/consumers']),
   },
   // Safari's engine. Debian packages it for Linux. It needs a screen.
   ...(process.platform === 'linux' && {
@@ -74,7 +74,7 @@ export const KINDS = {
       title: 'e2e in WebKit',
       tools: ['webkit'],
       parts: PAGES_AND_RELAY,
-      run: () => nodeTests(['e2e/webkit'], ['xvfb-run', '-a'], isLong() ? '' : 'two people share a list'),
+      run: () => nodeTests(['tests/e2e/webkit'], ['xvfb-run', '-a'], isLong() ? '' : 'two people share a list'),
     },
   }),
 };
@@ -87,7 +87,7 @@ export const PUBLISHED_KINDS = {
     ...KINDS.e2e,
     title: 'two members in Chromium',
     parts: ['package', 'testPrograms', 'testPage'],
-    ...playwright('e2e', ['--project=chromium', '--grep=@published']),
+    ...playwright('tests/e2e', ['--project=chromium', '--grep=@published']),
   },
 };
 

@@ -23,7 +23,7 @@ jobs:
           registry-url: https://registry.npmjs.org
       - name: Compare the tag with the versions of the packages
         run: |
-          for manifest in wasm/package.json relay/npm/package.json inspector/package.json create/package.json; do
+          for manifest in wasm/package.json relay/npm/package.json packages/inspector/package.json packages/create/package.json; do
             test "v$(jq -r .version "$manifest")" = "$GITHUB_REF_NAME"
           done
       - run: npm run build -- package inspector

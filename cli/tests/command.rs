@@ -1,4 +1,4 @@
-//! Tests of the command `gossipstore`, with a real relay. `e2e/tests/relay.spec.ts` tests it
+//! Tests of the command `gossipstore`, with a real relay. `tests/e2e/tests/relay.spec.ts` tests it
 //! together with a browser.
 
 use std::process::Stdio;

@@ -92,6 +92,7 @@ export default defineConfig({
   description: 'A replicated store for web apps: offline first, peer to peer, end-to-end encrypted.',
   base: `${SITE}docs/`,
   outDir: 'dist',
+  srcExclude: ['playground/**'],
   head: [['link', { rel: 'icon', href: `${SITE}docs/icon.svg` }]],
   // These code themes have enough contrast for their comments.
   markdown: {

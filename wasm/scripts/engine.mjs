@@ -14,7 +14,7 @@ import { shrink } from './shrink.mjs';
 
 export const GENERATED = join(ROOT, 'wasm', 'generated');
 
-const CRATES = ['core', 'net', 'relay/protocol', 'wasm', 'wasm/bindgen', 'webrtc'];
+const CRATES = ['core', 'net', 'protocol', 'wasm', 'wasm/bindgen', 'webrtc'];
 const SOURCES = [
   ...['Cargo.toml', 'Cargo.lock', ...CRATES.flatMap((crate) => [`${crate}/Cargo.toml`, `${crate}/src`])],
   ...['engine.mjs', 'shrink.mjs', 'similarity.mjs', 'wasm-file.mjs'].map((name) => `wasm/scripts/${name}`),

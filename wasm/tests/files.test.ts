@@ -1,4 +1,4 @@
-/** Files as values and fields. Their way through mailboxes is tested in `net` and `e2e`. */
+/** Files as values and fields. Their way through mailboxes is tested in `net` and `tests/e2e`. */
 import { readFileSync } from 'node:fs';
 import { assign, GossipStore, StoredFile } from '@gossipstore/core';
 import { connect, createNetwork } from '@gossipstore/core/testing';

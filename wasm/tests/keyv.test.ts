@@ -1,4 +1,4 @@
-/** The storage of Keyv. Keyv's own test suite runs in `e2e/consumers/keyv`. */
+/** The storage of Keyv. Keyv's own test suite runs in `tests/e2e/consumers/keyv`. */
 import { KeyvGossip } from '@gossipstore/core/keyv';
 import Keyv from 'keyv';
 import { expect, it, vi } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * Presence within one page: publishing a value, and the list of others. The tests in `e2e/` cover
- * presence between browsers.
+ * Presence within one page: publishing a value, and the list of others. The tests in `tests/e2e/`
+ * cover presence between browsers.
  */
 import type { Present } from '@gossipstore/core';
 import { beforeEach, expect, it, vi } from 'vitest';

@@ -1,4 +1,7 @@
-/** When the application is asked for a token. `e2e/tests/admission.spec.ts` has the real relay. */
+/**
+ * When the application is asked for a token. `tests/e2e/tests/admission.spec.ts` has the real
+ * relay.
+ */
 import { GossipStore } from '@gossipstore/core';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { subscribeToTokens } from '../ts/engine/tokens.js';

@@ -1,5 +1,6 @@
 //! Workloads that other stores run too: two replicas that wrote the same keys concurrently, and
-//! sessions after changes at one replica. `bench/suites/engine/rivals.mjs` reads them from files.
+//! sessions after changes at one replica. `tests/bench/suites/engine/rivals.mjs` reads them from
+//! files.
 
 use std::{fs, path::Path};
 

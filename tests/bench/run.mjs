@@ -1,0 +1,76 @@
+/** The command `npm run bench`: runs suites, checks their guards and records their results. */
+
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { build } from '../../scripts/build.mjs';
+import { Failure, heading, main, red } from '../../scripts/console.mjs';
+import { ROOT } from '../../scripts/paths.mjs';
+import { Harness } from './harness/harness.mjs';
+import { formatJson, formatPage, formatResult } from './harness/report.mjs';
+import { findRegressions } from './harness/rows.mjs';
+
+const RESULTS = join(ROOT, 'tests', 'bench', 'results.json');
+const PAGE = join(ROOT, 'docs', 'performance.md');
+
+/**
+ * The modules in `suites/`, in the order of the page. Each exports a `title`, a `description`, the
+ * `parts` of the build that it needs, and `measure(harness)`, which returns rows; see `rows.mjs`.
+ */
+const NAMES = [
+  'visit',
+  'api',
+  'rows',
+  'durable',
+  'files',
+  'direct',
+  'stores',
+  'members',
+  'networks',
+  'engine',
+  'frames',
+  'joining',
+  'relay',
+  'devices',
+  'lru',
+];
+const SUITES = new Map();
+for (const name of NAMES) SUITES.set(name, await import(`./suites/${name}.mjs`));
+
+const OPTIONS = Object.fromEntries(['write', 'quick', 'no-build', 'help'].map((name) => [name, { type: 'boolean' }]));
+const USAGE = `npm run bench -- <suite>... [--write] [--quick] [--no-build]
+
+${[...SUITES].map(([name, { title }]) => `  ${name.padEnd(12)}${title}`).join('\n')}
+  all         Every suite
+
+  --write     Records the results in tests/bench/results.json, and generates docs/performance.md from it
+  --quick     Only checks that a suite runs: tiny sizes, a development build, no guards
+  --no-build  Uses the package and the relay as they are. GOSSIPSTORE_RELAY may name another relay`;
+
+await main(async (args) => {
+  const { values: options, positionals } = parseArgs({ args, options: OPTIONS, allowPositionals: true });
+  if (options.help || args.length === 0) return console.log(USAGE);
+  if (options.write && options.quick) throw new Failure('quick results cannot be recorded', 'leave out one option');
+  const names = positionals.includes('all') ? NAMES : positionals;
+  const unknown = names.find((name) => !SUITES.has(name));
+  if (unknown) throw new Failure(`there is no suite '${unknown}'`, USAGE);
+
+  const profile = options.quick ? 'dev' : 'release';
+  const parts = [...new Set(names.flatMap((name) => SUITES.get(name).parts))];
+  if (parts.length > 0 && !options['no-build']) await build({ profile, parts });
+
+  const results = JSON.parse(readFileSync(RESULTS, 'utf8'));
+  const regressions = [];
+  for (const name of names) {
+    heading(SUITES.get(name).title);
+    const result = await Harness.run(SUITES.get(name), profile);
+    console.log(`\n${formatResult(result)}`);
+    if (!options.quick) regressions.push(...findRegressions(result.rows, results[name]?.rows));
+    results[name] = result;
+    // After each suite, so that a later failure loses nothing.
+    if (options.write) writeFileSync(RESULTS, formatJson(results));
+  }
+  if (options.write) writeFileSync(PAGE, formatPage(SUITES, results));
+  for (const regression of regressions) console.error(red(`✗ ${regression}`));
+  return regressions.length > 0 ? 1 : 0;
+});

@@ -1,0 +1,74 @@
+/**
+ * The package in projects of other tools: installed from its tarball, built and opened in Chromium.
+ * A store must keep its data over a reload. The short form tests only the first project.
+ */
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { isLong } from '../../../scripts/form.mjs';
+import { relayBinary } from '../../../scripts/paths.mjs';
+import { freePort, startRelay } from '../../../scripts/relay.mjs';
+import { Consumer, pack, visitTwice } from './consumer.mjs';
+
+/**
+ * The project, and what is opened: a folder with the built page, or a script of the project that
+ * starts a server. Projects without either only run their script `build`.
+ */
+const CASES = [
+  ['Vite 8', 'vite', 'dist'],
+  ['the development server of Vite 8', 'vite', 'dev'],
+  ['Vite 7', 'vite', 'dist', { vite: '7.3.8' }],
+  ['Vite 6', 'vite', 'dist', { vite: '6.4.6' }],
+  ['Vite 5', 'vite', 'dist', { vite: '5.4.21' }],
+  ['vite-plugin-pwa', 'vite-pwa', 'dist'],
+  ['webpack', 'webpack', 'dist'],
+  ['Rollup', 'rollup', 'dist'],
+  ['Parcel', 'parcel', 'dist'],
+  ['esbuild', 'esbuild', 'dist'],
+  ['a classic script of esbuild', 'esbuild-classic', 'dist'],
+  ['a page without a bundler', 'page', '.'],
+  ['a page from the disk, as Electron loads it', 'page', 'file'],
+  ['Next.js', 'next', 'start'],
+  ['SvelteKit', 'sveltekit', 'start'],
+  ['Nuxt', 'nuxt', 'start'],
+  ['Solid', 'solid', 'dist'],
+  ['Node', 'node'],
+  ['Bun', 'bun'],
+  ['Deno', 'deno'],
+  ['Jest with jsdom', 'jest'],
+  ['Vitest with jsdom', 'vitest'],
+  ['abstract-level, by its own tests', 'level'],
+  ['Keyv, by its own tests', 'keyv'],
+];
+
+let folder;
+let tarball;
+let relay;
+
+before(async () => {
+  folder = mkdtempSync(join(tmpdir(), 'gossipstore-pack-'));
+  tarball = pack(folder);
+  relay = await startRelay({ binary: relayBinary('dev'), port: await freePort(), identity: join(folder, 'relay.key') });
+  process.env.RELAY = relay.address;
+});
+
+after(async () => {
+  await relay.stop();
+  rmSync(folder, { recursive: true, force: true });
+});
+
+const selected = isLong() ? CASES : CASES.slice(0, 1);
+
+for (const [name, project, entryPoint, versions] of selected) {
+  test(`works in ${name}`, async (t) => {
+    const consumer = new Consumer(project, tarball, versions);
+    t.after(() => consumer.remove());
+    if (entryPoint !== 'dev' && consumer.scripts) consumer.run('npm', 'run', 'build');
+    if (entryPoint === undefined) return;
+    const server = await consumer.serve(entryPoint);
+    t.after(() => server.close());
+    assert.deepEqual(await visitTwice(server.url), ['visit 1', 'visit 2']);
+  });
+}

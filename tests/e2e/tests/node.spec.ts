@@ -1,0 +1,29 @@
+// A member that is a Node process, such as a bot or a backup.
+import { execFile } from 'node:child_process';
+import { join as path } from 'node:path';
+import { promisify } from 'node:util';
+import { ROOT } from '../../../scripts/paths.mjs';
+import { expect, test } from '../world.ts';
+
+/** Answers the first entry, and ends by itself when the other member has the answer. */
+const BOT = `
+import { GossipStore } from '@gossipstore/core';
+const store = await GossipStore.join(process.argv[1], { storage: 'memory' });
+for await (const { value } of store.changes({ prefix: 'item/' })) {
+  await store.set('item/answer', { text: 'You wrote ' + value.text, done: false });
+  break;
+}
+await store.synced();
+await store.close();
+`;
+
+test('a Node process takes part', async ({ invite, join, relay }) => {
+  const invitation = (await invite(relay.address())).replace('#join=', '');
+  const args = ['--input-type=module', '--eval', BOT, invitation];
+  const bot = promisify(execFile)(process.execPath, args, { cwd: path(ROOT, 'tests', 'e2e'), timeout: 60_000 });
+  const ada = await join('Ada');
+  await ada.waitForSync(1);
+  await ada.add('milk');
+  await expect(ada.row('You wrote milk')).toBeVisible();
+  expect((await bot).stderr).toBe('');
+});

@@ -1,0 +1,11 @@
+import { defineConfig } from '@playwright/test';
+import { isLong } from '../../scripts/form.mjs';
+import endToEnd from '../e2e/playwright.config.ts';
+
+/**
+ * The configuration of the store's end-to-end tests, without their list of browsers: these tests
+ * compare implementations, not browsers.
+ */
+const { projects: _, ...settings } = endToEnd;
+
+export default defineConfig({ ...settings, grepInvert: isLong() ? [] : /@long/ });
