@@ -5,11 +5,14 @@
 //! Requests and answers end with a checksum, so neither a flipped bit nor the page of a proxy
 //! passes for one. `core/PROTOCOL.md`, section 7, defines the bytes.
 
+mod answer;
+
 use alloc::vec::Vec;
 use core::fmt;
 
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
+pub use self::answer::{AnswerChecksum, Listed, read_list};
 use crate::{
     bytes::{DecodeError, Reader, Writer as _},
     log_offer::LogOffer,
@@ -203,21 +206,6 @@ pub struct Listing<'a> {
     pub replaces: Vec<PackId>,
     /// Members read this before they request the pack.
     pub summary: &'a [u8],
-}
-
-/// A pack in the response to [`Action::List`].
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Listed<'a> {
-    /// The pack.
-    pub id: PackId,
-    /// The pack that it builds on. `None` for a snapshot.
-    pub parent: Option<PackId>,
-    /// The length of the pack in bytes, without the summary.
-    pub length: u64,
-    /// The summary from its [`Listing`].
-    pub summary: &'a [u8],
-    /// The pack itself, if it is short.
-    pub pack: Option<&'a [u8]>,
 }
 
 /// Why bytes are not a valid request.
@@ -476,230 +464,9 @@ impl<'a> Listing<'a> {
     }
 }
 
-impl Listed<'_> {
-    /// Appends the pack to the response to [`Action::List`].
-    pub fn write(&self, out: &mut Vec<u8>) {
-        self.write_before_summary(self.summary.len(), out);
-        out.put(self.summary);
-        self.write_after_summary(out);
-    }
-
-    /// Appends the fields before a summary of this length, for a caller that streams the summary.
-    pub fn write_before_summary(&self, summary_length: usize, out: &mut Vec<u8>) {
-        out.put(&self.id.0);
-        out.put(&self.parent.unwrap_or(PackId::NONE).0);
-        out.varint(self.length);
-        out.varint(summary_length as u64);
-    }
-
-    /// Appends the fields after the summary.
-    pub fn write_after_summary(&self, out: &mut Vec<u8>) {
-        out.byte(self.pack.is_some().into());
-        if let Some(pack) = self.pack {
-            out.put(pack);
-        }
-    }
-}
-
-/// Computes the checksum at the end of an answer. It covers the request, too.
-#[derive(Clone, Debug)]
-pub struct AnswerChecksum(blake3::Hasher);
-
-impl AnswerChecksum {
-    /// Begins the checksum of the answer to an encoded request.
-    pub fn new(request: &[u8]) -> Self {
-        let mut hasher = blake3::Hasher::new();
-        hasher.update(&request[request.len().saturating_sub(CHECKSUM_BYTES)..]);
-        Self(hasher)
-    }
-
-    /// Adds the next bytes of the answer.
-    pub fn update(&mut self, bytes: &[u8]) {
-        self.0.update(bytes);
-    }
-
-    /// Returns the checksum.
-    pub fn finish(&self) -> [u8; CHECKSUM_BYTES] {
-        truncated(self.0.finalize())
-    }
-
-    /// Returns an answer without its checksum. `None` if it is not the relay's answer to the
-    /// request.
-    pub fn verify(mut self, mut answer: Vec<u8>) -> Option<Vec<u8>> {
-        let checksum = answer.split_off(answer.len().checked_sub(CHECKSUM_BYTES)?);
-        self.update(&answer);
-        (checksum == self.finish()).then_some(answer)
-    }
-}
-
 fn truncated(hash: blake3::Hash) -> [u8; CHECKSUM_BYTES] {
     core::array::from_fn(|at| hash.as_bytes()[at])
 }
 
-/// Decodes the packs in the response to [`Action::List`].
-///
-/// # Errors
-/// If the bytes are not a valid list.
-pub fn read_list(bytes: &[u8]) -> Result<Vec<Listed<'_>>, DecodeError> {
-    let mut reader = Reader::new(bytes);
-    let mut packs = Vec::new();
-    while !reader.is_empty() {
-        if packs.len() == PACKS_MAX {
-            return Err(DecodeError::OutOfRange("number of packs"));
-        }
-        let id = PackId::read_required(&mut reader)?;
-        let parent = PackId::read(&mut reader)?;
-        let length = reader.varint()?;
-        let summary_length = reader.length("summary", SUMMARY_BYTES_MAX)?;
-        let summary = reader.take(summary_length)?;
-        let pack = match reader.byte()? {
-            0 => None,
-            1 => Some(reader.take(usize::try_from(length).unwrap_or(usize::MAX))?),
-            _ => return Err(DecodeError::OutOfRange("included pack")),
-        };
-        packs.push(Listed {
-            id,
-            parent,
-            length,
-            summary,
-            pack,
-        });
-    }
-    Ok(packs)
-}
-
 #[cfg(test)]
-mod tests {
-    use alloc::vec;
-
-    use super::*;
-
-    const ACCESS: AccessKey = AccessKey([7; 32]);
-
-    fn request(action: Action<'_>) -> Request<'_> {
-        Request {
-            access: ACCESS,
-            store: OperationId([8; 16]),
-            signer: OperationId([9; 16]),
-            time: 1 << 31,
-            action,
-        }
-    }
-
-    fn key() -> SigningKey {
-        SigningKey::new(&[1; 32])
-    }
-
-    #[test]
-    fn requests_round_trip() {
-        let id = PackId([1; 16]);
-        let part = |listing| {
-            Action::Put(Part {
-                id,
-                offset: 300,
-                listing,
-                bytes: b"sealed",
-            })
-        };
-        let listing = Listing {
-            parent: Some(PackId([2; 16])),
-            replaces: vec![PackId([3; 16]), PackId([4; 16])],
-            summary: b"summary",
-        };
-        let snapshot = Listing {
-            parent: None,
-            ..listing.clone()
-        };
-        for action in [
-            Action::List(None, None),
-            Action::List(
-                Some(ListDigest([5; 16])),
-                Some(LogOffer {
-                    ids: vec![OperationId([1; 16])],
-                    operations: b"operations",
-                }),
-            ),
-            Action::Files {
-                ids: vec![FileId([6; 16]); 2],
-                all_of: None,
-            },
-            Action::Files {
-                ids: vec![],
-                all_of: Some(ListDigest([5; 16])),
-            },
-            Action::Read {
-                id: FileId([6; 16]),
-                offset: 1 << 33,
-                length: 300,
-            },
-            Action::Write {
-                id: FileId([6; 16]),
-                offset: 9,
-                total: 99,
-                bytes: b"sealed",
-            },
-            Action::Get { id, offset: 70_000 },
-            part(None),
-            part(Some(listing)),
-            part(Some(snapshot)),
-            Action::Erase,
-        ] {
-            let encoded = request(action.clone()).encode(&key());
-            let (decoded, signature) = Request::decode(&encoded).unwrap();
-            assert_eq!(decoded, request(action));
-            assert!(signature.is_by(&key().public()));
-            for at in 0..encoded.len() {
-                assert!(Request::decode(&encoded[..at]).is_err());
-                let mut flipped = encoded.clone();
-                flipped[at] ^= 4;
-                assert!(Request::decode(&flipped).is_err());
-            }
-        }
-    }
-
-    #[test]
-    fn only_the_intact_answer_to_the_same_request_is_accepted() {
-        let [list, erase] = [Action::List(None, None), Action::Erase].map(|action| request(action).encode(&key()));
-        let mut checksum = AnswerChecksum::new(&list);
-        checksum.update(b"packs");
-        let answer = [&b"packs"[..], &checksum.finish()].concat();
-        let verify = |request: &[u8], answer: &[u8]| AnswerChecksum::new(request).verify(answer.to_vec());
-        assert_eq!(verify(&list, &answer).unwrap(), b"packs");
-        assert_eq!(verify(&erase, &answer), None);
-        assert_eq!(verify(&list, &list), None, "an echo");
-        for at in 0..answer.len() {
-            let mut flipped = answer.clone();
-            flipped[at] ^= 1;
-            assert_eq!((verify(&list, &flipped), verify(&list, &answer[..at])), (None, None));
-        }
-    }
-
-    #[test]
-    fn lists_round_trip() {
-        let short = Listed {
-            id: PackId([1; 16]),
-            parent: None,
-            length: 4,
-            summary: b"a",
-            pack: Some(b"pack"),
-        };
-        let long = Listed {
-            id: PackId([2; 16]),
-            parent: Some(short.id),
-            length: u64::MAX,
-            summary: b"",
-            pack: None,
-        };
-        let mut bytes = Vec::new();
-        short.write(&mut bytes);
-        let first = bytes.len();
-        long.write(&mut bytes);
-        assert_eq!(read_list(&bytes), Ok(vec![short, long]));
-        assert!((1..bytes.len()).all(|length| length == first || read_list(&bytes[..length]).is_err()));
-    }
-
-    #[test]
-    fn debug_output_does_not_reveal_the_access_key() {
-        assert_eq!(alloc::format!("{ACCESS:?}"), "AccessKey(..)");
-    }
-}
+mod tests;

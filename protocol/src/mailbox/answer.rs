@@ -1,0 +1,109 @@
+//! The answers of a mailbox: the list of its packs, and the checksum at the end of each answer.
+
+use alloc::vec::Vec;
+
+use super::{CHECKSUM_BYTES, PACKS_MAX, PackId, SUMMARY_BYTES_MAX, truncated};
+use crate::bytes::{DecodeError, Reader, Writer as _};
+
+/// A pack in the response to [`Action::List`](super::Action::List).
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Listed<'a> {
+    /// The pack.
+    pub id: PackId,
+    /// The pack that it builds on. `None` for a snapshot.
+    pub parent: Option<PackId>,
+    /// The length of the pack in bytes, without the summary.
+    pub length: u64,
+    /// The summary from its [`Listing`](super::Listing).
+    pub summary: &'a [u8],
+    /// The pack itself, if it is short.
+    pub pack: Option<&'a [u8]>,
+}
+
+impl Listed<'_> {
+    /// Appends the pack to the response to [`Action::List`](super::Action::List).
+    pub fn write(&self, out: &mut Vec<u8>) {
+        self.write_before_summary(self.summary.len(), out);
+        out.put(self.summary);
+        self.write_after_summary(out);
+    }
+
+    /// Appends the fields before a summary of this length, for a caller that streams the summary.
+    pub fn write_before_summary(&self, summary_length: usize, out: &mut Vec<u8>) {
+        out.put(&self.id.0);
+        out.put(&self.parent.unwrap_or(PackId::NONE).0);
+        out.varint(self.length);
+        out.varint(summary_length as u64);
+    }
+
+    /// Appends the fields after the summary.
+    pub fn write_after_summary(&self, out: &mut Vec<u8>) {
+        out.byte(self.pack.is_some().into());
+        if let Some(pack) = self.pack {
+            out.put(pack);
+        }
+    }
+}
+
+/// Computes the checksum at the end of an answer. It covers the request, too.
+#[derive(Clone, Debug)]
+pub struct AnswerChecksum(blake3::Hasher);
+
+impl AnswerChecksum {
+    /// Begins the checksum of the answer to an encoded request.
+    pub fn new(request: &[u8]) -> Self {
+        let mut hasher = blake3::Hasher::new();
+        hasher.update(&request[request.len().saturating_sub(CHECKSUM_BYTES)..]);
+        Self(hasher)
+    }
+
+    /// Adds the next bytes of the answer.
+    pub fn update(&mut self, bytes: &[u8]) {
+        self.0.update(bytes);
+    }
+
+    /// Returns the checksum.
+    pub fn finish(&self) -> [u8; CHECKSUM_BYTES] {
+        truncated(self.0.finalize())
+    }
+
+    /// Returns an answer without its checksum. `None` if it is not the relay's answer to the
+    /// request.
+    pub fn verify(mut self, mut answer: Vec<u8>) -> Option<Vec<u8>> {
+        let checksum = answer.split_off(answer.len().checked_sub(CHECKSUM_BYTES)?);
+        self.update(&answer);
+        (checksum == self.finish()).then_some(answer)
+    }
+}
+
+/// Decodes the packs in the response to [`Action::List`](super::Action::List).
+///
+/// # Errors
+/// If the bytes are not a valid list.
+pub fn read_list(bytes: &[u8]) -> Result<Vec<Listed<'_>>, DecodeError> {
+    let mut reader = Reader::new(bytes);
+    let mut packs = Vec::new();
+    while !reader.is_empty() {
+        if packs.len() == PACKS_MAX {
+            return Err(DecodeError::OutOfRange("number of packs"));
+        }
+        let id = PackId::read_required(&mut reader)?;
+        let parent = PackId::read(&mut reader)?;
+        let length = reader.varint()?;
+        let summary_length = reader.length("summary", SUMMARY_BYTES_MAX)?;
+        let summary = reader.take(summary_length)?;
+        let pack = match reader.byte()? {
+            0 => None,
+            1 => Some(reader.take(usize::try_from(length).unwrap_or(usize::MAX))?),
+            _ => return Err(DecodeError::OutOfRange("included pack")),
+        };
+        packs.push(Listed {
+            id,
+            parent,
+            length,
+            summary,
+            pack,
+        });
+    }
+    Ok(packs)
+}

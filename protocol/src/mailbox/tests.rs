@@ -1,0 +1,132 @@
+use alloc::vec;
+
+use super::*;
+
+const ACCESS: AccessKey = AccessKey([7; 32]);
+
+fn request(action: Action<'_>) -> Request<'_> {
+    Request {
+        access: ACCESS,
+        store: OperationId([8; 16]),
+        signer: OperationId([9; 16]),
+        time: 1 << 31,
+        action,
+    }
+}
+
+fn key() -> SigningKey {
+    SigningKey::new(&[1; 32])
+}
+
+#[test]
+fn requests_round_trip() {
+    let id = PackId([1; 16]);
+    let part = |listing| {
+        Action::Put(Part {
+            id,
+            offset: 300,
+            listing,
+            bytes: b"sealed",
+        })
+    };
+    let listing = Listing {
+        parent: Some(PackId([2; 16])),
+        replaces: vec![PackId([3; 16]), PackId([4; 16])],
+        summary: b"summary",
+    };
+    let snapshot = Listing {
+        parent: None,
+        ..listing.clone()
+    };
+    for action in [
+        Action::List(None, None),
+        Action::List(
+            Some(ListDigest([5; 16])),
+            Some(LogOffer {
+                ids: vec![OperationId([1; 16])],
+                operations: b"operations",
+            }),
+        ),
+        Action::Files {
+            ids: vec![FileId([6; 16]); 2],
+            all_of: None,
+        },
+        Action::Files {
+            ids: vec![],
+            all_of: Some(ListDigest([5; 16])),
+        },
+        Action::Read {
+            id: FileId([6; 16]),
+            offset: 1 << 33,
+            length: 300,
+        },
+        Action::Write {
+            id: FileId([6; 16]),
+            offset: 9,
+            total: 99,
+            bytes: b"sealed",
+        },
+        Action::Get { id, offset: 70_000 },
+        part(None),
+        part(Some(listing)),
+        part(Some(snapshot)),
+        Action::Erase,
+    ] {
+        let encoded = request(action.clone()).encode(&key());
+        let (decoded, signature) = Request::decode(&encoded).unwrap();
+        assert_eq!(decoded, request(action));
+        assert!(signature.is_by(&key().public()));
+        for at in 0..encoded.len() {
+            assert!(Request::decode(&encoded[..at]).is_err());
+            let mut flipped = encoded.clone();
+            flipped[at] ^= 4;
+            assert!(Request::decode(&flipped).is_err());
+        }
+    }
+}
+
+#[test]
+fn only_the_intact_answer_to_the_same_request_is_accepted() {
+    let [list, erase] = [Action::List(None, None), Action::Erase].map(|action| request(action).encode(&key()));
+    let mut checksum = AnswerChecksum::new(&list);
+    checksum.update(b"packs");
+    let answer = [&b"packs"[..], &checksum.finish()].concat();
+    let verify = |request: &[u8], answer: &[u8]| AnswerChecksum::new(request).verify(answer.to_vec());
+    assert_eq!(verify(&list, &answer).unwrap(), b"packs");
+    assert_eq!(verify(&erase, &answer), None);
+    assert_eq!(verify(&list, &list), None, "an echo");
+    for at in 0..answer.len() {
+        let mut flipped = answer.clone();
+        flipped[at] ^= 1;
+        assert_eq!((verify(&list, &flipped), verify(&list, &answer[..at])), (None, None));
+    }
+}
+
+#[test]
+fn lists_round_trip() {
+    let short = Listed {
+        id: PackId([1; 16]),
+        parent: None,
+        length: 4,
+        summary: b"a",
+        pack: Some(b"pack"),
+    };
+    let long = Listed {
+        id: PackId([2; 16]),
+        parent: Some(short.id),
+        length: u64::MAX,
+        summary: b"",
+        pack: None,
+    };
+    let mut bytes = Vec::new();
+    short.write(&mut bytes);
+    let first = bytes.len();
+    long.write(&mut bytes);
+    assert_eq!(read_list(&bytes), Ok(vec![short, long]));
+    assert!((1..bytes.len()).all(|length| length == first || read_list(&bytes[..length]).is_err()));
+}
+
+#[test]
+fn debug_output_does_not_reveal_the_access_key() {
+    assert_eq!(alloc::format!("{ACCESS:?}"), "AccessKey(..)");
+}
