@@ -37,7 +37,7 @@ pub(crate) struct Account {
 
 /// Counts as one connection of an account.
 #[derive(Debug)]
-pub(super) struct Seat(#[expect(dead_code, reason = "its clones are counted")] Arc<()>);
+pub(super) struct Permit(#[expect(dead_code, reason = "its clones are counted")] Arc<()>);
 
 impl Accounts {
     pub(super) fn new(options: &TokenOptions) -> Self {
@@ -79,10 +79,10 @@ impl Account {
         Arc::strong_count(&self.connections) - 1
     }
 
-    pub(super) fn take_seat(&self) -> Result<Seat, Denial> {
+    pub(super) fn take_permit(&self) -> Result<Permit, Denial> {
         let max = self.connections_max;
         (self.connections() < max)
-            .then(|| Seat(Arc::clone(&self.connections)))
+            .then(|| Permit(Arc::clone(&self.connections)))
             .ok_or(Denial::TooManyConnections { max })
     }
 

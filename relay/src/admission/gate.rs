@@ -15,7 +15,7 @@ use libp2p::swarm::ConnectionId;
 
 use super::{
     Admission,
-    accounts::{Account, Seat},
+    accounts::{Account, Permit},
     denial::Denial,
 };
 use crate::source::Source;
@@ -55,7 +55,7 @@ enum State<R> {
     /// No token can admit it.
     Barred(Denial, Vec<R>),
     Waiting(Vec<R>),
-    Admitted(Option<(Arc<Account>, Seat)>),
+    Admitted(Option<(Arc<Account>, Permit)>),
 }
 
 impl<R> Gate<R> {
@@ -116,8 +116,8 @@ impl<R> Gate<R> {
         };
         let (admitted, deadline) = match &mut connection.state {
             State::Waiting(requests) => {
-                let (seat, requests) = (ticket.account.take_seat()?, mem::take(requests));
-                connection.state = State::Admitted(Some((Arc::clone(&ticket.account), seat)));
+                let (permit, requests) = (ticket.account.take_permit()?, mem::take(requests));
+                connection.state = State::Admitted(Some((Arc::clone(&ticket.account), permit)));
                 (
                     Some(Admitted {
                         source: ticket.account.source,
