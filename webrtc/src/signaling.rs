@@ -109,7 +109,9 @@ fn signaling_error(error: prost_codec::Error) -> Error {
 
 #[cfg(test)]
 mod tests {
-    use futures::{AsyncWriteExt as _, executor::block_on, io::Cursor};
+    use std::pin::Pin;
+
+    use futures::{executor::block_on, io::Cursor};
     use proptest::prelude::*;
 
     use super::*;
@@ -173,8 +175,34 @@ mod tests {
 
     #[test]
     fn closes_its_half_of_the_stream() {
-        let mut stream = Cursor::new(Vec::new());
+        let mut stream = ClosableStream { is_closed: false };
         block_on(SignalingStream::new(&mut stream).close()).unwrap();
-        block_on(stream.close()).unwrap();
+        assert!(stream.is_closed);
+    }
+
+    /// An empty stream that records whether it was closed.
+    struct ClosableStream {
+        is_closed: bool,
+    }
+
+    impl AsyncRead for ClosableStream {
+        fn poll_read(self: Pin<&mut Self>, _: &mut Context<'_>, _: &mut [u8]) -> Poll<io::Result<usize>> {
+            Poll::Ready(Ok(0))
+        }
+    }
+
+    impl AsyncWrite for ClosableStream {
+        fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+            Poll::Ready(Ok(bytes.len()))
+        }
+
+        fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+            Poll::Ready(Ok(()))
+        }
+
+        fn poll_close(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+            self.is_closed = true;
+            Poll::Ready(Ok(()))
+        }
     }
 }
