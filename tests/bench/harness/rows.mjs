@@ -36,14 +36,20 @@ export const lower = (what, unit, samples, guard) => ({
 /** Returns a row in which higher values are better; see `lower`. */
 export const higher = (...args) => ({ ...lower(...args), better: 'higher' });
 
-/** Returns a message for each row that breaks its guard. */
+/** Returns a message for each row that breaks its guard, or whose guard cannot be checked. */
 export function findRegressions(rows, recordedRows = []) {
   return rows.flatMap(({ what, unit, better, values, guard }) => {
     if (!guard) return [];
     const value = values[OURS];
     if (value === null) return [`${what}: timed out`];
+    if (!Number.isFinite(value)) return [`${what}: was not measured`];
     const recorded = recordedRows.find((row) => row.what === what)?.values;
     const limit = guard.limit ?? (recorded && recordedLimit(guard, better, values, recorded));
+    if (!Number.isFinite(limit)) {
+      const isRivalMissing = guard.rival && !values[guard.rival];
+      const reason = isRivalMissing ? `${guard.rival} has no result` : 'no result was recorded with --write';
+      return [`${what}: the guard cannot be checked, because ${reason}`];
+    }
     const isWorse = better === 'lower' ? value > limit : value < limit;
     return isWorse ? [`${what}: ${value} ${unit}, but the guard's limit is ${round(limit)}`] : [];
   });
