@@ -1,6 +1,6 @@
 // The locations of files: in the checkout, and in the cache that all checkouts share.
-import { existsSync } from 'node:fs';
-import { homedir } from 'node:os';
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { homedir, tmpdir } from 'node:os';
 import { delimiter, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { isLong } from './form.mjs';
@@ -76,10 +76,10 @@ export const VITE = join(ROOT, 'node_modules', 'vite', 'bin', 'vite.js');
 
 /**
  * Returns the environment for child processes. The pinned tools come first in `PATH`. Cargo's
- * folder is added, because a new shell may lack it.
+ * folder is added, because a new shell may lack it, and so is that of `nft`, which only root has.
  */
 export function childEnv(extra = {}) {
-  const path = [TOOLS_BIN, process.env.PATH, join(CARGO_HOME, 'bin')].filter(Boolean).join(delimiter);
+  const path = [TOOLS_BIN, process.env.PATH, join(CARGO_HOME, 'bin'), '/usr/sbin'].filter(Boolean).join(delimiter);
   // An absolute path, because not every program runs in the root of the checkout.
   const target = process.env.CARGO_TARGET_DIR ? { CARGO_TARGET_DIR: TARGET } : {};
   return { ...process.env, ...target, PATH: path, ...extra };
@@ -124,4 +124,14 @@ export function findFirefox() {
     '/usr/bin/firefox',
     '/Applications/Firefox.app/Contents/MacOS/firefox',
   ]);
+}
+
+/** Calls `use` with a temporary folder, and removes it afterwards. */
+export async function withFolder(use) {
+  const folder = mkdtempSync(join(tmpdir(), 'gossipstore-'));
+  try {
+    return await use(folder);
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
 }

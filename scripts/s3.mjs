@@ -7,6 +7,7 @@ import { TOOLS } from './paths.mjs';
 import { freePort } from './relay.mjs';
 
 const INSTALLED = join(TOOLS, 'seaweedfs');
+const WEED = join(INSTALLED, 'bin', 'weed');
 const BUCKET = 'test';
 const KEYS = { accessKey: 'test', secretKey: 'the secret of the bucket in this test' };
 
@@ -14,15 +15,22 @@ const KEYS = { accessKey: 'test', secretKey: 'the secret of the bucket in this t
 const ATTEMPTS_MAX = 600;
 const ATTEMPT_INTERVAL_MS = 100;
 
-/** Returns the command of SeaweedFS. Installs it if that is possible. */
-async function needSeaweedFs() {
-  const installed = join(INSTALLED, 'bin', 'weed');
-  for (const command of ['weed', installed]) if ((await outputOf(command, ['version'])) !== undefined) return command;
-  if ((await outputOf('micromamba', ['--version'])) === undefined) {
-    throw new Failure('SeaweedFS was not found', 'put its program `weed` on PATH, or install micromamba');
-  }
-  await run('SeaweedFS', 'micromamba', ['create', '-y', '-p', INSTALLED, '-c', 'conda-forge', 'seaweedfs']);
-  return installed;
+export const S3_REMEDY = "put SeaweedFS's program `weed` on PATH, or install micromamba";
+
+/** Returns whether SeaweedFS is installed, or can be installed. */
+export async function canStartS3() {
+  return ((await findSeaweedFs()) ?? (await outputOf('micromamba', ['--version']))) !== undefined;
+}
+
+async function findSeaweedFs() {
+  for (const command of ['weed', WEED]) if ((await outputOf(command, ['version'])) !== undefined) return command;
+}
+
+async function installSeaweedFs() {
+  await run('SeaweedFS', 'micromamba', ['create', '-y', '-p', INSTALLED, '-c', 'conda-forge', 'seaweedfs'], {
+    remedy: S3_REMEDY,
+  });
+  return WEED;
 }
 
 /** Starts a server with one bucket. Returns the variables with which the tests reach it. */
@@ -38,7 +46,7 @@ export async function startS3(folder) {
     ...['-master.volumeSizeLimitMB=256', '-volume.max=32', '-filer', '-s3', `-s3.config=${config}`],
     ...['-s3.port.iceberg=0', ...Object.entries(ports).map(([flag, port]) => `-${flag}=${port}`)],
   ];
-  const server = start(await needSeaweedFs(), args);
+  const server = start((await findSeaweedFs()) ?? (await installSeaweedFs()), args);
   let log = '';
   for (const output of [server.stdout, server.stderr]) output.on('data', (text) => (log = (log + text).slice(-4_000)));
   const exited = new Promise((resolve) => server.once('close', resolve));

@@ -2,65 +2,37 @@
 // second. It requires only Node and Rust with rustup. It installs exact versions (see
 // `versions.mjs`), and keeps tools that take minutes to compile outside the checkout (see
 // `paths.mjs`).
-import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { dim, duration, Failure, green, heading, isMain, main, outputOf, run } from './console.mjs';
 import { isLong } from './form.mjs';
-import { findChromedriver, findChromium, findFirefox, ROOT, SERVERS, TOOLS, TOOLS_BIN } from './paths.mjs';
+import { ROOT, TOOLS, TOOLS_BIN } from './paths.mjs';
+import { provideSystemTools, RETRY, SYSTEM_TOOLS } from './system-tools.mjs';
 import { BARE_TARGET, CARGO_TOOLS, RUST_FOR_NPM, WASM32 } from './versions.mjs';
 
 const NODE_MIN = [20, 19];
 
 /**
- * The remedy for failed installations. They download files, so the usual reason is a lost
- * connection. Finished parts are kept.
- */
-const RETRY = 'check the network and run the same command again; it continues where it stopped';
-
-/**
- * Debian's packages for each tool, and how to see that they are installed. rustc links with the
- * system's C compiler, and libFuzzer is written in C++.
- */
-const SYSTEM_PACKAGES = {
-  compiler: { packages: ['gcc', 'libc6-dev'], isInstalled: () => allRun('cc --version') },
-  fuzz: { packages: ['g++'], isInstalled: () => allRun('c++ --version') },
-  chromium: {
-    packages: ['chromium', 'chromium-headless-shell', 'chromium-driver', 'fonts-liberation'],
-    isInstalled: () => findChromium() && findChromedriver(),
-    variables: 'GOSSIPSTORE_CHROMIUM and CHROMEDRIVER',
-  },
-  firefox: { packages: ['firefox-esr'], isInstalled: findFirefox, variables: 'GOSSIPSTORE_FIREFOX' },
-  // Safari's engine and its driver, the GTK bindings for the tests' own browser, and a screen.
-  webkit: {
-    packages: ['webkit2gtk-driver', 'gir1.2-webkit2-4.1', 'python3-gi', 'xvfb', 'xauth'],
-    isInstalled: async () =>
-      (await allRun('WebKitWebDriver --help', 'xvfb-run --help')) &&
-      (await outputOf('/usr/bin/python3', ['-c', "import gi; gi.require_version('WebKit2', '4.1')"])) !== undefined,
-  },
-  netlab: {
-    packages: ['iproute2', 'nftables', 'openssl', 'curl', 'python3'],
-    isInstalled: () => !canMakeNamespaces() || allRun('ip -V', 'nft -v', 'openssl version', 'curl -V', 'python3 -V'),
-  },
-};
-
-/**
  * Installs what every build needs, and the given tools.
- * @param {(keyof typeof SYSTEM_PACKAGES | 'bare' | 'wasmTests' | 'format' | 'lint' | 'release')[]}
+ * @param {(keyof typeof SYSTEM_TOOLS | 'bare' | 'wasmTests' | 'format' | 'lint' | 'release')[]}
  * [tools]
+ * @param {{ areOptional?: boolean }} [options] `areOptional`: a system tool that is not available
+ * is no failure, except for the compiler
+ * @returns {Promise<Map<string, string>>} the remedy for each tool that is not available
  */
-export async function setup(tools = []) {
+export async function setup(tools = [], { areOptional = false } = {}) {
   const startedAt = Date.now();
   heading('Setting up');
   needNode();
-  await needSystemPackages(['compiler']);
-  // apt and npm mostly wait for the network and the disk, so they run beside the compiler.
-  await Promise.all([needSystemTools(tools), needNpmPackages(), needRustTools(tools)]);
+  // Before all other steps, whose progress would hide sudo's question.
+  const missing = await provideSystemTools(['compiler', ...tools]);
+  if (missing.has('compiler') || (missing.size > 0 && !areOptional)) {
+    throw new Failure(`not available: ${[...missing.keys()].join(', ')}`, [...missing.values()].join('\n  → '));
+  }
+  // npm mostly waits for the network and the disk, so it runs beside the compiler.
+  await Promise.all([needNpmPackages(), needRustTools(tools)]);
   console.log(`  ${green('✓')} ready ${dim(duration(Date.now() - startedAt))}`);
-}
-
-async function needSystemTools(tools) {
-  await needSystemPackages([...tools, ...(isLong() && tools.includes('wasmTests') ? ['firefox'] : [])]);
-  if (tools.includes('netlab') && canMakeNamespaces()) await needServers();
+  return missing;
 }
 
 async function needRustTools(tools) {
@@ -163,74 +135,9 @@ async function needNpmPackages() {
   });
 }
 
-async function needSystemPackages(tools) {
-  const missing = [];
-  for (const [tool, entry] of Object.entries(SYSTEM_PACKAGES)) {
-    if (tools.includes(tool) && !(await entry.isInstalled())) missing.push({ tool, ...entry });
-  }
-  if (missing.length === 0) return;
-  await aptInstall(
-    missing.map(({ tool }) => tool).join(', '),
-    missing.flatMap(({ packages }) => packages),
-  );
-  for (const { tool, isInstalled, variables } of missing) {
-    if (await isInstalled()) continue;
-    throw new Failure(`${tool}: installed but not found`, variables && `set the path in ${variables}`);
-  }
-}
-
-/** Returns whether all these commands succeed. */
-async function allRun(...commands) {
-  const outputs = commands.map((command) => command.split(' ')).map(([program, ...args]) => outputOf(program, args));
-  return !(await Promise.all(outputs)).includes(undefined);
-}
-
-/** Only root can make network namespaces. Their tests are skipped for other users. */
-function canMakeNamespaces() {
-  return process.platform === 'linux' && process.getuid() === 0;
-}
-
-/**
- * Provides the servers that run in the network namespaces. They are only unpacked, because an
- * installation would start them on this machine.
- */
-async function needServers() {
-  if ((await outputOf(join(SERVERS, 'usr', 'bin', 'turnserver'), ['--version'])) !== undefined) return;
-  // The names of these packages differ between the versions of Debian.
-  const dependencies = (await outputOf('apt-cache', ['depends', '--important', 'coturn'])) ?? '';
-  await aptInstall('libraries of coturn', dependencies.match(/(?<=: )lib\S+/g) ?? []);
-  const cwd = `${SERVERS}.new`;
-  mkdirSync(cwd, { recursive: true });
-  await run('nginx, Caddy, Pebble and coturn', 'apt-get', ['download', 'nginx', 'caddy', 'pebble', 'coturn'], {
-    cwd,
-    remedy: RETRY,
-  });
-  for (const file of readdirSync(cwd).filter((name) => name.endsWith('.deb'))) {
-    await run(file, 'dpkg-deb', ['--extract', file, '.'], { cwd });
-  }
-  rmSync(SERVERS, { recursive: true, force: true });
-  renameSync(cwd, SERVERS);
-}
-
-/**
- * Installs Debian packages if the script runs as root. Otherwise fails with the command that the
- * user has to run.
- */
-async function aptInstall(label, packages) {
-  const byHand = `apt-get update && apt-get install -y ${packages.join(' ')}`;
-  const hasApt = (await outputOf('apt-get', ['--version'])) !== undefined;
-  if (!hasApt) {
-    throw new Failure(`${label} not found`, `install it with your system's package manager (Debian: ${byHand})`);
-  }
-  if (process.getuid?.() !== 0) {
-    throw new Failure(`${label} not found`, `run \`sudo sh -c '${byHand}'\`, then the same command again`);
-  }
-  const env = { DEBIAN_FRONTEND: 'noninteractive' };
-  await run('package lists', 'apt-get', ['update'], { env, remedy: RETRY });
-  await run(label, 'apt-get', ['install', '-y', '--no-install-recommends', '--no-upgrade', ...packages], {
-    env,
-    remedy: RETRY,
+if (isMain(import.meta.url)) {
+  await main(async () => {
+    // Only the long form needs a bucket.
+    await setup([...Object.keys(SYSTEM_TOOLS).filter((tool) => tool !== 's3'), 'bare', 'wasmTests']);
   });
 }
-
-if (isMain(import.meta.url)) await main(() => setup([...Object.keys(SYSTEM_PACKAGES), 'bare', 'wasmTests']));

@@ -1,14 +1,24 @@
 // The kinds of tests, and how each is run.
-import { mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, symlinkSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { checkDownload } from '../wasm/scripts/download.mjs';
 import { WASM_TESTS } from './build.mjs';
 import { duration, run } from './console.mjs';
 import { isLong } from './form.mjs';
 import { fuzzBriefly } from './fuzz.mjs';
-import { childEnv, findChromedriver, findFirefox, npmBin, PACKAGE_DIST, ROOT, TOOLS_BIN } from './paths.mjs';
+import {
+  childEnv,
+  findChromedriver,
+  findFirefox,
+  npmBin,
+  PACKAGE_DIST,
+  ROOT,
+  TOOLS,
+  TOOLS_BIN,
+  withFolder,
+} from './paths.mjs';
 import { failed, passed, readJUnit, readLibtest, sum } from './results.mjs';
+import { asRoot } from './root.mjs';
 import { startS3 } from './s3.mjs';
 import { BARE_TARGET } from './versions.mjs';
 
@@ -20,17 +30,23 @@ const PAGES_AND_RELAY = ['package', 'testPrograms', 'demo', 'testPage', 'playgro
 /**
  * The kinds in the order in which they run: those that fail quickly come first. `tools` are set up
  * and `parts` are built before `run`, which resolves to the results. One that `isLongOnly` runs in
- * the short form only if it is named.
+ * the short form only if it is named. The long form also needs the `longTools`.
  */
 export const KINDS = {
-  scripts: { title: 'scripts', run: () => nodeTests(['scripts', 'wasm/scripts']) },
+  scripts: { title: 'scripts', run: () => nodeTests(['scripts', 'wasm/scripts', 'tests/bench/harness']) },
   bare: { title: 'core without an OS', tools: ['bare'], run: bare },
   rust: { title: 'Rust', parts: ['testPrograms'], takesFilters: true, run: rust },
-  s3: { title: 'relay with a bucket', isLongOnly: true, run: s3 },
+  s3: { title: 'relay with a bucket', tools: ['s3'], isLongOnly: true, run: s3 },
   fuzz: { title: 'fuzzing', tools: ['fuzz'], run: fuzzBriefly },
   facade: { title: 'API', tools: ['chromium'], parts: ['package'], ...vitest('wasm') },
   demo: { title: 'demo', parts: ['package'], ...vitest('web-demo') },
-  wasm: { title: 'wasm in browsers and Node', tools: ['chromium', 'wasmTests'], parts: ['package'], run: wasm },
+  wasm: {
+    title: 'wasm in browsers and Node',
+    tools: ['chromium', 'wasmTests'],
+    longTools: ['firefox'],
+    parts: ['package'],
+    run: wasm,
+  },
   interop: {
     title: 'with js-libp2p',
     tools: ['chromium'],
@@ -60,7 +76,8 @@ export const KINDS = {
     title: 'deployment and routers',
     tools: ['chromium', 'firefox', 'netlab'],
     parts: PAGES_AND_RELAY,
-    ...playwright('tests/e2e', ['--project=netlab']),
+    takesFilters: true,
+    run: deployment,
   },
   consumers: {
     title: 'in other tools',
@@ -69,14 +86,12 @@ export const KINDS = {
     run: () => nodeTests(['tests/e2e/consumers']),
   },
   // Safari's engine. Debian packages it for Linux. It needs a screen.
-  ...(process.platform === 'linux' && {
-    webkit: {
-      title: 'e2e in WebKit',
-      tools: ['webkit'],
-      parts: PAGES_AND_RELAY,
-      run: () => nodeTests(['tests/e2e/webkit'], ['xvfb-run', '-a'], isLong() ? '' : 'two people share a list'),
-    },
-  }),
+  webkit: {
+    title: 'e2e in WebKit',
+    tools: ['webkit'],
+    parts: PAGES_AND_RELAY,
+    run: () => nodeTests(['tests/e2e/webkit'], ['xvfb-run', '-a'], isLong() ? '' : 'two people share a list'),
+  },
 };
 
 /** The checks of the published engine, which another compiler builds with other options. */
@@ -146,6 +161,26 @@ function wasm() {
   });
 }
 
+/** Runs the tests in network namespaces. Only their runner is root, and not the build. */
+function deployment(filters) {
+  const inherited = Object.entries(childEnv()).filter(([name]) =>
+    /^(PATH|CI|CARGO_TARGET_DIR|GOSSIPSTORE_.+)$/.test(name),
+  );
+  // Root must leave no files in the checkout, where the user could not remove them.
+  const withOutputFolder = ['sh', '-c', 'folder=$(mktemp -d) && "$@" --output="$folder" && rm -r "$folder"', 'sh'];
+  const command = [npmBin('playwright'), 'test', ...filters, '--reporter=list,junit', '--project=netlab'];
+  if (!isLong()) command.push(`--global-timeout=${SHORT_FORM_TIMEOUT_MS}`);
+  return withJUnit((report) => {
+    const env = { ...Object.fromEntries(inherited), GOSSIPSTORE_TOOLS: TOOLS, PLAYWRIGHT_JUNIT_OUTPUT_FILE: report };
+    return {
+      command: asRoot([...withOutputFolder, ...command], env).flat(),
+      cwd: join(ROOT, 'tests', 'e2e'),
+      // A limit would detach sudo from the terminal, for which it has cached the password.
+      limitMs: undefined,
+    };
+  });
+}
+
 /**
  * Runs the tests of folders with Node's runner, which `launcher` starts if there is one. `pattern`
  * selects tests by their name.
@@ -211,14 +246,4 @@ async function runner([program, ...args], options, readResults) {
   if (timedOut) return sum([results, failed(`timed out after ${duration(limitMs)}`)]);
   if (code !== 0 && results.failed === 0) return sum([results, failed(`ended with code ${code}; see above`)]);
   return results;
-}
-
-/** Calls `use` with a temporary folder, and removes it afterwards. */
-async function withFolder(use) {
-  const folder = mkdtempSync(join(tmpdir(), 'gossipstore-'));
-  try {
-    return await use(folder);
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
-  }
 }

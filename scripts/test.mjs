@@ -6,9 +6,11 @@
 //   npm run test:long          all cases in all browsers, on the published engine unless `--dev`
 //
 // The last line is always `N passed, N failed`. A kind in which no test ran counts as failed,
-// because it proves nothing.
+// because it proves nothing. A kind whose tools cannot be installed is skipped and listed with its
+// remedy, unless it was named or the variable `CI` is set.
 import { build } from './build.mjs';
 import { duration, Failure, green, heading, isMain, main, red } from './console.mjs';
+import { isLong } from './form.mjs';
 import { failed, sum } from './results.mjs';
 import { setup } from './setup.mjs';
 import { KINDS, PUBLISHED_KINDS } from './test-kinds.mjs';
@@ -17,11 +19,26 @@ import { KINDS, PUBLISHED_KINDS } from './test-kinds.mjs';
 const DETAIL_LINES_MAX = 24;
 
 async function test(args) {
-  const { kinds, filters, profile } = parse(args);
-  await setup([...kinds.flatMap(({ tools = [] }) => tools), ...(profile === 'release' ? ['release'] : [])]);
+  const plan = parse(args);
+  const tools = [...plan.kinds.flatMap(toolsOf), ...(plan.profile === 'release' ? ['release'] : [])];
+  return runKinds(plan, await setup(tools, { areOptional: plan.maySkip }));
+}
+
+/**
+ * Runs the kinds that have all their tools, and prints the results. Returns the exit code.
+ * @param {Map<string, string>} missing the remedy for each tool that is not available
+ */
+export async function runKinds({ kinds, filters, profile }, missing) {
   const builds = new Map();
   const outcomes = [];
-  for (const { title, parts = [], run } of kinds) {
+  const skipped = [];
+  for (const kind of kinds) {
+    const { title, parts = [], run } = kind;
+    const remedies = toolsOf(kind).flatMap((tool) => missing.get(tool) ?? []);
+    if (remedies.length > 0) {
+      skipped.push({ title, remedies });
+      continue;
+    }
     heading(title);
     const startedAt = Date.now();
     let results;
@@ -39,10 +56,14 @@ async function test(args) {
     }
     outcomes.push({ title, took: duration(Date.now() - startedAt), ...results });
   }
-  return report(outcomes);
+  return report(outcomes, skipped);
 }
 
-function parse(args) {
+function toolsOf({ tools = [], longTools = [] }) {
+  return isLong() ? [...tools, ...longTools] : tools;
+}
+
+export function parse(args) {
   const flags = args.filter((arg) => arg.startsWith('--'));
   const unknown = flags.find((flag) => !['--long', '--dev', '--published'].includes(flag));
   if (unknown) throw new Failure(`there is no option ${unknown}`, 'choose from: --long, --dev, --published');
@@ -58,11 +79,16 @@ function parse(args) {
   }
   const isDefault = (name) => names.length === 0 && (flags.includes('--long') || !available[name].isLongOnly);
   const chosen = Object.keys(available).filter((name) => isDefault(name) || names.includes(name));
-  return { kinds: chosen.map((name) => available[name]), filters, profile: isRelease ? 'release' : 'dev' };
+  return {
+    kinds: chosen.map((name) => available[name]),
+    filters,
+    profile: isRelease ? 'release' : 'dev',
+    maySkip: names.length === 0 && !process.env.CI,
+  };
 }
 
 /** Repeats the failures, because the log is long, and prints the table. Returns the exit code. */
-function report(outcomes) {
+function report(outcomes, skipped) {
   const total = sum(outcomes);
   if (total.failed > 0) heading('Failures');
   for (const { title, details } of outcomes) {
@@ -76,6 +102,8 @@ function report(outcomes) {
     const counts = `${String(passed).padStart(5)} passed ${String(failed).padStart(4)} failed`;
     console.log(`  ${failed === 0 ? green('✓') : red('✗')} ${title.padEnd(28)} ${counts} ${took.padStart(10)}`);
   }
+  if (skipped.length > 0) heading('Skipped, because a tool is not available');
+  for (const { title, remedies } of skipped) console.log([`  – ${title}`, ...remedies].join('\n      → '));
   console.log(`\n${total.passed} passed, ${total.failed} failed`);
   return total.failed === 0 ? 0 : 1;
 }

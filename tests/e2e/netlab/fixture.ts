@@ -6,7 +6,7 @@ import { Network } from './network.mjs';
 export const test = base.extend<{ network: Network }>({
   // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's needs from its pattern.
   network: async ({}, use, info) => {
-    info.skip(!hasNamespaces(), 'network namespaces need root on Linux');
+    if (!hasNamespaces()) throw new Error('network namespaces need root on Linux: run `npm test -- deployment`');
     const network = new Network();
     await use(network);
     await network.remove();
