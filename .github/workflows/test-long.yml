@@ -10,20 +10,36 @@ permissions:
   contents: read
 
 jobs:
-  test:
-    strategy:
-      fail-fast: false
-      matrix:
-        kinds: [rust, wasm, e2e, firefox, deployment, consumers webkit]
+  list:
     runs-on: ubuntu-latest
-    # Debian has the browsers as packages, and network namespaces need the privileges.
-    container:
-      image: rust:1-bookworm
-      options: --privileged
-    timeout-minutes: 300
+    outputs:
+      kinds: ${{ steps.list.outputs.kinds }}
     steps:
       - uses: actions/checkout@v6
       - uses: actions/setup-node@v6
         with:
           node-version: 24
-      - run: npm run test:long -- ${{ matrix.kinds }}
+      - id: list
+        run: |
+          kinds=$(node -e "import('./scripts/test-kinds.mjs').then(({ KINDS }) => console.log('%j', Object.keys(KINDS)))")
+          echo "kinds=$kinds" >> "$GITHUB_OUTPUT"
+
+  test:
+    needs: list
+    strategy:
+      fail-fast: false
+      matrix:
+        kind: ${{ fromJSON(needs.list.outputs.kinds) }}
+    runs-on: ubuntu-latest
+    # Debian has the browsers as packages, and network namespaces need the privileges.
+    container:
+      image: rust:1-bookworm
+      options: --privileged --init --shm-size=2g
+    timeout-minutes: 300
+    steps:
+      - uses: actions/checkout@v6
+      - uses: ./.github/actions/prepare
+      # It installs the S3 server.
+      - if: matrix.kind == 's3'
+        uses: mamba-org/setup-micromamba@v2
+      - run: npm run test:long -- ${{ matrix.kind }}

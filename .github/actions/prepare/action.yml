@@ -1,0 +1,23 @@
+name: prepare
+description: Installs Node in the container, and restores the downloads of Cargo and npm and the compiled tools.
+
+runs:
+  using: composite
+  steps:
+    # Both folders belong to the runner's user. Git and Firefox refuse to use them as root.
+    - shell: bash
+      run: |
+        chown root "$HOME"
+        git config --global --add safe.directory "$GITHUB_WORKSPACE"
+    - uses: actions/setup-node@v6
+      with:
+        node-version: 24
+    # Not Cargo's target folder, which would fill the repository's whole cache.
+    - uses: actions/cache@v4
+      with:
+        path: |
+          /usr/local/cargo/registry
+          ~/.npm
+          ~/.cache/gossipstore/tools
+        key: ${{ github.workflow }}-${{ hashFiles('Cargo.lock', 'package-lock.json', 'scripts/versions.mjs') }}
+        restore-keys: ${{ github.workflow }}-
