@@ -1,5 +1,6 @@
 #!/usr/bin/env node
 // `npm create gossipstore [folder] -- [--template name]`. It asks for whatever is missing.
+// `--quiet` leaves out the next steps, for a script that takes them itself.
 import { cpSync, existsSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -45,7 +46,11 @@ function create(folder, template) {
 }
 
 try {
-  const options = { template: { type: 'string', short: 't' }, help: { type: 'boolean', short: 'h' } };
+  const options = {
+    template: { type: 'string', short: 't' },
+    quiet: { type: 'boolean' },
+    help: { type: 'boolean', short: 'h' },
+  };
   const { values, positionals } = parseArgs({ options, allowPositionals: true });
   if (values.help) {
     console.log(`Usage: ${USAGE}`);
@@ -64,6 +69,7 @@ try {
     folder,
     chosen ?? (await ask('template', () => prompts.select({ message: 'With which framework?', options: choices }))),
   );
+  if (values.quiet) process.exit(0);
   const manager = /^(pnpm|yarn|bun)\//.exec(process.env.npm_config_user_agent ?? '')?.[1] ?? 'npm';
   prompts.note(
     `cd ${/^[\w./-]+$/.test(folder) ? folder : JSON.stringify(folder)}\n${manager} install\n${manager} run dev`,

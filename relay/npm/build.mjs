@@ -8,8 +8,7 @@ const HERE = join(ROOT, 'relay', 'npm');
 export const RELAY_PACKAGES = join(HERE, 'dist');
 
 /** Writes a package. `files` are the paths of its files by their names in the package. */
-function pack(folder, manifest, files) {
-  const path = join(RELAY_PACKAGES, folder);
+function pack(path, manifest, files) {
   mkdirSync(path, { recursive: true });
   for (const licence of LICENCES) copyFileSync(join(ROOT, licence), join(path, licence));
   for (const [name, source] of Object.entries(files)) copyFileSync(source, join(path, name));
@@ -21,10 +20,11 @@ function pack(folder, manifest, files) {
  * Builds the packages from the programs of these platforms.
  * @param {Record<string, string>} programs the folders of the programs by platform, as Node names
  * it
- * @returns {string[]} the folders of the packages
+ * @param {string} [into] a folder, which is emptied
+ * @returns {string[]} the folders of the packages, that of the launcher first
  */
-export function packRelay(programs) {
-  rmSync(RELAY_PACKAGES, { recursive: true, force: true });
+export function packRelay(programs, into = RELAY_PACKAGES) {
+  rmSync(into, { recursive: true, force: true });
   const launcher = JSON.parse(readFileSync(join(HERE, 'package.json'), 'utf8'));
   const { version, license, repository } = launcher;
   const folders = Object.entries(programs).map(([platform, compiled]) => {
@@ -40,7 +40,7 @@ export function packRelay(programs) {
       files: programNames(os),
     };
     return pack(
-      `relay-${platform}`,
+      join(into, `relay-${platform}`),
       manifest,
       Object.fromEntries(manifest.files.map((name) => [name, join(compiled, name)])),
     );
@@ -48,5 +48,5 @@ export function packRelay(programs) {
   const optional = Object.keys(programs).map((platform) => [`@gossipstore/relay-${platform}`, version]);
   const manifest = { ...launcher, optionalDependencies: Object.fromEntries(optional) };
   const files = Object.fromEntries([...launcher.files, 'README.md'].map((name) => [name, join(HERE, name)]));
-  return [pack('relay', manifest, files), ...folders];
+  return [pack(join(into, 'relay'), manifest, files), ...folders];
 }

@@ -9,7 +9,7 @@ import { pathToFileURL } from 'node:url';
 import { chromium } from '@playwright/test';
 import { CHROMIUM_FLAGS } from '../../../scripts/chromium.mjs';
 import { start } from '../../../scripts/console.mjs';
-import { findChromium, PACKAGE_DIST } from '../../../scripts/paths.mjs';
+import { findChromium } from '../../../scripts/paths.mjs';
 import { freePort } from '../../../scripts/relay.mjs';
 import { serve } from '../../../scripts/serve.mjs';
 
@@ -17,12 +17,6 @@ const HERE = import.meta.dirname;
 
 /** Ends a program that a closed store keeps running. */
 const COMMAND_TIMEOUT_MS = 300_000;
-
-/** Packs an npm package into `folder`, and returns the path of the tarball. */
-export function pack(folder, source = PACKAGE_DIST) {
-  const name = execFileSync('npm', ['pack', '--silent', source], { cwd: folder, encoding: 'utf8' });
-  return join(folder, name.trim());
-}
 
 /** Runs a command and returns its output. The error of a failed one has all that it printed. */
 export function runIn(cwd, command, ...args) {

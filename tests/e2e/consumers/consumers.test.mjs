@@ -8,9 +8,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { isLong } from '../../../scripts/form.mjs';
-import { relayBinary } from '../../../scripts/paths.mjs';
+import { PACKAGE_DIST, relayBinary } from '../../../scripts/paths.mjs';
 import { freePort, startRelay } from '../../../scripts/relay.mjs';
-import { Consumer, pack, visitTwice } from './consumer.mjs';
+import { pack } from '../../../scripts/tarballs.mjs';
+import { Consumer, visitTwice } from './consumer.mjs';
 
 /**
  * The project, and what is opened: a folder with the built page, or a script of the project that
@@ -49,7 +50,7 @@ let relay;
 
 before(async () => {
   folder = mkdtempSync(join(tmpdir(), 'gossipstore-pack-'));
-  tarball = pack(folder);
+  tarball = (await pack(PACKAGE_DIST, folder)).path;
   relay = await startRelay({ binary: relayBinary('dev'), port: await freePort(), identity: join(folder, 'relay.key') });
   process.env.RELAY = relay.address;
 });

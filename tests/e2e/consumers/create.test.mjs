@@ -1,53 +1,39 @@
 /**
- * `npm create gossipstore`, from the packed tarballs in an empty folder: each template syncs
- * between two browsers, and passes its own commands. The short form tests only the first.
+ * The ways to a first app: `npm run app:create`, `npm run app:add` and `npm create gossipstore`.
+ * The apps sync between two browsers. The short form tests only the first template.
  */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, lstatSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 import { after, before, test } from 'node:test';
 import { brotliCompressSync } from 'node:zlib';
 import { chromium, expect } from '@playwright/test';
 import { buildSync } from 'esbuild';
-import { packRelay } from '../../../relay/npm/build.mjs';
 import { CHROMIUM_FLAGS } from '../../../scripts/chromium.mjs';
 import { start } from '../../../scripts/console.mjs';
 import { isLong } from '../../../scripts/form.mjs';
-import {
-  findChromium,
-  INSPECTOR_DIST,
-  PACKAGE_DIST,
-  programNames,
-  programsFolder,
-  ROOT,
-} from '../../../scripts/paths.mjs';
-import { freePort } from '../../../scripts/relay.mjs';
-import { pack, runIn } from './consumer.mjs';
+import { findChromium, INSPECTOR_DIST, ROOT } from '../../../scripts/paths.mjs';
+import { freePort, startRelay } from '../../../scripts/relay.mjs';
+import { pack } from '../../../scripts/tarballs.mjs';
+import { runIn } from './consumer.mjs';
 
 const TEMPLATES = ['react', 'plain', 'vue', 'svelte'];
 const INSPECTOR_BYTES_MAX = 40_000;
 const WAIT = { timeout: 60_000 };
 
 let folder;
-let creator;
-let tarballs;
 
 before(() => {
   folder = mkdtempSync(join(tmpdir(), 'gossipstore-create-'));
-  // npm would compress the programs of a development build for longer than all else takes.
-  for (const name of programNames(process.platform))
-    writeFileSync(join(folder, name), `#!/bin/sh\nexec '${join(programsFolder('dev'), name)}' "$@"\n`, { mode: 0o755 });
-  const relay = packRelay({ [`${process.platform}-${process.arch}`]: folder });
-  creator = pack(folder, join(ROOT, 'packages', 'create'));
-  tarballs = [PACKAGE_DIST, join(ROOT, 'packages', 'inspector'), ...relay].map((source) => pack(folder, source));
 });
 
 after(() => rmSync(folder, { recursive: true, force: true }));
 
-const create = (...args) =>
-  runIn(folder, 'npm', 'exec', '--yes', '--package', creator, '--', 'create-gossipstore', ...args);
+/** Runs a script of the clone. A build would replace programs that other tests are running. */
+const npmRun = (script, app, ...args) =>
+  runIn(ROOT, 'npm', 'run', script, '--', relative(ROOT, app), ...args, '--no-build');
 
 /** Runs `npm run dev` until the test ends. Returns the address of the app. */
 async function develop(t, app) {
@@ -67,10 +53,14 @@ async function develop(t, app) {
   return `http://localhost:${port}/`;
 }
 
-async function syncTwoBrowsers(t, url) {
+async function openTwoBrowsers(t) {
   const browser = await chromium.launch({ executablePath: findChromium(), args: CHROMIUM_FLAGS });
   t.after(() => browser.close());
-  const [ada, ben] = [await browser.newPage(), await browser.newPage()];
+  return [await browser.newPage(), await browser.newPage()];
+}
+
+async function syncTwoBrowsers(t, url) {
+  const [ada, ben] = await openTwoBrowsers(t);
   const errors = [];
   for (const page of [ada, ben]) page.on('pageerror', (error) => errors.push(error));
   await ada.goto(url);
@@ -93,10 +83,9 @@ for (const template of isLong() ? TEMPLATES : TEMPLATES.slice(0, 1)) {
   test(`the template ${template} syncs two browsers, passes its checks, and builds without the inspector`, async (t) => {
     const startedAt = Date.now();
     const app = join(folder, template);
-    create(template, '--template', template);
-    runIn(app, 'npm', 'install', '--no-audit', '--no-fund', '--loglevel=error', ...tarballs);
+    npmRun('app:create', app, '--template', template);
     await syncTwoBrowsers(t, await develop(t, app));
-    t.diagnostic(`from npm create to two windows in sync: ${Math.round((Date.now() - startedAt) / 1_000)} s`);
+    t.diagnostic(`from the command to two windows in sync: ${Math.round((Date.now() - startedAt) / 1_000)} s`);
     for (const script of ['check', 'test', 'build']) runIn(app, 'npm', 'run', script);
     const assets = join(app, 'dist', 'assets');
     const scripts = readdirSync(assets).filter((name) => name.endsWith('.js'));
@@ -105,6 +94,67 @@ for (const template of isLong() ? TEMPLATES : TEMPLATES.slice(0, 1)) {
       assert.ok(!readFileSync(join(assets, name), 'utf8').includes('gossipstore-inspector'), name);
   });
 }
+
+test('app:add replaces an earlier build in an app, and the code of the first page syncs two browsers', async (t) => {
+  const app = join(folder, 'existing app');
+  const vendor = join(app, 'vendor', 'gossipstore');
+  cpSync(join(import.meta.dirname, 'vite'), app, { recursive: true });
+  runIn(app, 'npm', 'pkg', 'set', 'scripts.dev=vite');
+  // An earlier build has the same version, and other contents.
+  const earlier = mkdtempSync(join(folder, 'earlier-'));
+  cpSync(join(ROOT, 'wasm', 'dist', 'package.json'), join(earlier, 'package.json'));
+  runIn(app, 'npm', 'install', (await pack(earlier, vendor)).path);
+
+  npmRun('app:add', app);
+  assert.equal(readdirSync(vendor).filter((name) => name.includes('core')).length, 1);
+  for (const name of ['core', 'inspector', 'relay'])
+    assert.ok(lstatSync(join(app, 'node_modules', '@gossipstore', name)).isDirectory(), name);
+
+  const port = await freePort();
+  const binary = join(app, 'node_modules', '.bin', 'gossipstore-relay');
+  const relay = await startRelay({ binary, port, identity: join(folder, 'relay.key') });
+  t.after(() => relay.stop());
+  const [, code] = /^```ts\n(.*?)^```/ms.exec(readFileSync(join(ROOT, 'docs', 'start', 'five-minutes.md'), 'utf8'));
+  writeFileSync(join(app, 'list.ts'), code.replace('9091', port));
+  writeFileSync(join(app, 'main.js'), "import './list.ts';");
+  const url = await develop(t, app);
+  const [ada, ben] = await openTwoBrowsers(t);
+  const link = ada.waitForEvent('console', { predicate: (message) => message.text().startsWith(url), ...WAIT });
+  await ada.goto(url);
+  await ben.goto((await link).text());
+  await ben.getByPlaceholder('Add an item').fill('milk', WAIT);
+  await ben.keyboard.press('Enter');
+  await expect(ada.getByText('milk')).toBeVisible(WAIT);
+});
+
+test('app:create and app:add refuse a wrong folder or option', () => {
+  const app = join(folder, 'absent');
+  assert.throws(() => npmRun('app:add', app), /has no package\.json/);
+  assert.throws(() => npmRun('app:create', join(ROOT, 'my-app')), /is inside the clone/);
+  assert.throws(() => npmRun('app:create', app, '--template', 'angular'), /no template "angular"/);
+  assert.throws(() => npmRun('app:create', app, '--fast'), /Unknown option '--fast'/);
+});
+
+test('the tarball of create-gossipstore makes the same apps as its sources', async () => {
+  const sources = join(ROOT, 'packages', 'create');
+  const { path } = await pack(sources, folder);
+  for (const template of isLong() ? TEMPLATES : TEMPLATES.slice(0, 1)) {
+    runIn(
+      folder,
+      'npm',
+      'exec',
+      '--yes',
+      '--package',
+      path,
+      '--',
+      'create-gossipstore',
+      `packed/${template}`,
+      template,
+    );
+    runIn(folder, process.execPath, join(sources, 'create.js'), `sources/${template}`, template);
+  }
+  runIn(folder, 'diff', '-r', 'packed', 'sources');
+});
 
 test('refuses a folder that has files, an unknown template, and a question without a terminal', () => {
   mkdirSync(join(folder, 'taken'));
