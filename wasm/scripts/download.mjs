@@ -3,14 +3,22 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { brotliCompressSync, constants } from 'node:zlib';
 import { Failure, kilobytes } from '../../scripts/console.mjs';
+import { ROOT } from '../../scripts/paths.mjs';
 
 /** The guard for the wasm and the JavaScript of a store, in bytes of Brotli. */
-const DOWNLOAD_BYTES_MAX = 720_000;
+export const DOWNLOAD_BYTES_MAX = 720_000;
 /**
  * The longest file that a service worker caches if it is configured as `docs/guides/offline.md`
  * says.
  */
 const WASM_BYTES_MAX = 3_000_000;
+
+/** The only page that states the sizes. */
+const PAGE = 'docs/download.md';
+/** By which share a size may differ from the stated one, so that few commits change the page. */
+const TOLERANCE = 0.01;
+/** The page rounds small sizes to this many bytes. */
+const ROUNDING_BYTES = 100;
 
 /**
  * Returns sizes in bytes: the wasm file (`raw`), and with Brotli the same file (`wasm`), the file
@@ -30,12 +38,25 @@ export async function printDownload(folder) {
   return sizes;
 }
 
-/** Throws if the download is too large. */
+/** Throws if the download is too large, or if the docs state another size. */
 export async function checkDownload(folder) {
-  const { raw, store } = await printDownload(folder);
-  if (raw <= WASM_BYTES_MAX && store <= DOWNLOAD_BYTES_MAX) return;
-  const limits = `${kilobytes(DOWNLOAD_BYTES_MAX)} with Brotli or ${kilobytes(WASM_BYTES_MAX)} of raw wasm`;
-  throw new Failure(`the download exceeds ${limits}`, '`npm run build` lists the bytes of each crate');
+  const { raw, store, cache } = await printDownload(folder);
+  if (raw > WASM_BYTES_MAX || store > DOWNLOAD_BYTES_MAX) {
+    const limits = `${kilobytes(DOWNLOAD_BYTES_MAX)} with Brotli or ${kilobytes(WASM_BYTES_MAX)} of raw wasm`;
+    throw new Failure(`the download exceeds ${limits}`, '`npm run build` lists the bytes of each crate');
+  }
+  checkStatedSizes(readFileSync(join(ROOT, PAGE), 'utf8'), { GossipStore: store, LRUCache: cache });
+}
+
+/** Throws unless the page's table states these sizes, which are given in bytes for each import. */
+export function checkStatedSizes(page, sizes) {
+  for (const [name, bytes] of Object.entries(sizes)) {
+    const row = page.split('\n').find((line) => line.startsWith(`| \`${name}\``));
+    const stated = Number(row?.split('|')[2]);
+    if (Math.abs(stated * 1_000 - bytes) <= Math.max(bytes * TOLERANCE, ROUNDING_BYTES)) continue;
+    const measured = (bytes / 1_000).toPrecision(3);
+    throw new Failure(`${name} has ${measured} KB, but ${PAGE} states ${stated || 'no size'}`, 'correct its table');
+  }
 }
 
 /** Returns the length of a file when it is compressed with Brotli, as servers send it. */

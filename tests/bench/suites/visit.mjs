@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { brotliCompressSync, constants } from 'node:zlib';
+import { DOWNLOAD_BYTES_MAX } from '../../../wasm/scripts/download.mjs';
 import { lower, OURS } from '../harness/rows.mjs';
 
 export const title = 'The first visit';
@@ -20,7 +21,7 @@ export async function measure(harness) {
   const sites = {};
   for (const [name, module] of Object.entries(MODULES)) sites[name] = await serveCompressed(harness, module);
 
-  const { kilobytes, seconds } = await harness.rounds('first visits', 5, Object.keys(sites), async (name) => {
+  const { seconds } = await harness.rounds('first visits', 5, Object.keys(sites), async (name) => {
     const site = sites[name];
     site.bytesSent = 0;
     const context = await harness.newContext();
@@ -31,12 +32,11 @@ export async function measure(harness) {
     await page.goto(site.origin);
     const ms = await page.evaluate(async () => (await window.loaded).firstReadAt);
     await context.close();
-    return { kilobytes: site.bytesSent / 1_000, seconds: ms / 1_000 };
+    if (site.bytesSent > harness.scale(DOWNLOAD_BYTES_MAX, Infinity))
+      throw new Error(`${name} downloads ${site.bytesSent} bytes, which exceeds the limit`);
+    return { seconds: ms / 1_000 };
   });
-  return [
-    lower('download', 'KB', kilobytes, { limit: 600 }),
-    lower('from navigation to the first read', 's', seconds, { rival: 'Yjs' }),
-  ];
+  return [lower('from navigation to the first read', 's', seconds, { rival: 'Yjs' })];
 }
 
 /** Serves the site of a module with Brotli, and counts the bytes. */
