@@ -2,7 +2,7 @@
 import type { Collection, CollectionOptions, GossipStore, Row } from '@gossipstore/core';
 import { onTestFinished, vi } from 'vitest';
 import type { LocalHost } from '../ts/engine/local-host.js';
-import { openStores } from '../ts/engine/registry.js';
+import { openStores } from '../ts/openings/registry.js';
 import { meet, member } from './store.js';
 
 export interface Card {

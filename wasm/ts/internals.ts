@@ -5,8 +5,8 @@
 import type { Collections } from './collections/collections.js';
 import type { Environment } from './engine/environment.js';
 import type { StoreHost } from './engine/host.js';
-import type { EngineHost } from './engine/registry.js';
 import type { GossipStoreError } from './errors.js';
+import type { EngineHost } from './openings/registry.js';
 import type { CallQueue } from './operations/call-queue.js';
 import type { WatchedPrefixes } from './operations/watched-prefixes.js';
 

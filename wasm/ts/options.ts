@@ -278,3 +278,9 @@ function checkCache(cache: CacheOptions | undefined): CacheOptions {
     throw invalidOptions('open, `cache`', (cause as RangeError).message, { cause });
   }
 }
+
+/** The options that all tabs of a browser share. */
+export const SHARED_OPTIONS = ['relays', 'ice', 'cache', 'files', 'mailbox', 'referrals', 'connection'] as const;
+
+/** Options of one tab; `undefined`: the tab has not set this one. */
+export type SharedOptions = Partial<Pick<CheckedOptions, (typeof SHARED_OPTIONS)[number]>>;

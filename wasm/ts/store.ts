@@ -25,7 +25,7 @@ import type { CollectionOptions } from './collections/row-format.js';
 import { SYSTEM } from './engine/environment.js';
 import { toError, toFailure } from './engine/failure.js';
 import type { HostEvent, Simulation, StoreHost } from './engine/host.js';
-import { type AcquiredStore, acquire, acquireSimulated } from './engine/open-stores.js';
+import type { Place } from './engine/place.js';
 import { StatusTracker } from './engine/status-tracker.js';
 import type { StoreState } from './engine/store-state.js';
 import { whenIdle } from './engine/tasks.js';
@@ -57,6 +57,7 @@ import {
 import { join } from './membership/join.js';
 import { checkLink, type LinkOptions, type OpenLinkOptions, openLink, toLink } from './membership/link.js';
 import { Members } from './membership/members.js';
+import { type AcquiredStore, acquire, acquireSimulated } from './openings/open-stores.js';
 import {
   type BatchOptions,
   checkBatch,
@@ -90,7 +91,6 @@ import { type Commit, Writer } from './operations/writer.js';
 import { type CheckedOptions, checkOpen, type EngineOptions, type ForgetOptions, type OpenOptions } from './options.js';
 import { forget } from './storage/forget.js';
 import { type ListedStore, type ListOptions, list } from './storage/list.js';
-import type { Place } from './storage/place.js';
 import { type Rescued, rescue } from './storage/rescue.js';
 import { type UploadOptions, type UploadResult, upload } from './storage/upload.js';
 import { type KeyQuery, KeyViews } from './views/key-views.js';

@@ -32,10 +32,9 @@ import type {
   WriteOutcome,
   WriteRequest,
 } from '../gossipstore.js';
-import type { TokenProvider } from '../options.js';
-import type { Place } from '../storage/place.js';
-import type { SharedOptions } from '../tabs/settings.js';
+import type { SharedOptions, TokenProvider } from '../options.js';
 import type { Environment } from './environment.js';
+import type { Place } from './place.js';
 
 /**
  * The dots of the siblings that a caller has read, as opaque bytes to pass back when writing. It

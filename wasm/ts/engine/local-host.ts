@@ -1,10 +1,10 @@
 /** Runs the engine in this thread, behind the `StoreHost` interface. */
 
 import type { EngineEvent, Status, ValueBytes, WasmStore, WriteOutcome, WriteProgress } from '../gossipstore.js';
-import { openDirectory } from '../storage/directory.js';
 import { setRealTimeout } from './background.js';
 import { Barrier } from './barrier.js';
 import { onDefect, unlessDefect } from './defects.js';
+import { openDirectory } from './directory.js';
 import { DurabilityGate } from './durability-gate.js';
 import { toError, toFailure } from './failure.js';
 import {

@@ -4,10 +4,10 @@
  */
 import { pack } from '../codec/packed-values.js';
 import type { WriteOperation } from '../gossipstore.js';
+import type { EngineHost } from '../openings/registry.js';
 import type { HostEvent, Reply, Request, WriteReply } from './host.js';
 import type { LocalHost } from './local-host.js';
 import { sizeOf, targetOf } from './operation.js';
-import type { EngineHost } from './registry.js';
 import type { StoreState } from './store-state.js';
 
 /**

@@ -4,12 +4,12 @@
  */
 import { toError, toFailure } from '../engine/failure.js';
 import { loadWasm } from '../engine/load.js';
-import { inspect } from '../engine/open-stores.js';
+import { placeOf } from '../engine/place.js';
 import { loadRecoveryCopy } from '../engine/recovery-copy.js';
 import { GossipStoreError } from '../errors.js';
+import { inspect } from '../openings/open-stores.js';
 import { type CheckedOptions, checkOpen, type StorageOption } from '../options.js';
 import { exists } from '../storage/list.js';
-import { placeOf } from '../storage/place.js';
 import { checkInvitation, checkJoin, decode, type JoinOptions, nameSuffix } from './invitation.js';
 
 /** The highest number of relays of a store. */

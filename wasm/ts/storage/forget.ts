@@ -1,19 +1,19 @@
 /** Deletes a store from this device, and from no other. */
 
 import { invalidOptions } from '../check.js';
+import { removeDirectory } from '../engine/directory.js';
 import { toError, toFailure } from '../engine/failure.js';
 import type { StoreHost } from '../engine/host.js';
-import { inspect, isOpen, unregister, whileDeleting } from '../engine/open-stores.js';
+import { type Place, placeOf } from '../engine/place.js';
 import { deleteRecoveryCopy } from '../engine/recovery-copy.js';
 import { GossipStoreError } from '../errors.js';
 import type { Status } from '../gossipstore.js';
+import { inspect, isOpen, unregister, whileDeleting } from '../openings/open-stores.js';
 import { untilStatus } from '../operations/synced.js';
 import type { StorageOption } from '../options.js';
 import type { Announcement } from '../tabs/messages.js';
 import { storeName } from '../tabs/names.js';
-import { removeDirectory } from './directory.js';
 import { exists } from './list.js';
-import { type Place, placeOf } from './place.js';
 
 /** How long to wait for other tabs to close the database, in milliseconds. */
 const BLOCKED_TIMEOUT_MS = 5_000;

@@ -2,14 +2,14 @@
 import { checkOptions, invalidOptions } from '../check.js';
 import { unlessDefect } from '../engine/defects.js';
 import { toError, toFailure } from '../engine/failure.js';
+import { isStore, storesIn } from '../engine/folder.js';
 import { loadWasm } from '../engine/load.js';
-import { inspect, isOpen } from '../engine/open-stores.js';
+import { type Place, placeOf } from '../engine/place.js';
 import type { GossipStoreError } from '../errors.js';
 import type { Summary } from '../gossipstore.js';
+import { inspect, isOpen } from '../openings/open-stores.js';
 import { checkOpen, type EngineOptions, type OpenOptions, type StorageOption } from '../options.js';
 import { storeName } from '../tabs/names.js';
-import { isStore, storesIn } from './folder.js';
-import { type Place, placeOf } from './place.js';
 
 export interface ListOptions extends EngineOptions, Pick<OpenOptions, 'storage'> {}
 

@@ -2,13 +2,13 @@
 import { checkFlag, checkFunction, checkOptions, checkSignal, invalidOptions } from '../check.js';
 import { toError, toFailure } from '../engine/failure.js';
 import type { StoreHost } from '../engine/host.js';
-import { acquire, isOpen } from '../engine/open-stores.js';
+import { placeOf } from '../engine/place.js';
 import type { Status } from '../gossipstore.js';
 import { accessErrors } from '../membership/access.js';
+import { acquire, isOpen } from '../openings/open-stores.js';
 import { untilStatus } from '../operations/synced.js';
 import { type CheckedOptions, checkOpen, type OpenOptions, type TokenProvider } from '../options.js';
 import { describe, exists, type ListedStore, namesIn } from './list.js';
-import { placeOf } from './place.js';
 
 /** How many stores are open at once. Each holds its keys in memory. */
 const CONCURRENCY = 4;

@@ -2,12 +2,7 @@
  * The options that all tabs of a browser share, because only the leader opens the store. The latest
  * setting of each option wins.
  */
-import type { CheckedOptions } from '../options.js';
-
-const NAMES = ['relays', 'ice', 'cache', 'files', 'mailbox', 'referrals', 'connection'] as const;
-
-/** Options of one tab; `undefined`: the tab has not set this one. */
-export type SharedOptions = Partial<Pick<CheckedOptions, (typeof NAMES)[number]>>;
+import { SHARED_OPTIONS, type SharedOptions } from '../options.js';
 
 export interface Settings extends SharedOptions {
   /** When a tab last set one of them, in milliseconds since 1970. */
@@ -15,16 +10,19 @@ export interface Settings extends SharedOptions {
 }
 
 export function toSettings(options: SharedOptions): Settings {
-  return { updatedAt: Date.now(), ...Object.fromEntries(NAMES.map((name) => [name, options[name]])) };
+  return { updatedAt: Date.now(), ...Object.fromEntries(SHARED_OPTIONS.map((name) => [name, options[name]])) };
 }
 
 /** Takes the latest value of each option. */
 export function mergeSettings(a: Settings, b: Settings): Settings {
   const [older, newer] = a.updatedAt <= b.updatedAt ? [a, b] : [b, a];
-  return { updatedAt: newer.updatedAt, ...Object.fromEntries(NAMES.map((name) => [name, newer[name] ?? older[name]])) };
+  return {
+    updatedAt: newer.updatedAt,
+    ...Object.fromEntries(SHARED_OPTIONS.map((name) => [name, newer[name] ?? older[name]])),
+  };
 }
 
 /** Returns whether two settings are equal. If not, the store has to be reopened. */
 export function areEqual(a: Settings, b: Settings): boolean {
-  return NAMES.every((name) => JSON.stringify(a[name]) === JSON.stringify(b[name]));
+  return SHARED_OPTIONS.every((name) => JSON.stringify(a[name]) === JSON.stringify(b[name]));
 }

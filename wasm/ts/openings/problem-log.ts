@@ -1,7 +1,8 @@
 /** Warns in the console once about each problem of a store that lasts, with its remedy. */
+
+import { setRealTimeout } from '../engine/background.js';
 import type { Status } from '../gossipstore.js';
 import { accessErrors } from '../membership/access.js';
-import { setRealTimeout } from './background.js';
 
 /** How long a problem must last, in milliseconds. Most end with the next attempt. */
 const WARNING_DELAY_MS = 5_000;

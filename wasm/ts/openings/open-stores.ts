@@ -3,11 +3,6 @@
  * last opening, and can be reopened only when that is done.
  */
 
-import { Presence } from '../operations/presence.js';
-import type { CheckedOptions } from '../options.js';
-import { type Place, placeOf } from '../storage/place.js';
-import { presenceId, toPresenceId } from '../tabs/presence-id.js';
-import { SharedHost } from '../tabs/shared-host.js';
 import {
   type Failure,
   type HostEvent,
@@ -16,16 +11,21 @@ import {
   type Request,
   type Simulation,
   type StoreHost,
-} from './host.js';
-import { loadWasm } from './load.js';
-import { LocalHost } from './local-host.js';
-import { offlineStatus } from './offline-status.js';
-import { shortestPrefixes } from './prefixes.js';
+} from '../engine/host.js';
+import { loadWasm } from '../engine/load.js';
+import { LocalHost } from '../engine/local-host.js';
+import { offlineStatus } from '../engine/offline-status.js';
+import { type Place, placeOf } from '../engine/place.js';
+import { shortestPrefixes } from '../engine/prefixes.js';
+import { isServer } from '../engine/server.js';
+import type { StoreState } from '../engine/store-state.js';
+import { WriteBuffer } from '../engine/write-buffer.js';
+import { Presence } from '../operations/presence.js';
+import type { CheckedOptions } from '../options.js';
+import { presenceId, toPresenceId } from '../tabs/presence-id.js';
+import { SharedHost } from '../tabs/shared-host.js';
 import { ProblemLog } from './problem-log.js';
 import { type EngineHost, openStores } from './registry.js';
-import { isServer } from './server.js';
-import type { StoreState } from './store-state.js';
-import { WriteBuffer } from './write-buffer.js';
 
 type OpenRequest = Extract<Request, { call: 'open' }>;
 

@@ -3,7 +3,7 @@
  * invitation, so no name may lead out of the directory, or to files that are no store.
  */
 import { invalidOptions } from '../check.js';
-import { importOnServer } from '../engine/server.js';
+import { importOnServer } from './server.js';
 
 /** The parts of `node:fs/promises`, `node:path` and `node:crypto` that are used here. */
 interface NodeModules {

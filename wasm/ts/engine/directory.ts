@@ -3,9 +3,9 @@
  * only one process can have a store open.
  */
 import { invalidOptions } from '../check.js';
-import type { Failure } from '../engine/host.js';
-import { importOnServer } from '../engine/server.js';
 import { isStore, prepareFolder, removeFolder } from './folder.js';
+import type { Failure } from './host.js';
+import { importOnServer } from './server.js';
 
 /** A map from byte keys to byte records, in the order of the keys. */
 export interface RecordStore {

@@ -2,10 +2,11 @@
  * The stores that are open in this page, by storage and name. A symbol of the global registry holds
  * them, so that a second, separately bundled copy of the package finds the same stores.
  */
+
+import type { StoreHost } from '../engine/host.js';
+import type { LocalHost } from '../engine/local-host.js';
+import type { StoreState } from '../engine/store-state.js';
 import { TABS_VERSION } from '../tabs/messages.js';
-import type { StoreHost } from './host.js';
-import type { LocalHost } from './local-host.js';
-import type { StoreState } from './store-state.js';
 
 const OPEN_STORES = Symbol.for(`@gossipstore/core open stores ${TABS_VERSION}`);
 
