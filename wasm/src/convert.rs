@@ -1,13 +1,13 @@
-//! Converts JavaScript values to Rust values and back: columns of keys, values and contexts.
+//! Converts JavaScript values to Rust values and back: columns of keys and values.
 //!
 //! The facade is typed and checks the application's arguments, so an invalid value here is a defect
 //! of the facade. It is reported as a [`Failure`] with the code `Internal`, because a panic would
 //! stop all stores of the tab.
 
 use gossipstore_core::{
-    causality::{Context, Key, is_reserved},
+    causality::{Key, is_reserved},
     limits::KEY_BYTES_MAX,
-    replica::{CommandError, Expected, Value, Write},
+    replica::{CommandError, Value, Write},
 };
 use js_sys::{Array, Uint8Array};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
@@ -69,40 +69,6 @@ fn utf8_length(text: &str, units: u32) -> usize {
     taken.map(char::len_utf8).sum()
 }
 
-/// Converts three columns of equal length to writes: keys; values, where `null` is a deletion and a
-/// number is an addition to a counter; contexts, where `undefined` supersedes the current values. A
-/// missing column of contexts counts as `undefined` for every key.
-pub(crate) fn writes(keys: &Array, values: &Array, contexts: Option<&Array>) -> Result<Vec<Write>, Failure> {
-    let length = keys.length();
-    if values.length() != length || contexts.is_some_and(|contexts| contexts.length() != length) {
-        return Err(Failure::internal("the columns of a transaction differ in length"));
-    }
-    let keys = self::keys(keys)?;
-    keys.into_iter()
-        .zip(values.iter())
-        .enumerate()
-        .map(|(index, (key, value))| {
-            let context = contexts.map_or(JsValue::UNDEFINED, |contexts| contexts.get(index as u32));
-            let context = context_from(context)?;
-            if value.is_null() {
-                return Ok(Write::Delete { key, context });
-            }
-            if let Some(amount) = value.as_f64() {
-                return Ok(Write::Add {
-                    key,
-                    amount: integer(amount)?,
-                });
-            }
-            let value = bytes(value).ok_or_else(|| Failure::internal("a value is not a Uint8Array"))?;
-            Ok(Write::Put {
-                key,
-                value: value.into(),
-                context,
-            })
-        })
-        .collect()
-}
-
 /// Converts keys and a buffer of values to writes. `lengths` has the length of each value; a
 /// negative length is a deletion.
 pub(crate) fn packed_writes(keys: Vec<Key>, bytes: &[u8], lengths: &[i32]) -> Result<Vec<Write>, Failure> {
@@ -125,22 +91,6 @@ pub(crate) fn packed_writes(keys: Vec<Key>, bytes: &[u8], lengths: &[i32]) -> Re
     writes.collect()
 }
 
-/// Converts two columns of equal length to the reads that a transaction depends on: keys, and their
-/// contexts.
-pub(crate) fn expected(columns: &Array) -> Result<Vec<Expected>, Failure> {
-    let (keys, contexts) = (Array::from(&columns.get(0)), Array::from(&columns.get(1)));
-    if keys.length() != contexts.length() {
-        return Err(Failure::internal("the columns of the expected reads differ in length"));
-    }
-    let keys = self::keys(&keys)?.into_iter();
-    keys.zip(contexts.iter())
-        .map(|(key, context)| {
-            let context = context_from(context)?.ok_or_else(Failure::invalid_context)?;
-            Ok(Expected { key, context })
-        })
-        .collect()
-}
-
 /// Converts a number that JavaScript represents exactly.
 pub(crate) fn integer(number: f64) -> Result<i64, Failure> {
     const SAFE_INTEGER_MAX: f64 = 9_007_199_254_740_991.0;
@@ -149,18 +99,6 @@ pub(crate) fn integer(number: f64) -> Result<i64, Failure> {
     } else {
         Err(Failure::internal("the amount added to a counter is not a safe integer"))
     }
-}
-
-/// Decodes a context that [`siblings`](crate::wasm_store::WasmStore::siblings) has returned, or
-/// `undefined`.
-fn context_from(context: JsValue) -> Result<Option<Context>, Failure> {
-    if context.is_undefined() {
-        return Ok(None);
-    }
-    let context = bytes(context)
-        .and_then(|bytes| Context::decode(&bytes))
-        .ok_or_else(Failure::invalid_context)?;
-    Ok(Some(context))
 }
 
 fn bytes(value: JsValue) -> Option<Vec<u8>> {

@@ -11,6 +11,7 @@ use gossipstore_core::{
     time::Timestamp,
 };
 use gossipstore_net::Executed;
+use js_sys::{Int32Array, Uint8Array, Uint32Array};
 use serde::{Deserialize, Serialize};
 use tsify::Tsify;
 
@@ -46,6 +47,8 @@ pub(crate) struct WriteRequest {
 pub(crate) enum WriteOperation {
     /// Key, value, context and time to live in milliseconds. Without a value, it deletes.
     Put(String, Option<InputBytes>, Option<InputBytes>, Option<f64>),
+    /// Many puts and deletes. In the indexes of failures, each of them counts as an operation.
+    Puts(PackedPuts),
     /// Key and amount.
     Add(String, f64),
     /// Collection, id, the encoded fields and time to live in milliseconds.
@@ -56,6 +59,25 @@ pub(crate) enum WriteOperation {
     Delete(String, String, Option<String>),
     /// Undo records, the oldest first.
     Undo(Vec<InputBytes>),
+}
+
+/// Puts and deletes without contexts, as columns, which cross into wasm faster than objects.
+#[derive(Debug, Deserialize, Tsify)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct PackedPuts {
+    /// All keys in one string.
+    keys: String,
+    /// The length of each key in UTF-16 units.
+    #[serde(with = "serde_wasm_bindgen::preserve")]
+    key_lengths: Uint32Array,
+    /// All values in one buffer.
+    #[serde(with = "serde_wasm_bindgen::preserve")]
+    bytes: Uint8Array,
+    /// The length of each value. It is negative for a delete.
+    #[serde(with = "serde_wasm_bindgen::preserve")]
+    lengths: Int32Array,
+    /// The time to live of each value, in milliseconds.
+    ttl: Option<f64>,
 }
 
 /// A change of one field.
@@ -100,7 +122,7 @@ impl TryFrom<WriteRequest> for WriteBatch {
             ..Self::default()
         };
         for operation in request.operations {
-            batch.operations.push(operation.try_into()?);
+            operation.append_to(&mut batch.operations)?;
         }
         for (key, bytes) in request.expected_keys.into_iter().flatten() {
             let (key, context) = (key.into(), context(bytes)?);
@@ -113,40 +135,48 @@ impl TryFrom<WriteRequest> for WriteBatch {
     }
 }
 
-impl TryFrom<WriteOperation> for Operation {
-    type Error = Failure;
-
-    fn try_from(operation: WriteOperation) -> Result<Self, Failure> {
+impl WriteOperation {
+    fn append_to(self, operations: &mut Vec<Operation>) -> Result<(), Failure> {
         let changes =
             |changes: Vec<EncodedChange>| changes.into_iter().map(TryInto::try_into).collect::<Result<_, _>>();
-        let (collection, id, action) = match operation {
-            WriteOperation::Put(key, value, bytes, ttl) => {
-                let (key, context) = (key.into(), bytes.map(context).transpose()?);
-                return Ok(match value {
-                    Some(InputBytes(value)) => expiring(ttl, Self::Key(Write::Put { key, value, context })),
-                    None => Self::Key(Write::Delete { key, context }),
-                });
+        let row =
+            |collection: String, id: String, action| row_key(&collection, &id).map(|row| Operation::Row(row, action));
+        let operation = match self {
+            Self::Puts(puts) => {
+                let keys = convert::packed_keys(&puts.keys, &puts.key_lengths.to_vec())?;
+                let writes = convert::packed_writes(keys, &puts.bytes.to_vec(), &puts.lengths.to_vec())?;
+                operations.extend(
+                    writes
+                        .into_iter()
+                        .map(|write| expiring(puts.ttl, Operation::Key(write))),
+                );
+                return Ok(());
             }
-            WriteOperation::Add(key, amount) => {
-                let (key, amount) = (key.into(), convert::integer(amount)?);
-                return Ok(Self::Key(Write::Add { key, amount }));
+            Self::Put(key, value, bytes, ttl) => {
+                let key = key.into();
+                let context = bytes.map(context).transpose()?;
+                match value {
+                    Some(InputBytes(value)) => expiring(ttl, Operation::Key(Write::Put { key, value, context })),
+                    None => Operation::Key(Write::Delete { key, context }),
+                }
             }
-            WriteOperation::Undo(records) => {
-                return Ok(Self::Undo(records.into_iter().map(|record| record.0).collect()));
+            Self::Add(key, amount) => Operation::Key(Write::Add {
+                key: key.into(),
+                amount: convert::integer(amount)?,
+            }),
+            Self::Undo(records) => Operation::Undo(records.into_iter().map(|record| record.0).collect()),
+            Self::Insert(collection, id, fields, ttl) => {
+                expiring(ttl, row(collection, id, RowAction::Insert(fields.0))?)
             }
-            WriteOperation::Insert(collection, id, fields, ttl) => {
-                let insert = Self::Row(row_key(&collection, &id)?, RowAction::Insert(fields.0));
-                return Ok(expiring(ttl, insert));
+            Self::Update(collection, id, all) => row(collection, id, RowAction::Update(changes(all)?))?,
+            Self::Upsert(collection, id, all) => row(collection, id, RowAction::Upsert(changes(all)?))?,
+            Self::Delete(collection, id, seen) => {
+                let seen = seen.as_deref().map(version).transpose()?;
+                row(collection, id, RowAction::Delete(seen))?
             }
-            WriteOperation::Update(collection, id, all) => (collection, id, RowAction::Update(changes(all)?)),
-            WriteOperation::Upsert(collection, id, all) => (collection, id, RowAction::Upsert(changes(all)?)),
-            WriteOperation::Delete(collection, id, seen) => (
-                collection,
-                id,
-                RowAction::Delete(seen.as_deref().map(version).transpose()?),
-            ),
         };
-        Ok(Self::Row(row_key(&collection, &id)?, action))
+        operations.push(operation);
+        Ok(())
     }
 }
 

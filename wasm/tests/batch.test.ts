@@ -4,6 +4,7 @@
  */
 import type { GossipStore } from '@gossipstore/core';
 import { describe, expect, it } from 'vitest';
+import { targetsOf } from '../ts/engine/operation.js';
 import { KeySplitter } from '../ts/operations/batch.js';
 import { collect, failure, open } from './store.js';
 
@@ -19,14 +20,16 @@ function writes(count: number, valueBytes: number): Write[] {
 }
 
 function split(items: readonly Write[], limits: typeof LIMITS): Write[][] {
-  const splitter = new KeySplitter<Write>(limits, ({ key, value }, _, values) => {
+  const splitter = new KeySplitter<Write>(limits, undefined, ({ key, value }, _, values) => {
     if (value) values.append(value, value.length);
     else values.delete();
     return key;
   });
   for (const item of items) splitter.add(item);
-  return splitter.finish().map(([{ keys, values }]) => {
-    if (!('bytes' in values)) throw new Error('the values are not packed');
+  return splitter.finish().map(([[operation]]) => {
+    if (!operation || !('puts' in operation)) throw new Error('the values are not packed');
+    const keys = targetsOf(operation);
+    const values = operation.puts;
     let end = 0;
     expect(values.lengths.length).toBe(keys.length);
     const writes = keys.map((key, i) => {

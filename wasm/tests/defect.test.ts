@@ -8,6 +8,7 @@ import { beforeEach, expect, it, vi } from 'vitest';
 import type { HostEvent } from '../ts/engine/host.js';
 import type { Bindings } from '../ts/engine/load.js';
 import type { Status } from '../ts/gossipstore.js';
+import { write } from './requests.js';
 import { NOTHING_REFUSED } from './store.js';
 
 const ADDRESS = '/ip4/127.0.0.1/tcp/1/ws/p2p/x';
@@ -68,8 +69,8 @@ class StuckStore {
 
   executed(): undefined {}
 
-  transact(): Promise<undefined> {
-    return new Promise(() => {});
+  write() {
+    return [undefined, new Promise(() => {})];
   }
 
   get(): never {
@@ -109,7 +110,7 @@ const internal = expect.objectContaining({ code: 'Internal', message: expect.str
 
 it('fails pending calls when the engine panics, and reports it once', async () => {
   const { host, events, reportDefect, loadWasm } = await openHost();
-  const stuck = host.call({ call: 'transact', keys: ['k'], values: [null] });
+  const stuck = host.call(write('k'));
   reportDefect('panicked at somewhere');
   reportDefect('and again');
   await expect(stuck).rejects.toEqual(internal);
@@ -127,7 +128,7 @@ it('treats a trap as a panic, and fails the other stores of the page too', async
   const { LocalHost } = await import('../ts/engine/local-host.js');
   const other = new LocalHost(() => Promise.resolve(bindings));
   await other.call({ call: 'open', name: 'y', relays: [], mailbox: false, storage: 'memory' });
-  const stuck = other.call({ call: 'transact', keys: ['k'], values: [null] });
+  const stuck = other.call(write('k'));
 
   await expect(host.call({ call: 'get', keys: ['k'] })).rejects.toEqual(internal);
   await expect(stuck).rejects.toEqual(internal);

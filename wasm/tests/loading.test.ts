@@ -9,7 +9,9 @@ import { expect, it, vi } from 'vitest';
 import type { HostEvent } from '../ts/engine/host.js';
 import type { Bindings } from '../ts/engine/load.js';
 import { LocalHost } from '../ts/engine/local-host.js';
-import type { Status } from '../ts/gossipstore.js';
+import { targetOf } from '../ts/engine/operation.js';
+import type { Status, WriteRequest } from '../ts/gossipstore.js';
+import { write } from './requests.js';
 import { NOTHING_REFUSED } from './store.js';
 
 const STATUS: Status = {
@@ -86,8 +88,9 @@ class LoadingStore {
     return keys.map(() => Uint8Array.of(2));
   }
 
-  async put(key: string): Promise<undefined> {
-    this.log.push(`write ${key}`);
+  write({ operations }: WriteRequest) {
+    this.log.push(`write ${operations.map(targetOf)}`);
+    return [undefined, Promise.resolve()];
   }
 
   supersede(): void {
@@ -127,7 +130,7 @@ it('runs all other calls in order when the store is loaded', async () => {
   const many = Array.from({ length: 100 }, (_, n) => `${n}`);
   const calls = [
     host.call({ call: 'get', keys: many }),
-    host.call({ call: 'transact', keys: ['a'], values: [Uint8Array.of(2)] }),
+    host.call(write('a', Uint8Array.of(2))),
     host.call({ call: 'get', keys: ['a'] }),
   ];
   expect(store.log).toEqual([]);
@@ -150,10 +153,10 @@ it('repeats an early read after loading if its record has moved', async () => {
 it('fails pending calls if the stored data cannot be read', async () => {
   const { host, store, events } = await open();
   const read = host.call({ call: 'get', keys: ['moved'] });
-  const write = host.call({ call: 'transact', keys: ['a'], values: [null] });
+  const written = host.call(write('a'));
   store.fail(Object.assign(new Error('a page is damaged'), { code: 'StorageUnreadable' }));
   const failure = { code: 'StorageUnreadable', message: 'a page is damaged' };
-  await expect(write).rejects.toEqual(failure);
+  await expect(written).rejects.toEqual(failure);
   await expect(read).rejects.toEqual(failure);
   await expect(host.call({ call: 'get', keys: ['a'] })).rejects.toEqual(failure);
   expect(events.at(-1)).toEqual({ event: 'error', failure });
@@ -162,9 +165,9 @@ it('fails pending calls if the stored data cannot be read', async () => {
 
 it('fails pending calls if another tab takes over the store', async () => {
   const { host, store } = await open();
-  const write = host.call({ call: 'transact', keys: ['a'], values: [null] });
+  const written = host.call(write('a'));
   host.supersede();
-  await expect(write).rejects.toMatchObject({ code: 'Superseded' });
+  await expect(written).rejects.toMatchObject({ code: 'Superseded' });
   store.finish();
   await store.loaded;
   expect(store.log).toEqual(['supersede']);

@@ -3,10 +3,10 @@
  * be sent twice have a request id. A new leader gets all unanswered calls again.
  */
 import { describe, expect, it } from 'vitest';
-import type { Failure } from '../ts/engine/host.js';
+import { type Failure, scopeOf } from '../ts/engine/host.js';
 import { Outbox, type OutgoingCall } from '../ts/tabs/outbox.js';
+import { write } from './requests.js';
 
-const write = (key: string) => ({ call: 'transact' as const, keys: [key], values: [null] });
 const read = (key: string) => ({ call: 'has' as const, key });
 const lost: Failure = { code: 'Superseded', message: 'lost' };
 
@@ -22,8 +22,8 @@ function routedOutbox(hasOtherTabs = true) {
 
 /** Describes a sent call by its key and, if it has one, its request number. */
 function summarize({ request }: OutgoingCall): string {
-  const key = request.call === 'transact' ? request.keys[0] : request.call === 'has' ? request.key : request.call;
-  const n = request.call === 'transact' ? request.requestId?.n : undefined;
+  const key = scopeOf(request);
+  const n = request.call === 'write' ? request.requestId?.n : undefined;
   return n === undefined ? `${key}` : `${key} ${n}`;
 }
 

@@ -7,14 +7,14 @@ import type { Environment } from './engine/environment.js';
 import type { StoreHost } from './engine/host.js';
 import type { GossipStoreError } from './errors.js';
 import type { EngineHost } from './openings/registry.js';
-import type { CallQueue } from './operations/call-queue.js';
+import type { Scheduler } from './operations/scheduler.js';
 import type { WatchedPrefixes } from './operations/watched-prefixes.js';
 
 export interface Internals {
   /** The host of this opening, and the one that all openings share. */
   readonly host: StoreHost;
   readonly shared: EngineHost;
-  readonly queue: CallQueue;
+  readonly scheduler: Scheduler;
   readonly watched: WatchedPrefixes;
   readonly collections: Collections;
   readonly environment: Environment;

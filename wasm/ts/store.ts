@@ -25,6 +25,7 @@ import type { CollectionOptions } from './collections/row-format.js';
 import { SYSTEM } from './engine/environment.js';
 import { toError, toFailure } from './engine/failure.js';
 import type { HostEvent, Simulation, StoreHost } from './engine/host.js';
+import { put } from './engine/operation.js';
 import type { Place } from './engine/place.js';
 import { StatusTracker } from './engine/status-tracker.js';
 import type { StoreState } from './engine/store-state.js';
@@ -41,7 +42,6 @@ import {
   readBackup,
   writeBackup,
 } from './files/backup.js';
-import { FileWrites } from './files/file-writes.js';
 import { Files } from './files/files.js';
 import type { Storable } from './files/stored-file.js';
 import type { Limits, MemberChange, Restored, Status, ValueBytes } from './gossipstore.js';
@@ -67,12 +67,12 @@ import {
   KeySplitter,
   writeBatch,
 } from './operations/batch.js';
-import { CallQueue } from './operations/call-queue.js';
 import { type Change, ChangeStreams, type ChangesOptions, checkChanges } from './operations/changes.js';
 import { Counter } from './operations/counter.js';
 import { PendingWrites } from './operations/pending-writes.js';
 import type { Presence } from './operations/presence.js';
 import { checkRange, type Range, RangeReader } from './operations/range.js';
+import type { Scheduler } from './operations/scheduler.js';
 import {
   checkContext,
   checkSet,
@@ -115,12 +115,12 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   readonly #place: Place;
   readonly #limits: Limits;
   readonly #status: StatusTracker;
-  readonly #queue: CallQueue;
+  readonly #scheduler: Scheduler;
   readonly #pending: PendingWrites;
   readonly #writer: Writer;
   readonly #updates: Updates;
   readonly #transactions: Transactions<V>;
-  readonly #ranges = new RangeReader((request) => this.#queue.call(request));
+  readonly #ranges = new RangeReader((request) => this.#scheduler.call(request));
   readonly #streams: ChangeStreams;
   readonly #views: Views;
   readonly #keyViews: KeyViews;
@@ -155,7 +155,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
 
   private constructor(
     { name }: CheckedOptions,
-    { host: opening, shared, state, place, presence }: AcquiredStore,
+    { host, shared, state, place, presence }: AcquiredStore,
     simulation?: Simulation,
   ) {
     super();
@@ -167,8 +167,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     this.id = opened.store;
     this.me = me;
     this.presence = presence as Presence<P>;
-    const files = new Files(opening, place === 'memory' ? state : JSON.stringify([me, place, name]), simulation);
-    const host = new FileWrites(opening, files);
+    const files = new Files(host, place === 'memory' ? state : JSON.stringify([me, place, name]), simulation);
     this.#host = host;
     this.#files = files;
     this.#state = state;
@@ -176,15 +175,15 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     this.#limits = limits;
     const reportError = (error: unknown) => this.reportError(error);
     const status = new StatusTracker(opened.status, (status) => this.dispatchEvent(new StatusEvent(status)));
-    const queue = new CallQueue(host);
+    const { scheduler } = host;
     const pending = new PendingWrites(status);
-    const watched = new WatchedPrefixes((prefixes) => void host.call({ call: 'watch', prefixes }));
+    const watched = new WatchedPrefixes((prefixes) => host.watch(prefixes));
     const views = new Views(opened.revision, watched, reportError);
-    this.#keyViews = new KeyViews(views, queue, files);
-    const writer = new Writer(host, queue, views, this.#keyViews, status, environment);
-    const updates = new Updates({ limits, files }, queue, writer, views);
+    this.#keyViews = new KeyViews(views, scheduler, files);
+    const writer = new Writer({ scheduler, files, views, keyViews: this.#keyViews, status, environment });
+    const updates = new Updates({ limits, files, scheduler, writer, views, environment });
     this.#status = status;
-    this.#queue = queue;
+    this.#scheduler = scheduler;
     this.#pending = pending;
     this.#views = views;
     this.#writer = writer;
@@ -192,25 +191,25 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     this.members = new Members(opened.members, (change) => this.#changeMembers(change));
     const commit = async (commit: Commit) => {
       await writer.commit(commit);
-      this.#ranges.skip(commit.keys.filter((_, i) => (commit.values as readonly unknown[])[i] === null));
+      this.#ranges.skip(commit.writes.flatMap((write) => ('put' in write && !write.put[1] ? [write.put[0]] : [])));
     };
     this.#transactions = new Transactions(
       { limits, files },
-      { read: (request) => queue.call(request), commit },
+      { read: (request) => scheduler.call(request), commit },
       (done) => {
         return new Promise((resolve) => {
           const hold = () => {
             resolve(writer.exclusiveAccess());
             return done;
           };
-          void pending.add(queue.exclusive(hold));
+          void pending.add(scheduler.exclusive(hold));
         });
       },
     );
     const isShared = opened.status.storage.kind === 'indexeddb';
     this.#streams = new ChangeStreams(
       watched,
-      isShared ? (request) => queue.call({ call: 'catchUp', ...request }) : undefined,
+      isShared ? (request) => scheduler.call({ call: 'catchUp', ...request }) : undefined,
     );
     const isInTransaction = () => this.#transactions.isInCallback;
     this.#collections = new Collections({
@@ -218,7 +217,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
       environment,
       limits,
       files,
-      queue,
+      scheduler,
       writer,
       updates,
       views,
@@ -226,7 +225,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
       isInTransaction,
       reportError,
     });
-    this.internals = { host, shared, queue, watched, collections: this.#collections, environment, errors: [] };
+    this.internals = { host, shared, scheduler, watched, collections: this.#collections, environment, errors: [] };
     // Hidden from `console.log`, and from tools that copy or observe the store.
     Object.defineProperty(this, 'internals', { enumerable: false });
     Object.freeze(this.internals);
@@ -357,7 +356,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     const backup = await readBackup(checkFile('import', file));
     const store = await GossipStore.open<V, P>(name, options);
     try {
-      await applyBackup(backup, store.#files, {}, (snapshot) => store.#queue.call({ call: 'import', snapshot }));
+      await applyBackup(backup, store.#files, {}, (snapshot) => store.#scheduler.call({ call: 'import', snapshot }));
       return store;
     } catch (error) {
       await store.close();
@@ -420,7 +419,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   set(key: string, value: Storable<V>, options?: SetOptions): Promise<void> {
     // Not an `async` function, because that would make one more promise for each write.
     try {
-      return this.#writer.writeKey(checkKey(key, this.#limits), toBytes(value, 0), options && checkSet(options));
+      return this.#writer.write(put(checkKey(key, this.#limits), toBytes(value, 0), options && checkSet(options)));
     } catch (error) {
       return Promise.reject(error);
     }
@@ -431,7 +430,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * latest by its writer's clock, the same on every replica.
    */
   async get<T = V>(key: string): Promise<T | undefined> {
-    const [bytes] = await this.#queue.call({ call: 'get', keys: [checkKey(key, this.#limits)] });
+    const [bytes] = await this.#scheduler.call({ call: 'get', keys: [checkKey(key, this.#limits)] });
     return fromBytes<T>(bytes, this.#files);
   }
 
@@ -440,12 +439,12 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * not, or if there is none.
    */
   async expiresAt(key: string): Promise<number | undefined> {
-    return this.#queue.call({ call: 'expiry', key: checkKey(key, this.#limits) });
+    return this.#scheduler.call({ call: 'expiry', key: checkKey(key, this.#limits) });
   }
 
   /** Returns whether the key has a value. */
   async has(key: string): Promise<boolean> {
-    return this.#queue.call({ call: 'has', key: checkKey(key, this.#limits) });
+    return this.#scheduler.call({ call: 'has', key: checkKey(key, this.#limits) });
   }
 
   /**
@@ -454,7 +453,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    */
   async delete(key: string, options?: WriteOptions): Promise<void> {
     checkKey(key, this.#limits);
-    const deleted = this.#writer.writeKey(key, null, options && { context: checkContext('delete', options) });
+    const deleted = this.#writer.write(put(key, undefined, options && { context: checkContext('delete', options) }));
     this.#ranges.skip([key]);
     await deleted;
   }
@@ -466,8 +465,8 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   counter(key: string): Counter {
     const keys = [checkKey(key, this.#limits)];
     return new Counter(key, {
-      add: (amount) => this.#writer.writeKey(key, amount),
-      read: async () => (await this.#queue.call({ call: 'get', keys }))[0],
+      add: (amount) => this.#writer.write({ add: [key, amount] }),
+      read: async () => (await this.#scheduler.call({ call: 'get', keys }))[0],
     });
   }
 
@@ -491,10 +490,11 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     options?: ExpiringBatchOptions,
   ): Promise<void> {
     checkIterable('setMany', 'entries, each an array of a key and a value', entries);
-    await this.#writeMany(entries, checkExpiringBatch('setMany', options), (entry, index, values) => {
+    const batch = checkExpiringBatch('setMany', options);
+    await this.#writeMany(entries, batch, (entry, index, values) => {
       const [key, value] = checkEntry('setMany', entry, index);
       const checked = checkKey(key, this.#limits);
-      if (asFile(value)) return { keys: [checked], values: [toBytes(value, 0)] };
+      if (asFile(value)) return put(checked, toBytes(value, 0), batch);
       toSink(value, values);
       return checked;
     });
@@ -515,7 +515,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   /** Returns the values of these keys, in the same order, all read at one moment. */
   async getMany<T = V>(keys: Iterable<string>): Promise<(T | undefined)[]> {
     const checked = Array.from(checkIterable('getMany', 'keys', keys), (key) => checkKey(key, this.#limits));
-    const values = await this.#queue.call({ call: 'get', keys: checked });
+    const values = await this.#scheduler.call({ call: 'get', keys: checked });
     return values.map((bytes) => fromBytes<T>(bytes, this.#files));
   }
 
@@ -525,7 +525,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    */
   async getSiblings<T = V>(key: string): Promise<Siblings<T>> {
     checkKey(key, this.#limits);
-    return decodeSiblings<T>(await this.#queue.call({ call: 'siblings', key }), this.#files);
+    return decodeSiblings<T>(await this.#scheduler.call({ call: 'siblings', key }), this.#files);
   }
 
   /**
@@ -623,7 +623,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     const checked = checkExport(options);
     checked.signal?.throwIfAborted();
     this.#pending.flush();
-    const exported = await this.#queue.exclusive(() => this.#queue.callNow({ call: 'export' }));
+    const exported = await this.#scheduler.exclusive(() => this.#scheduler.callNow({ call: 'export' }));
     return writeBackup(exported, this.#files, checked);
   }
 
@@ -638,10 +638,10 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   async restore(backup: Blob | ArrayBuffer | Uint8Array, options?: RestoreOptions): Promise<Restored> {
     const blob = checkFile('restore', backup);
     const { keepNewKeys: keepsNew = false, ...rest } = checkRestore(options);
-    const apply = (snapshot: Uint8Array) => this.#queue.callNow({ call: 'restore', snapshot, keepsNew });
+    const apply = (snapshot: Uint8Array) => this.#scheduler.callNow({ call: 'restore', snapshot, keepsNew });
     const restore = async () => applyBackup(await readBackup(blob), this.#files, rest, apply);
     this.#pending.flush();
-    const { revision, ...restored } = await this.#pending.add(this.#queue.exclusive(restore));
+    const { revision, ...restored } = await this.#pending.add(this.#scheduler.exclusive(restore));
     this.#views.expect(revision);
     await this.#views.settled();
     return restored;
@@ -714,18 +714,15 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     const checked = checkSynced(options);
     await this.#pending.allSettled(checked.signal);
     // Adding a file is real work, for which a simulated network does not wait.
-    if (this.#simulation) await this.#queue.call({ call: 'status' });
+    if (this.#simulation) await this.#scheduler.call({ call: 'status' });
     const synced = untilSynced(checked, {
-      call: (request) => this.#queue.call(request),
+      call: (request) => this.#scheduler.call(request),
       subscribe: (listener) => this.#host.subscribe(listener),
     });
     await (this.#simulation?.run(synced) ?? synced);
     if (this.#views.isEmpty) return;
-    // An empty transaction tells the revision that includes what has arrived.
-    this.#views.expect(
-      await this.#queue.call({ call: 'transact', keys: [], values: [], expected: { keys: [], contexts: [] } }),
-    );
-    await this.#views.settled();
+    // The reply to an empty transaction has the revision that includes the received changes.
+    await this.#writer.commit({ writes: [], reads: {} });
   }
 
   /**
@@ -734,12 +731,12 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * `reconnect`, or until no tab has the store open. `status.disconnected` shows it.
    */
   async disconnect(): Promise<void> {
-    await this.#queue.call({ call: 'setDisconnected', disconnected: true });
+    await this.#scheduler.call({ call: 'setDisconnected', disconnected: true });
   }
 
   /** Ends `disconnect`. It does not wait for members; `synced` does. */
   async reconnect(): Promise<void> {
-    await this.#queue.call({ call: 'setDisconnected', disconnected: false });
+    await this.#scheduler.call({ call: 'setDisconnected', disconnected: false });
   }
 
   /**
@@ -749,9 +746,9 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    */
   async eraseMailbox(options?: { discard?: boolean | undefined }): Promise<void> {
     const { discard } = checkOptions('eraseMailbox', options, ['discard']);
-    await this.#queue.call({ call: 'eraseMailbox', discard: checkFlag('eraseMailbox', 'discard', discard) });
+    await this.#scheduler.call({ call: 'eraseMailbox', discard: checkFlag('eraseMailbox', 'discard', discard) });
     // An event that is still throttled must not leave "saved" standing.
-    await this.#queue.call({ call: 'status' });
+    await this.#scheduler.call({ call: 'status' });
   }
 
   /** Deletes the store from this device only; see `GossipStore.forget`. */
@@ -760,7 +757,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     const pending = !discard && this.#pending.allSettled();
     if (pending) await pending;
     // A write between the check and the deletion would be lost.
-    await this.#queue.exclusive(async () => forget(this.name, this.#place, discard));
+    await this.#scheduler.exclusive(async () => forget(this.name, this.#place, discard));
   }
 
   /**
@@ -793,12 +790,12 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   }
 
   async #writeMany<T>(items: Iterable<T>, options: ExpiringBatchOptions, encodeItem: EncodeItem<T>): Promise<void> {
-    const splitter = new KeySplitter(this.#limits, encodeItem);
-    await this.#pending.add(writeBatch(items, splitter, this.#writer.keyBatches(options.ttl), options));
+    const splitter = new KeySplitter(this.#limits, options.ttl, encodeItem);
+    await this.#pending.add(writeBatch(items, splitter, this.#writer.batchTarget(), options));
   }
 
   #changeMembers(change: MemberChange): Promise<string> {
-    return this.#pending.add(this.#queue.call({ call: 'changeMembers', change }));
+    return this.#pending.add(this.#scheduler.call({ call: 'changeMembers', change }));
   }
 
   #reportAccess(): void {
@@ -837,7 +834,7 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     if (pending) await pending;
     this.#views.end();
     try {
-      await this.#queue.write(() => this.#queue.callNow({ call: 'close' }));
+      await this.#scheduler.write(() => this.#scheduler.callNow({ call: 'close' }));
     } catch (error) {
       // An engine that has stopped has nothing left to close.
       if (!(error instanceof GossipStoreError && ['Closed', 'Internal'].includes(error.code))) throw error;

@@ -11,7 +11,7 @@ interface Playground extends HTMLElement {
 
 /** A store, with the request behind `vector` of `@gossipstore/core/inspect`. */
 interface Engine {
-  internals: { queue: { call(request: { call: 'vector' }): Promise<{ by: string; last: number }[]> } };
+  internals: { scheduler: { call(request: { call: 'vector' }): Promise<{ by: string; last: number }[]> } };
 }
 
 interface State {
@@ -48,7 +48,7 @@ function held(page: Page): Promise<State[]> {
     const stores = [...player.world.stores.values()];
     const stateOf = async (store: GossipStore) => {
       const values = async (key: string) => (await store.getSiblings<string>(key)).values.map(({ value }) => value);
-      const authors = await (store as unknown as Engine).internals.queue.call({ call: 'vector' });
+      const authors = await (store as unknown as Engine).internals.scheduler.call({ call: 'vector' });
       const vector = stores.map(({ me }) => authors.reduce((sum, { by, last }) => sum + (by === me ? last : 0), 0));
       const likes = (await store.get<number>('likes')) ?? 0;
       return { lunch: await values('lunch'), room: await values('room'), likes, vector };

@@ -3,7 +3,7 @@
 
 use futures::FutureExt as _;
 use gossipstore_core::{
-    replica::{Command, RequestId, Write, WriteBatch},
+    replica::{Command, RequestId, WriteBatch},
     store::ClientId,
 };
 use gossipstore_net::{Handle, StoreError};
@@ -20,85 +20,10 @@ use crate::{
 
 #[wasm_bindgen]
 impl WasmStore {
-    /// Commits writes as one transaction. They are columns of equal length: keys; values, where
-    /// `null` is a deletion and a number is an addition to a counter; contexts, where `undefined`
-    /// supersedes the current values.
+    /// Writes rows and keys in one transaction, or undoes earlier writes.
     ///
     /// `client` and `n` are the request id. With one, the call can be repeated without being
     /// executed twice, for example because this page ended before it answered.
-    pub fn transact(
-        &self,
-        #[wasm_bindgen(unchecked_param_type = "string[]")] keys: &Array,
-        #[wasm_bindgen(unchecked_param_type = "(Uint8Array | number | null)[]")] values: &Array,
-        #[wasm_bindgen(unchecked_param_type = "(Uint8Array | undefined)[] | undefined")] contexts: Option<Array>,
-        client: Option<f64>,
-        n: Option<f64>,
-    ) -> Result<Option<Promise>, Failure> {
-        let writes = convert::writes(keys, values, contexts.as_ref())?;
-        self.command(Command::Transact(writes), client, n)
-    }
-
-    /// As [`WasmStore::transact`], but only if the siblings of every expected key are still those
-    /// of the context that was read. Fails with `TransactionConflict` otherwise. `expected` has two
-    /// columns: the keys, and their contexts.
-    #[wasm_bindgen(js_name = transactIf)]
-    pub fn transact_if(
-        &self,
-        #[wasm_bindgen(unchecked_param_type = "readonly [keys: string[], contexts: Uint8Array[]]")] expected: &Array,
-        #[wasm_bindgen(unchecked_param_type = "string[]")] keys: &Array,
-        #[wasm_bindgen(unchecked_param_type = "(Uint8Array | number | null)[]")] values: &Array,
-        #[wasm_bindgen(unchecked_param_type = "(Uint8Array | undefined)[] | undefined")] contexts: Option<Array>,
-        client: Option<f64>,
-        n: Option<f64>,
-    ) -> Result<Option<Promise>, Failure> {
-        let expected = convert::expected(expected)?;
-        let writes = convert::writes(keys, values, contexts.as_ref())?;
-        self.command(Command::TransactIf { expected, writes }, client, n)
-    }
-
-    /// As [`WasmStore::transact`], for one value.
-    pub fn put(
-        &self,
-        key: &str,
-        value: &[u8],
-        client: Option<f64>,
-        n: Option<f64>,
-    ) -> Result<Option<Promise>, Failure> {
-        let (key, value, context) = (convert::parse_key(key)?, value.into(), None);
-        self.command(Command::Transact(vec![Write::Put { key, value, context }]), client, n)
-    }
-
-    /// As [`WasmStore::transact`], for many small writes: all keys in one string with the length of
-    /// each in UTF-16 units, and all values in one buffer with the length of each, which is
-    /// negative for a deletion.
-    #[wasm_bindgen(js_name = transactPacked)]
-    pub fn transact_packed(
-        &self,
-        keys: &str,
-        units: &[u32],
-        bytes: &[u8],
-        lengths: &[i32],
-        client: Option<f64>,
-        n: Option<f64>,
-    ) -> Result<Option<Promise>, Failure> {
-        let writes = convert::packed_writes(convert::packed_keys(keys, units)?, bytes, lengths)?;
-        self.command(Command::Transact(writes), client, n)
-    }
-
-    /// Deletes every key. Otherwise as [`WasmStore::transact`].
-    pub fn clear(&self, client: Option<f64>, n: Option<f64>) -> Result<Option<Promise>, Failure> {
-        self.command(Command::Clear, client, n)
-    }
-
-    fn command(&self, command: Command, client: Option<f64>, n: Option<f64>) -> Result<Option<Promise>, Failure> {
-        let handle = self.handle()?;
-        match request_id(client, n) {
-            Some(request) => settle(handle.call(request, command)),
-            None => settle(handle.command(command)),
-        }
-    }
-
-    /// Writes rows and keys, or undoes earlier writes. Otherwise as [`WasmStore::transact`].
     ///
     /// Returns the progress, or a promise of it if values must be read first: no other call may be
     /// made until that settles. The outcome is `undefined` if the request was executed before.
@@ -119,6 +44,15 @@ impl WasmStore {
             submit(&handle, batch, request)
         });
         Ok(progress.into())
+    }
+
+    /// Deletes every key and row. The request id is that of [`WasmStore::write`].
+    pub fn clear(&self, client: Option<f64>, n: Option<f64>) -> Result<Option<Promise>, Failure> {
+        let handle = self.handle()?;
+        match request_id(client, n) {
+            Some(request) => settle(handle.call(request, Command::Clear)),
+            None => settle(handle.command(Command::Clear)),
+        }
     }
 }
 

@@ -6,7 +6,7 @@
 use std::{cell::RefCell, rc::Rc};
 
 use gossipstore_wasm::{limits::limits, wasm_store::WasmStore};
-use js_sys::{Array, Function, Promise, Reflect, Uint8Array};
+use js_sys::{Array, Function, Int32Array, Promise, Reflect, Uint8Array, Uint32Array};
 use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::JsFuture;
 use wasm_bindgen_test::*;
@@ -42,11 +42,26 @@ fn strings(items: &[&str]) -> Array {
     items.iter().map(|item| JsValue::from_str(item)).collect()
 }
 
-fn values(items: &[Option<&[u8]>]) -> Array {
-    items
+/// Returns the operation that writes these keys. `None` deletes one.
+fn puts(keys: &[&str], values: &[Option<&[u8]>]) -> JsValue {
+    let key_lengths: Vec<u32> = keys.iter().map(|key| key.encode_utf16().count() as u32).collect();
+    let lengths: Vec<i32> = values
         .iter()
-        .map(|item| item.map_or(JsValue::NULL, |bytes| Uint8Array::from(bytes).into()))
-        .collect()
+        .map(|value| value.map_or(-1, |bytes| bytes.len() as i32))
+        .collect();
+    let bytes = values.iter().flatten().copied().collect::<Vec<_>>().concat();
+    let columns = object(&[
+        ("keys", keys.concat().into()),
+        ("keyLengths", Uint32Array::from(&key_lengths[..]).into()),
+        ("bytes", Uint8Array::from(&bytes[..]).into()),
+        ("lengths", Int32Array::from(&lengths[..]).into()),
+    ]);
+    object(&[("puts", columns)])
+}
+
+fn put_with_context(key: &str, value: &[u8], context: &JsValue) -> JsValue {
+    let put = Array::of4(&key.into(), &Uint8Array::from(value), context, &JsValue::UNDEFINED);
+    object(&[("put", put.into())])
 }
 
 /// Returns the object as JSON, with bytes as `[1,2]`, so that the tests can compare it.
@@ -89,9 +104,20 @@ impl Store {
         }
     }
 
+    /// Writes one operation. Returns a promise if it is not durable yet.
+    fn submit(&self, operation: &JsValue) -> Result<Option<Promise>, JsValue> {
+        let request = object(&[
+            ("operations", Array::of1(operation).into()),
+            ("isAtomic", true.into()),
+            ("isUndoable", false.into()),
+            ("time", js_sys::Date::now().into()),
+        ]);
+        let progress: Array = self.wasm.write(request, None, None)?.unchecked_into();
+        Ok(progress.get(1).dyn_into().ok())
+    }
+
     async fn write(&self, keys: &[&str], items: &[Option<&[u8]>]) {
-        let write = self.wasm.transact(&strings(keys), &values(items), None, None, None);
-        durable(write).await.expect("stored");
+        durable(self.submit(&puts(keys, items))).await.expect("stored");
     }
 
     fn read(&self, keys: &[&str]) -> String {
@@ -117,13 +143,7 @@ impl Store {
 #[wasm_bindgen_test]
 async fn reads_a_write_at_once_and_after_it_is_durable() {
     let store = open("write");
-    let write = store.wasm.transact(
-        &strings(&["a", "b"]),
-        &values(&[Some(&[1, 2]), Some(&[])]),
-        None,
-        None,
-        None,
-    );
+    let write = store.submit(&puts(&["a", "b"], &[Some(&[1, 2]), Some(&[])]));
     assert_eq!(store.read(&["a", "b", "c"]), "[[1,2],[],null]");
     assert_eq!(store.wasm.size(), 2);
     durable(write).await.unwrap();
@@ -195,15 +215,7 @@ async fn scans_a_long_range_in_pages() {
 async fn a_write_with_a_stale_context_keeps_newer_siblings() {
     let store = open("siblings");
     let before = get(&store.wasm.siblings("k".into()).unwrap(), "context");
-    let write = |byte: u8, context: &JsValue| {
-        store.wasm.transact(
-            &strings(&["k"]),
-            &values(&[Some(&[byte])]),
-            Some(Array::of1(context)),
-            None,
-            None,
-        )
-    };
+    let write = |byte: u8, context: &JsValue| store.submit(&put_with_context("k", &[byte], context));
     durable(write(1, &before)).await.unwrap();
     durable(write(2, &before)).await.unwrap();
 
@@ -288,16 +300,14 @@ async fn rejects_invalid_entries_with_a_code_and_stores_nothing() {
         (vec!["good", "k"], vec![Some(small), Some(&huge[..])], "ValueTooLarge"),
         (vec!["good", "k"], vec![Some(small)], "Internal"),
     ] {
-        let write = store.wasm.transact(&strings(&keys), &values(&items), None, None, None);
+        let write = store.submit(&puts(&keys, &items));
         assert_eq!(code(durable(write).await.expect_err(expected)), expected);
         assert_eq!(store.wasm.size(), 0);
     }
     assert_eq!(code(store.wasm.get(String::new()).unwrap_err()), "KeyEmpty");
     assert_eq!(code(store.wasm.siblings(long).unwrap_err()), "KeyTooLong");
-    let forged = Array::of1(&Uint8Array::from(&[0xff; 3][..]));
-    let refused = store
-        .wasm
-        .transact(&strings(&["k"]), &values(&[Some(small)]), Some(forged), None, None);
+    let forged = Uint8Array::from(&[0xff; 3][..]);
+    let refused = store.submit(&put_with_context("k", small, &forged));
     assert_eq!(code(refused.unwrap_err()), "InvalidContext");
 }
 
@@ -330,9 +340,7 @@ async fn a_closed_store_refuses_writes() {
     let store = open("close");
     store.write(&["k"], &[Some(&[1])]).await;
     settled(store.wasm.close().unwrap()).await.unwrap();
-    let refused = store
-        .wasm
-        .transact(&strings(&["k"]), &values(&[Some(&[2])]), None, None, None);
+    let refused = store.submit(&puts(&["k"], &[Some(&[2])]));
     assert_eq!(code(durable(refused).await.unwrap_err()), "Closed");
     assert_eq!(code(durable(store.wasm.clear(None, None)).await.unwrap_err()), "Closed");
     settled(store.wasm.close().unwrap()).await.unwrap();

@@ -33,7 +33,7 @@ const toDot = ({ author, by, last }: DotRange): Dot => ({ author, by, n: last })
  * earlier ones, too. Replicas with equal vectors hold the same data.
  */
 export async function vector(store: Store): Promise<Dot[]> {
-  return (await store.internals.queue.call({ call: 'vector' })).map(toDot);
+  return (await store.internals.scheduler.call({ call: 'vector' })).map(toDot);
 }
 
 /**
@@ -46,7 +46,7 @@ export async function dots(
   key: string | readonly [collection: string, id: string, field: string],
 ): Promise<Dot[]> {
   const stored = typeof key === 'string' ? key : `\0${key.join('\0')}`;
-  return (await store.internals.queue.call({ call: 'dots', key: stored })).map(toDot);
+  return (await store.internals.scheduler.call({ call: 'dots', key: stored })).map(toDot);
 }
 
 /**
@@ -67,7 +67,10 @@ export function trace(store: Store, listener: (message: TracedMessage) => void):
 /** Returns the names of the collections that have rows, or that the application has asked for. */
 export async function collections(store: Store): Promise<string[]> {
   return [
-    ...new Set([...(await store.internals.queue.call({ call: 'collections' })), ...store.internals.collections.names]),
+    ...new Set([
+      ...(await store.internals.scheduler.call({ call: 'collections' })),
+      ...store.internals.collections.names,
+    ]),
   ].sort();
 }
 

@@ -21,16 +21,6 @@ export function unpack({ bytes, lengths }: PackedValues): (Uint8Array | null)[] 
   });
 }
 
-/** Packs values; `null` is a deletion. `capacity` is at least their size in bytes. */
-export function pack(values: readonly (Uint8Array | null)[], capacity: number): PackedValues {
-  const packer = new Packer(capacity);
-  for (const value of values) {
-    if (value) packer.append(value, value.length);
-    else packer.delete();
-  }
-  return packer.take();
-}
-
 /** A receiver of encoded values. */
 export interface ByteSink {
   /** Copies the first `length` bytes of `bytes` as one value. */

@@ -10,9 +10,9 @@ import {
   ListSplitter,
   writeBatch,
 } from '../operations/batch.js';
-import type { CallQueue } from '../operations/call-queue.js';
 import { Counter } from '../operations/counter.js';
 import type { PendingWrites } from '../operations/pending-writes.js';
+import type { Scheduler } from '../operations/scheduler.js';
 import type { Transaction } from '../operations/transaction.js';
 import type { Updates } from '../operations/updates.js';
 import type { Writer } from '../operations/writer.js';
@@ -46,7 +46,7 @@ export interface RowsView<T> extends ListView<readonly Row<T>[], Row<T>> {
 
 /** The parts of a store that a collection uses. */
 export interface CollectionStore extends RowStore {
-  readonly queue: CallQueue;
+  readonly scheduler: Scheduler;
   readonly writer: Writer;
   readonly updates: Updates;
   readonly views: Views;
@@ -182,7 +182,10 @@ export class Collection<T extends object = Record<string, unknown>> {
    * missing.
    */
   async expiresAt(id: string): Promise<number | undefined> {
-    return this.#store.queue.call({ call: 'expiry', key: `\0${this.name}\0${this.#writes.checkId('expiresAt', id)}` });
+    return this.#store.scheduler.call({
+      call: 'expiry',
+      key: `\0${this.name}\0${this.#writes.checkId('expiresAt', id)}`,
+    });
   }
 
   /**
@@ -290,7 +293,7 @@ export class Collection<T extends object = Record<string, unknown>> {
       return cell && this.#writes.checked(method, id, cell, edits);
     } catch (error) {
       // An earlier call that views do not show yet may make the change valid.
-      if (this.#store.queue.isBusy) return undefined;
+      if (this.#store.scheduler.isBusy) return undefined;
       throw error;
     }
   }
@@ -332,7 +335,7 @@ export class Collection<T extends object = Record<string, unknown>> {
     this.#checkOutsideTransaction(method);
     const { writer, pending } = this.#store;
     const failures: unknown[] = [];
-    const target = writer.rowBatches((error) => failures.length === 0 && failures.push(error));
+    const target = writer.batchTarget((error) => failures.length === 0 && failures.push(error));
     await pending.add(writeBatch(items, new ListSplitter(encode), target, checkBatch(method, options)));
     if (failures.length > 0) throw failures[0];
   }

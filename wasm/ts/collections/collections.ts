@@ -74,7 +74,7 @@ export class Collections {
   }
 
   #build(request: RowQueryRequest): void {
-    const { queue, views } = this.#store;
-    queue.callNow({ call: 'query', ...request }).catch((error) => views.reportError(error));
+    const { scheduler, views } = this.#store;
+    scheduler.callNow({ call: 'query', ...request }).catch((error) => views.reportError(error));
   }
 }

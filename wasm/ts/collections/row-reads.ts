@@ -3,7 +3,7 @@ import { checkFlag, checkOptions, invalidOptions } from '../check.js';
 import { collectionPrefix } from '../engine/prefixes.js';
 import type { FileSource } from '../files/files.js';
 import type { RowQueryRequest } from '../gossipstore.js';
-import type { CallQueue } from '../operations/call-queue.js';
+import type { Scheduler } from '../operations/scheduler.js';
 import { TimeSlice } from '../operations/time-slice.js';
 import { type CellType, Table } from '../views/table.js';
 import type { Projection } from '../views/view.js';
@@ -38,7 +38,7 @@ function numberOf(object: object | undefined): number | undefined {
 export class RowReads {
   readonly #collection: string;
   readonly #format: RowFormat;
-  readonly #queue: CallQueue;
+  readonly #scheduler: Scheduler;
   readonly #views: Views;
   readonly #files: FileSource;
   readonly #onRead: (cell: RowCell) => void;
@@ -48,12 +48,12 @@ export class RowReads {
   constructor(
     collection: string,
     format: RowFormat,
-    { queue, views, files }: { queue: CallQueue; views: Views; files: FileSource },
+    { scheduler, views, files }: { scheduler: Scheduler; views: Views; files: FileSource },
     onRead: (cell: RowCell) => void,
   ) {
     this.#collection = collection;
     this.#format = format;
-    this.#queue = queue;
+    this.#scheduler = scheduler;
     this.#views = views;
     this.#files = files;
     this.#onRead = onRead;
@@ -84,8 +84,8 @@ export class RowReads {
       const isSelected = (cell: RowCell) => (this.#rowOf(cell, query) ? true : undefined);
       return (await this.#read((size, after) => query.request('rows', size, after), query.limit, isSelected)).length;
     }
-    const { count } = await this.#queue.read(() =>
-      this.#queue.callNow({ call: 'query', ...query.request('count', 0) }),
+    const { count } = await this.#scheduler.read(() =>
+      this.#scheduler.callNow({ call: 'query', ...query.request('count', 0) }),
     );
     return Math.min(count, query.limit);
   }
@@ -115,7 +115,7 @@ export class RowReads {
       compare: query.reverse ? (a, b) => compareBytes(b, a) : compareBytes,
       itemOf: (cell) => this.#itemOf(cell, query),
       count: hasTotal
-        ? (isFirstPage) => this.#queue.callNow({ call: 'query', ...query.request('count', 0), isFirstPage })
+        ? (isFirstPage) => this.#scheduler.callNow({ call: 'query', ...query.request('count', 0), isFirstPage })
         : undefined,
     };
     return this.#views.view(
@@ -149,7 +149,9 @@ export class RowReads {
       prefix: collectionPrefix(this.#collection),
       read: async (after, size, isFirstPage) => {
         const request = { call: 'query', ...requestOf(size, after), isFirstPage } as const;
-        const { rows, last, revision } = await (isFirstPage ? this.#queue.call(request) : this.#queue.callNow(request));
+        const { rows, last, revision } = await (isFirstPage
+          ? this.#scheduler.call(request)
+          : this.#scheduler.callNow(request));
         return { cells: rows.map((row) => toCell(row, this.#files)), last, revision };
       },
     };
@@ -183,11 +185,14 @@ export class RowReads {
   ): Promise<Item[]> {
     // A row that another member moves between two pages is returned once.
     const items = new Map<string, Item>();
-    await this.#queue.read(async () => {
+    await this.#scheduler.read(async () => {
       const slice = new TimeSlice();
       let after: string | undefined;
       for (let size = limit; items.size < limit; size = Math.max(2 * size, PAGE_ROWS_MIN)) {
-        const page = await this.#queue.callNow({ call: 'query', ...requestOf(Math.min(size, PAGE_ROWS_MAX), after) });
+        const page = await this.#scheduler.callNow({
+          call: 'query',
+          ...requestOf(Math.min(size, PAGE_ROWS_MAX), after),
+        });
         this.#views.expect(page.revision);
         for (const row of page.rows) {
           const item = items.size < limit ? select(toCell(row, this.#files), 'isDeleted' in row) : undefined;

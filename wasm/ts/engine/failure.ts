@@ -8,6 +8,9 @@ import { reportTrap } from './defects.js';
 import { engineChoice } from './engine-choice.js';
 import type { Failure } from './host.js';
 
+export const NOT_OPEN: Failure = { code: 'Closed', message: 'the store is not open; open it first' };
+export const CLOSED: Failure = { code: 'Closed', message: 'the store is closed; open it again' };
+
 const DEBUG_HINT = "For details, add the line `import '@gossipstore/core/debug';` to your app and look at the console.";
 
 /** Converts an error that the engine threw to a plain `Failure`. */

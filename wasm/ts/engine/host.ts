@@ -7,7 +7,6 @@
  * own calls.
  */
 
-import type { PackedValues } from '../codec/packed-values.js';
 import type { ErrorCode } from '../errors.js';
 import type {
   CatchUp,
@@ -34,6 +33,15 @@ import type {
 } from '../gossipstore.js';
 import type { SharedOptions, TokenProvider } from '../options.js';
 import type { Environment } from './environment.js';
+import { everything, ofKey, ofKeys, ofPrefix, ofQuery, ofWrite, type Scope } from './scope.js';
+
+/**
+ * The version of the messages between tabs, which carry these requests, replies and events. Tabs
+ * with different versions cannot share a store, so old tabs of an updated application have to be
+ * reloaded.
+ */
+export const TABS_VERSION = 17;
+
 import type { Place } from './place.js';
 
 /**
@@ -41,27 +49,6 @@ import type { Place } from './place.js';
  * survives structured clone and storage.
  */
 export type Context = Uint8Array;
-
-/**
- * Writes as columns of equal length, so that a batch crosses in one call and without an object for
- * each key.
- */
-export interface Writes {
-  readonly keys: readonly string[];
-  /** `null` deletes; a number is added to a counter. */
-  readonly values: readonly (Uint8Array | number | null)[] | PackedValues;
-  /** `undefined`, or no column: supersede the values that are there when the write is made. */
-  readonly contexts?: readonly (Context | undefined)[];
-}
-
-/**
- * The reads of a transaction, as columns of equal length. The transaction is committed only if none
- * of these keys has changed since.
- */
-export interface ReadSet {
-  readonly keys: readonly string[];
-  readonly contexts: readonly Context[];
-}
 
 /**
  * Identifies a write, so that it can be retried: a write that was executed but not answered is sent
@@ -149,30 +136,22 @@ export interface Calls {
   /**
    * Commits one transaction; the reply comes when it is durable. Later reads see the writes, even
    * before the reply. Fails with `TransactionConflict` and writes nothing if an expected key has
-   * changed since it was read.
-   */
-  transact: {
-    request: Writes & { readonly expected?: ReadSet; readonly requestId?: RequestId | undefined };
-    /** A revision that includes the writes. See `ChangedEvent`. */
-    reply: number;
-  };
-  /**
-   * Writes rows and keys, or undoes earlier writes; otherwise as `transact`. Requests of one turn
-   * that are not atomic are sent together if they have the same `undoStep`.
+   * changed since it was read. Requests of one turn that are not atomic are sent together if they
+   * have the same `undoStep`.
    */
   write: {
     request: WriteRequest & { readonly undoStep?: number | undefined; readonly requestId?: RequestId | undefined };
     reply: WriteReply;
   };
-  /** Deletes every key; replies as `transact` does. */
-  clear: { request: { readonly requestId?: RequestId | undefined }; reply: number };
+  /** Deletes every key; replies as `write` does. */
+  clear: { request: { readonly requestId?: RequestId | undefined }; reply: WriteReply };
   /** The status after all earlier calls. */
   status: { request: object; reply: Status };
   get: { request: { keys: readonly string[] }; reply: readonly (ValueBytes | undefined)[] };
   has: { request: { key: string }; reply: boolean };
   /**
    * All siblings of a key, with the winner first. Other reads are answered when their result is
-   * durable. One that `isExpected` by a later `transact` need not wait for that.
+   * durable. One that `isExpected` by a later `write` need not wait for that.
    */
   siblings: { request: { key: string; isExpected?: boolean }; reply: EncodedSiblings };
   /** The changes under a prefix since a snapshot, and since the changes `keys` after that. */
@@ -229,59 +208,72 @@ export interface Calls {
   close: { request: object; reply: string | undefined };
 }
 
-/**
- * What each call does. A `notice` never rejects, so that its caller need not wait. A `write` can
- * carry a request id, and a `read` shows all earlier writes.
- */
-export const CALL_KINDS = {
-  open: 'control',
-  configure: 'control',
-  transact: 'write',
-  write: 'write',
-  clear: 'write',
-  status: 'control',
-  get: 'read',
-  has: 'read',
-  siblings: 'read',
-  catchUp: 'read',
-  scan: 'read',
-  query: 'read',
-  expiry: 'read',
-  vector: 'read',
-  dots: 'read',
-  collections: 'read',
-  changeMembers: 'control',
-  introduce: 'control',
-  setDisconnected: 'control',
-  eraseMailbox: 'control',
-  export: 'read',
-  import: 'control',
-  restore: 'control',
-  addChunk: 'control',
-  finishFile: 'control',
-  addingFiles: 'control',
-  hasFile: 'control',
-  readChunk: 'control',
-  present: 'notice',
-  watch: 'notice',
-  close: 'control',
-} as const satisfies Record<Call, 'write' | 'read' | 'notice' | 'control'>;
-
-/** A request that may change data. */
-export type WriteCall = Extract<Request, { call: 'transact' | 'write' | 'clear' }>;
-
-export function isNotice({ call }: Request): boolean {
-  return CALL_KINDS[call] === 'notice';
+interface CallRule<R> {
+  /**
+   * A `read` shows all earlier writes. A `write` needs a request id to be retried, while a `merge`
+   * is idempotent. A `notice` never rejects, so that its caller need not wait.
+   */
+  readonly kind: 'read' | 'write' | 'merge' | 'notice' | 'control';
+  /** Returns the data that a request depends on or changes. Default: none. */
+  readonly scope?: (request: R) => Scope;
 }
 
-/** Returns whether a request may change something. A transaction without writes only compares. */
-export function isWrite(request: Request): request is WriteCall {
-  if (request.call === 'transact') return request.keys.length > 0;
-  return request.call === 'write' ? request.operations.length > 0 : CALL_KINDS[request.call] === 'write';
+/** The kind and the scope of each call. Scheduler, outbox and host order calls by this table. */
+const CALLS = {
+  open: { kind: 'control' },
+  configure: { kind: 'control' },
+  write: { kind: 'write', scope: ofWrite },
+  clear: { kind: 'write', scope: everything },
+  status: { kind: 'control', scope: everything },
+  get: { kind: 'read', scope: ofKeys },
+  has: { kind: 'read', scope: ofKey },
+  siblings: { kind: 'read', scope: ofKey },
+  catchUp: { kind: 'read', scope: ofPrefix },
+  scan: { kind: 'read', scope: ofPrefix },
+  query: { kind: 'read', scope: ofQuery },
+  expiry: { kind: 'read', scope: ofKey },
+  vector: { kind: 'read', scope: everything },
+  dots: { kind: 'read', scope: everything },
+  collections: { kind: 'read', scope: everything },
+  changeMembers: { kind: 'control' },
+  introduce: { kind: 'control' },
+  setDisconnected: { kind: 'control' },
+  eraseMailbox: { kind: 'control' },
+  export: { kind: 'read', scope: everything },
+  import: { kind: 'merge', scope: everything },
+  restore: { kind: 'merge', scope: everything },
+  addChunk: { kind: 'control' },
+  finishFile: { kind: 'control' },
+  addingFiles: { kind: 'control' },
+  hasFile: { kind: 'control' },
+  readChunk: { kind: 'control' },
+  present: { kind: 'notice' },
+  watch: { kind: 'notice' },
+  close: { kind: 'control', scope: everything },
+} as const satisfies { [C in Call]: CallRule<Calls[C]['request']> };
+
+export function kindOf({ call }: Request): CallRule<never>['kind'] {
+  return CALLS[call].kind;
 }
+
+export function scopeOf(request: Request): Scope {
+  return (CALLS[request.call] as CallRule<Request>).scope?.(request) ?? [];
+}
+
+export function isNotice(request: Request): boolean {
+  return kindOf(request) === 'notice';
+}
+
+/** Returns whether a request is a write. A transaction without operations only compares. */
+export function isWrite(request: Request): request is RequestOf<WriteCall> {
+  return request.call === 'write' ? request.operations.length > 0 : kindOf(request) === 'write';
+}
+
+type WriteCall = { [C in Call]: (typeof CALLS)[C]['kind'] extends 'write' ? C : never }[Call];
 
 export type Call = keyof Calls;
 export type Request = { [C in Call]: { readonly call: C } & Calls[C]['request'] }[Call];
+export type RequestOf<C extends Call> = Extract<Request, { call: C }>;
 export type Reply<R extends Request> = Calls[R['call']]['reply'];
 
 /**

@@ -1,6 +1,6 @@
 /** Runs the engine in this thread, behind the `StoreHost` interface. */
 
-import type { EngineEvent, Status, ValueBytes, WasmStore, WriteOutcome, WriteProgress } from '../gossipstore.js';
+import type { EngineEvent, Status, ValueBytes, WasmStore, WriteProgress } from '../gossipstore.js';
 import { setRealTimeout } from './background.js';
 import { Barrier } from './barrier.js';
 import { onDefect, unlessDefect } from './defects.js';
@@ -9,13 +9,14 @@ import { DurabilityGate } from './durability-gate.js';
 import { toError, toFailure } from './failure.js';
 import {
   type Admission,
-  CALL_KINDS,
   type Calls,
   type Failure,
   type HostEvent,
   isNotice,
+  kindOf,
   type Reply,
   type Request,
+  type RequestId,
   type StoreHost,
   type WriteReply,
 } from './host.js';
@@ -112,8 +113,7 @@ export class LocalHost implements StoreHost {
       const page = this.#preview?.find(request);
       if (page) return Promise.resolve(page as Reply<R>);
     }
-    if (mustWait)
-      this.#isWriteQueued ||= CALL_KINDS[request.call] === 'write' || ['import', 'restore'].includes(request.call);
+    if (mustWait) this.#isWriteQueued ||= ['write', 'merge'].includes(kindOf(request));
     const reply = mustWait
       ? new Promise<unknown>((resolve) => this.#queuedCalls?.push(() => resolve(this.#call(request))))
       : this.#call(request);
@@ -134,7 +134,7 @@ export class LocalHost implements StoreHost {
   #callNow(request: Request): Promise<unknown> {
     let reply: unknown;
     try {
-      const executed = CALL_KINDS[request.call] === 'read' ? this.#store?.executed() : undefined;
+      const executed = kindOf(request) === 'read' ? this.#store?.executed() : undefined;
       reply = executed ? executed.then(() => this.#execute(request)) : this.#execute(request);
       if (executed) this.#barrier.closeUntil(executed);
     } catch (error) {
@@ -173,12 +173,10 @@ export class LocalHost implements StoreHost {
     switch (request.call) {
       case 'configure':
         return this.setAdmission(request);
-      case 'transact':
-        return this.#awaitWrite(transact(store, request));
       case 'write':
         return this.#write(store, request);
       case 'clear':
-        return this.#awaitWrite(store.clear(request.requestId?.caller, request.requestId?.n));
+        return this.#toReply([undefined, store.clear(request.requestId?.caller, request.requestId?.n)]);
       case 'status': {
         const status = this.#readStatus(store);
         // After `await synced()`, an event that is still throttled must not leave "saving"
@@ -190,7 +188,7 @@ export class LocalHost implements StoreHost {
         if (this.#queuedCalls) return this.#getWhileLoading(store, request.keys, (values) => values);
         const [key] = request.keys;
         const isSingle = request.keys.length === 1 && key !== undefined;
-        return this.#whenDurable(isSingle ? inArray(store.get(key)) : store.getMany(request.keys));
+        return this.#whenDurable(isSingle ? andThen(store.get(key), (value) => [value]) : store.getMany(request.keys));
       }
       case 'has':
         if (this.#queuedCalls) return this.#getWhileLoading(store, [request.key], ([value]) => value !== undefined);
@@ -337,22 +335,28 @@ export class LocalHost implements StoreHost {
     return this.opened();
   }
 
-  #write(store: WasmStore, request: Calls['write']['request']): Promise<WriteReply> {
-    const { requestId } = request;
-    const report = (outcome: WriteOutcome | undefined) => {
+  #write(store: WasmStore, request: Calls['write']['request']): WriteReply | Promise<WriteReply> {
+    const { requestId, isAtomic, isUndoable } = request;
+    const progress = store.write(request, requestId?.caller, requestId?.n);
+    // Only failures of single operations and undo records have to survive this leader.
+    const reportTo = isUndoable || !isAtomic ? requestId : undefined;
+    if (!(progress instanceof Promise)) return this.#toReply(progress, reportTo);
+    this.#barrier.closeUntil(progress);
+    return progress.then((progress) => this.#toReply(progress, reportTo));
+  }
+
+  /** @param requestId if set, an `executed` event carries the outcome instead of the reply */
+  #toReply([executed, durable]: WriteProgress, requestId?: RequestId): WriteReply | Promise<WriteReply> {
+    const reported = andThen(executed, (outcome) => {
       if (outcome && requestId) this.#emit({ event: 'executed', requestId, outcome });
       return outcome;
-    };
-    const finish = async ([executed, durable]: WriteProgress): Promise<WriteReply> => {
-      const reported = executed instanceof Promise ? executed.then(report) : report(executed);
-      const [outcome, revision] = await Promise.all([reported, this.#awaitWrite(durable)]);
-      if (outcome && !requestId) return outcome;
-      return { revision: outcome?.revision ?? revision, failures: [], isPartial: true };
-    };
-    const progress = store.write(request, requestId?.caller, requestId?.n);
-    if (!(progress instanceof Promise)) return finish(progress);
-    this.#barrier.closeUntil(progress);
-    return progress.then(finish);
+    });
+    return andThen(this.#awaitWrite(durable), (revision) =>
+      andThen(reported, (outcome): WriteReply => {
+        if (outcome && !requestId) return outcome;
+        return { revision: outcome?.revision ?? revision, failures: [], isPartial: true };
+      }),
+    );
   }
 
   /** Returns the result of a read when the state that it shows is durable. */
@@ -688,28 +692,9 @@ function freeSuperseded(store: WasmStore): void {
   store.free();
 }
 
-function transact(
-  store: WasmStore,
-  { keys, values, contexts, expected, requestId }: Calls['transact']['request'],
-): Promise<undefined> | undefined {
-  const { caller, n } = requestId ?? {};
-  if ('bytes' in values) {
-    const keyLengths = new Uint32Array(keys.length);
-    for (let i = 0; i < keys.length; i += 1) keyLengths[i] = (keys[i] as string).length;
-    return store.transactPacked(keys.join(''), keyLengths, values.bytes, values.lengths, caller, n);
-  }
-  if (expected) {
-    const columns = [expected.keys, expected.contexts] as const;
-    return store.transactIf(columns, keys, values, contexts, caller, n);
-  }
-  const [[key], [value]] = [keys, values];
-  const isPut = keys.length === 1 && key !== undefined && value instanceof Uint8Array && !contexts;
-  return isPut ? store.put(key, value, caller, n) : store.transact(keys, values, contexts, caller, n);
-}
-
-/** Puts a value into an array, synchronously if it is not a promise. */
-function inArray<T>(value: T | Promise<T>): T[] | Promise<T[]> {
-  return value instanceof Promise ? value.then((value) => [value]) : [value];
+/** Calls `next` with a value, synchronously if that is not a promise. */
+function andThen<T, U>(value: T | Promise<T>, next: (value: T) => U | Promise<U>): U | Promise<U> {
+  return value instanceof Promise ? value.then(next) : next(value);
 }
 
 /**

@@ -9,8 +9,6 @@ export class StatusTracker {
   #reported: Status;
   /** The number of writes that the engine has not answered. */
   #writes = 0;
-  /** Writes of one turn share their promise. */
-  #lastWrite: Promise<unknown> | undefined;
   #notified: Status;
   current: Status;
 
@@ -30,8 +28,6 @@ export class StatusTracker {
 
   /** Counts a write until it settles. The engine reports a status that includes it before that. */
   track(write: Promise<unknown>): void {
-    if (write === this.#lastWrite) return;
-    this.#lastWrite = write;
     this.#count(1);
     write.then(this.#onSettled, this.#onSettled);
   }

@@ -1,86 +1,28 @@
-/**
- * Holds a write back until the bytes of its files are durable. Later calls pass it, unless they
- * concern the same key or row.
- */
-import { CALL_KINDS, type HostEvent, type Reply, type Request, type StoreHost } from '../engine/host.js';
-import { targetOf } from '../engine/operation.js';
+/** Makes the bytes of a write's files durable before the write is sent. */
+import type { RequestOf } from '../engine/host.js';
 import type { WriteOperation } from '../gossipstore.js';
+import type { Prepare } from '../operations/scheduler.js';
 import { attachedTo, hasAttachments } from './attachments.js';
 import type { Files } from './files.js';
 import type { StoredFile } from './stored-file.js';
 
-/**
- * The data that a call concerns, as prefixes. Two calls conflict if a prefix of one begins with a
- * prefix of the other.
- */
-type Scope = readonly string[];
+type Write = RequestOf<'write'>;
 
-const EVERYTHING: Scope = [''];
-
-interface HeldCall {
-  readonly scope: Scope;
-  /** Resolves when the call has reached the host, or has failed. */
-  readonly sent: Promise<void>;
-}
-
-export class FileWrites implements StoreHost {
-  readonly #host: StoreHost;
-  readonly #files: Files;
-  readonly #held = new Set<HeldCall>();
-
-  constructor(host: StoreHost, files: Files) {
-    this.#host = host;
-    this.#files = files;
-  }
-
-  get hasEnded(): boolean {
-    return this.#host.hasEnded;
-  }
-
-  subscribe(listener: (event: HostEvent) => void): () => void {
-    return this.#host.subscribe(listener);
-  }
-
-  call<R extends Request>(request: R): Promise<Reply<R>> {
-    if (!hasAttachments) return this.#host.call(request);
-    const files = new Set<StoredFile>();
-    mapValues(request, (bytes) => {
-      for (const file of attachedTo(bytes) ?? []) if (!this.#files.owns(file)) files.add(file);
-      return bytes;
-    });
-    if (files.size + this.#held.size === 0) return this.#host.call(request);
-    const scope = scopeOf(request);
-    const earlier = [...this.#held].filter((held) => overlap(held.scope, scope)).map(({ sent }) => sent);
-    return files.size + earlier.length === 0
-      ? this.#host.call(request)
-      : this.#hold(request, scope, earlier, [...files]);
-  }
-
-  async #hold<R extends Request>(
-    request: R,
-    scope: Scope,
-    earlier: readonly Promise<void>[],
-    files: readonly StoredFile[],
-  ): Promise<Reply<R>> {
-    let onSent = () => {};
-    // A status may include later writes.
-    const held = {
-      scope: request.call === 'status' ? [] : scope,
-      sent: new Promise<void>((resolve) => (onSent = resolve)),
-    };
-    this.#held.add(held);
-    try {
-      const hashes = await Promise.all(files.map((file) => this.#files.addChunks(file))).finally(() =>
-        Promise.all(earlier),
-      );
-      const finished = await Promise.all(files.map((file, i) => this.#files.finish(file, hashes[i] as Uint8Array)));
-      const references = new Map(files.map((file, i) => [file, finished[i]]));
-      return this.#host.call(mapValues(request, (bytes) => withReferences(bytes, references)));
-    } finally {
-      this.#held.delete(held);
-      onSent();
-    }
-  }
+/** Returns the step that adds the new files of a write, or `undefined` if it has none. */
+export function prepareFiles(request: Write, files: Files): Prepare<Write> | undefined {
+  if (!hasAttachments) return undefined;
+  const added = new Set<StoredFile>();
+  mapValues(request, (bytes) => {
+    for (const file of attachedTo(bytes) ?? []) if (!files.owns(file)) added.add(file);
+    return bytes;
+  });
+  if (added.size === 0) return undefined;
+  return async (earlier) => {
+    const hashes = await Promise.all([...added].map((file) => files.addChunks(file))).finally(() => earlier);
+    const finished = await Promise.all([...added].map((file, i) => files.finish(file, hashes[i] as Uint8Array)));
+    const references = new Map([...added].map((file, i) => [file, finished[i]]));
+    return mapValues(request, (bytes) => withReferences(bytes, references));
+  };
 }
 
 /** Returns an encoding with the final references of its files. */
@@ -99,11 +41,8 @@ function withReferences(bytes: Uint8Array, references: ReadonlyMap<StoredFile, U
 }
 
 /** Returns a request with other encodings in place of those that can have files. */
-function mapValues<R extends Request>(request: R, map: (bytes: Uint8Array) => Uint8Array): R {
-  if (request.call === 'write')
-    return { ...request, operations: request.operations.map((one) => mapOperation(one, map)) };
-  if (request.call !== 'transact' || 'bytes' in request.values) return request;
-  return { ...request, values: request.values.map((value) => (value instanceof Uint8Array ? map(value) : value)) };
+function mapValues(request: Write, map: (bytes: Uint8Array) => Uint8Array): Write {
+  return { ...request, operations: request.operations.map((operation) => mapOperation(operation, map)) };
 }
 
 function mapOperation(operation: WriteOperation, map: (bytes: Uint8Array) => Uint8Array): WriteOperation {
@@ -119,48 +58,4 @@ function mapOperation(operation: WriteOperation, map: (bytes: Uint8Array) => Uin
   const [collection, id, given] = 'update' in operation ? operation.update : operation.upsert;
   const changes = given.map((change) => ({ ...change, value: map(change.value) }));
   return 'update' in operation ? { update: [collection, id, changes] } : { upsert: [collection, id, changes] };
-}
-
-function scopeOf(request: Request): Scope {
-  switch (request.call) {
-    case 'transact':
-      return [...request.keys, ...(request.expected?.keys ?? [])].map(exactly);
-    case 'write': {
-      if (request.operations.some((operation) => 'undo' in operation)) return EVERYTHING;
-      const keys = request.expectedKeys?.map(([key]) => key) ?? [];
-      const rows = request.expectedRows?.map(([collection, id]) => `\0${collection}\0${id}`) ?? [];
-      return [...request.operations.map(targetOf), ...keys, ...rows].map(exactly);
-    }
-    case 'get':
-      return request.keys.map(exactly);
-    case 'has':
-    case 'siblings':
-    case 'expiry':
-      return [exactly(request.key)];
-    case 'scan':
-    case 'catchUp':
-      return [`key ${request.prefix ?? ''}`];
-    case 'query': {
-      // A position is the id itself if that is ASCII.
-      const { collection, columns, from, until } = request;
-      const isOneRow = columns.length === 0 && until === `${from}\0` && /^[ -~]+$/.test(from);
-      return [`row \0${collection}\0${isOneRow ? until : ''}`];
-    }
-    case 'status':
-    case 'import':
-    case 'restore':
-    case 'close':
-      return EVERYTHING;
-    default:
-      return ['read', 'write'].includes(CALL_KINDS[request.call]) ? EVERYTHING : [];
-  }
-}
-
-/** Returns the prefix that stands for one key or row. */
-function exactly(target: string): string {
-  return `${target.startsWith('\0') ? 'row' : 'key'} ${target}\0`;
-}
-
-function overlap(one: Scope, other: Scope): boolean {
-  return one.some((a) => other.some((b) => a.startsWith(b) || b.startsWith(a)));
 }

@@ -6,9 +6,10 @@
 import { checkFunction, checkOptions, checkSignal, checkTtl } from '../check.js';
 import { Packer } from '../codec/packed-values.js';
 import { snapshot } from '../codec/snapshot.js';
-import type { Writes } from '../engine/host.js';
+import { type Put, puts } from '../engine/operation.js';
 import type { Limits } from '../gossipstore.js';
 import { TimeSlice } from './time-slice.js';
+import type { BatchTarget, Write } from './writer.js';
 
 /**
  * The highest size of a batch's transactions. Gossip sends a transaction of up to 48 KiB to every
@@ -66,27 +67,21 @@ export function checkExpiringBatch(method: string, options: ExpiringBatchOptions
 
 /**
  * Checks the item at `index`, appends its encoded value (or a deletion) to `values`, and returns
- * its key. For a file it returns a transaction of its own instead.
+ * its key. For a file it returns a put instead, which gets a transaction of its own.
  */
-export type EncodeItem<T> = (item: T, index: number, values: Packer) => string | Writes;
+export type EncodeItem<T> = (item: T, index: number, values: Packer) => string | Put;
 
-/** Checks and encodes items, and splits them into transactions of the type `B`. */
-export interface Splitter<T, B> {
+type EncodeRow<T> = (item: T, index: number) => { readonly write: Write; readonly size: number };
+
+/** Checks and encodes items, and splits them into transactions. */
+export interface Splitter<T> {
   /** The number of items so far. */
   readonly count: number;
   /** The number of transactions that are full. */
   readonly fullCount: number;
   add(item: T): void;
   /** Returns the transactions, each with the number of its items. */
-  finish(): [transaction: B, count: number][];
-}
-
-/** How the transactions of a batch reach the engine. Each call resolves when it is durable. */
-export interface BatchTarget<B> {
-  /** Sends a transaction after all earlier calls, and shows it in views. */
-  send(transaction: B): Promise<unknown>;
-  /** Runs `write` after all earlier calls and before all later ones, with a function that sends. */
-  exclusive(write: (send: (transaction: B) => Promise<unknown>) => Promise<void>): Promise<void>;
+  finish(): [transaction: Write[], count: number][];
 }
 
 /**
@@ -94,10 +89,10 @@ export interface BatchTarget<B> {
  * is invalid, its error is thrown before anything is written. If a transaction fails, the following
  * ones are not started.
  */
-export async function writeBatch<T, B>(
+export async function writeBatch<T>(
   items: Iterable<T>,
-  splitter: Splitter<T, B>,
-  target: BatchTarget<B>,
+  splitter: Splitter<T>,
+  target: BatchTarget,
   options: BatchOptions,
 ): Promise<void> {
   const slice = new TimeSlice();
@@ -122,9 +117,9 @@ export async function writeBatch<T, B>(
 }
 
 /** Without `slice`, up to `TRANSACTIONS_IN_FLIGHT_MAX` transactions are sent before it returns. */
-async function sendAll<B>(
-  splitter: Splitter<never, B>,
-  send: (transaction: B) => Promise<unknown>,
+async function sendAll(
+  splitter: Splitter<never>,
+  send: BatchTarget['send'],
   { signal, onProgress }: BatchOptions,
   slice?: TimeSlice,
 ): Promise<void> {
@@ -157,13 +152,13 @@ async function sendAll<B>(
 /**
  * Splits items, which `encode` turns into writes of a known size, into lists that fit into gossip.
  */
-export class ListSplitter<T, W extends { readonly size: number }> implements Splitter<T, W[]> {
-  readonly #encode: (item: T, index: number) => W;
-  readonly #lists: W[][] = [];
+export class ListSplitter<T> implements Splitter<T> {
+  readonly #encode: EncodeRow<T>;
+  readonly #lists: Write[][] = [];
   #bytes = Number.POSITIVE_INFINITY;
   count = 0;
 
-  constructor(encode: (item: T, index: number) => W) {
+  constructor(encode: EncodeRow<T>) {
     this.#encode = encode;
   }
 
@@ -172,16 +167,16 @@ export class ListSplitter<T, W extends { readonly size: number }> implements Spl
   }
 
   add(item: T): void {
-    const write = this.#encode(item, this.count++);
-    this.#bytes += write.size + WRITE_OVERHEAD_BYTES;
+    const { write, size } = this.#encode(item, this.count++);
+    this.#bytes += size + WRITE_OVERHEAD_BYTES;
     if (this.#bytes > TRANSACTION_BYTES_MAX) {
       this.#lists.push([]);
-      this.#bytes = write.size + WRITE_OVERHEAD_BYTES;
+      this.#bytes = size + WRITE_OVERHEAD_BYTES;
     }
     this.#lists.at(-1)?.push(write);
   }
 
-  finish(): [W[], number][] {
+  finish(): [Write[], number][] {
     return this.#lists.splice(0).map((list) => [list, list.length]);
   }
 }
@@ -190,16 +185,18 @@ export class ListSplitter<T, W extends { readonly size: number }> implements Spl
  * Splits writes, in order, into as few transactions as possible that fit into gossip. A write that
  * is too long for that gets a transaction of its own.
  */
-export class KeySplitter<T> implements Splitter<T, Writes> {
+export class KeySplitter<T> implements Splitter<T> {
   readonly #limits: Limits;
+  readonly #ttl: number | undefined;
   readonly #encodeItem: EncodeItem<T>;
   readonly #values = new Packer(TRANSACTION_BYTES_MAX);
   #keys: string[] = [];
   #bytes = 0;
-  readonly #transactions: Writes[] = [];
+  readonly #transactions: [Write[], number][] = [];
   count = 0;
 
-  constructor(limits: Limits, encodeItem: EncodeItem<T>) {
+  constructor(limits: Limits, ttl: number | undefined, encodeItem: EncodeItem<T>) {
+    this.#ttl = ttl;
     this.#limits = limits;
     this.#encodeItem = encodeItem;
   }
@@ -213,7 +210,7 @@ export class KeySplitter<T> implements Splitter<T, Writes> {
     this.count += 1;
     if (typeof key !== 'string') {
       if (this.#keys.length > 0) this.#endTransaction(0);
-      this.#transactions.push(key);
+      this.#transactions.push([[key], 1]);
       return;
     }
     // Estimates the key's bytes of UTF-8 by its UTF-16 length. That is exact for ASCII, and the
@@ -225,14 +222,14 @@ export class KeySplitter<T> implements Splitter<T, Writes> {
     this.#bytes += size;
   }
 
-  finish(): [Writes, number][] {
+  finish(): [Write[], number][] {
     if (this.#keys.length > 0) this.#endTransaction(0);
-    return this.#transactions.splice(0).map((writes) => [writes, writes.keys.length]);
+    return this.#transactions.splice(0);
   }
 
   /** Ends a transaction. The last `keepCount` values belong to the next one. */
   #endTransaction(keepCount: number): void {
-    this.#transactions.push({ keys: this.#keys, values: this.#values.take(keepCount) });
+    this.#transactions.push([[puts(this.#keys, this.#values.take(keepCount), this.#ttl)], this.#keys.length]);
     this.#keys = [];
     this.#bytes = 0;
   }

@@ -21,7 +21,7 @@ interface Step {
 
 export type Direction = 'undo' | 'redo';
 
-/** Steps are numbered in the whole page, because all openings of a store share one write buffer. */
+/** Steps are numbered in the whole page, because all openings of a store share one write group. */
 let lastStepNumber = 0;
 
 export class History {

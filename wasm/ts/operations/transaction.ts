@@ -3,6 +3,7 @@ import { classOf } from '../built-in.js';
 import { checkKey, invalidOptions } from '../check.js';
 import { fromBytes, toBytes } from '../codec/payload.js';
 import type { Context } from '../engine/host.js';
+import { type Put, put } from '../engine/operation.js';
 import { GossipStoreError } from '../errors.js';
 import type { FileSource } from '../files/files.js';
 import type { Storable } from '../files/stored-file.js';
@@ -23,10 +24,6 @@ export interface TransactionStore {
   readonly files: FileSource;
 }
 
-interface KeyWrite extends SetOptions {
-  readonly value: Uint8Array | null;
-}
-
 /**
  * The argument of a `transaction` callback. Its reads see its own earlier writes. Other readers see
  * none of the writes until the callback has succeeded.
@@ -36,7 +33,7 @@ export class Transaction<V = unknown> {
   readonly files: FileSource;
   readonly #limits: Limits;
   readonly #read: Access['read'];
-  readonly #writes = new Map<string, KeyWrite>();
+  readonly #writes = new Map<string, Put>();
   readonly #readSet = new Map<string, Context>();
   readonly #rowWrites: Write[] = [];
   readonly #expectedRows: [collection: string, id: string, version: string][] = [];
@@ -58,12 +55,12 @@ export class Transaction<V = unknown> {
    * stored.
    */
   set(key: string, value: Storable<V>, options?: SetOptions): void {
-    this.#write(key, { value: toBytes(value, 0), ...checkSet(options) });
+    this.#write(key, put(key, toBytes(value, 0), checkSet(options)));
   }
 
   /** Deletes a key when the transaction is committed. */
   delete(key: string, options?: WriteOptions): void {
-    this.#write(key, { value: null, context: checkContext('delete', options) });
+    this.#write(key, put(key, undefined, { context: checkContext('delete', options) }));
   }
 
   /**
@@ -72,13 +69,13 @@ export class Transaction<V = unknown> {
    */
   async get<T = V>(key: string): Promise<T | undefined> {
     const written = this.#bufferedWrite(key);
-    return written ? fromBytes<T>(written.value ?? undefined) : (await this.getSiblings<T>(key)).values[0]?.value;
+    return written ? fromBytes<T>(written.put[1]) : (await this.getSiblings<T>(key)).values[0]?.value;
   }
 
   /** Returns whether the key has a value. Counts as a read, as `get` does. */
   async has(key: string): Promise<boolean> {
     const written = this.#bufferedWrite(key);
-    return written ? written.value !== null : (await this.#readSiblings(key)).values.length > 0;
+    return written ? written.put[1] !== undefined : (await this.#readSiblings(key)).values.length > 0;
   }
 
   /**
@@ -157,21 +154,9 @@ export class Transaction<V = unknown> {
    */
   end(shouldCommit: boolean): Commit | undefined {
     this.#hasEnded = true;
-    if (!shouldCommit) this.#writes.clear();
-    const rows = shouldCommit ? this.#rowWrites : [];
-    const hasRead = this.#readSet.size + this.#expectedRows.length > 0;
-    if (this.#writes.size + rows.length === 0 && !hasRead) return undefined;
-    const written = [...this.#writes.values()];
-    const writes = {
-      keys: [...this.#writes.keys()],
-      values: written.map(({ value }) => value),
-      ...(written.some(({ context }) => context) && { contexts: written.map(({ context }) => context) }),
-      ...(written.some(({ ttl }) => ttl) && { ttls: written.map(({ ttl }) => ttl) }),
-      ...(rows.length > 0 && { rows }),
-    };
-    if (!hasRead) return writes;
-    const expected = { keys: [...this.#readSet.keys()], contexts: [...this.#readSet.values()] };
-    return { ...writes, expected, ...(this.#expectedRows.length > 0 && { expectedRows: this.#expectedRows }) };
+    const writes = shouldCommit ? [...this.#writes.values(), ...this.#rowWrites] : [];
+    if (this.#readSet.size + this.#expectedRows.length === 0) return writes.length > 0 ? { writes } : undefined;
+    return { writes, reads: { expectedKeys: [...this.#readSet], expectedRows: this.#expectedRows } };
   }
 
   /** Keeps Vue from wrapping this in a proxy, which could not reach private fields. */
@@ -179,12 +164,12 @@ export class Transaction<V = unknown> {
     return 'Transaction';
   }
 
-  #write(key: string, write: KeyWrite): void {
+  #write(key: string, write: Put): void {
     this.#check(key);
     this.#writes.set(key, write);
   }
 
-  #bufferedWrite(key: string): KeyWrite | undefined {
+  #bufferedWrite(key: string): Put | undefined {
     this.#check(key);
     return this.#writes.get(key);
   }

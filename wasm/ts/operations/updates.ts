@@ -2,9 +2,10 @@
  * Updates that read before they write. Each is a transaction with one read, and later calls wait
  * until it is committed. Updates that follow each other share a transaction.
  */
+import type { Environment } from '../engine/environment.js';
 import { GossipStoreError } from '../errors.js';
 import type { Views } from '../views/views.js';
-import type { CallQueue } from './call-queue.js';
+import type { Scheduler } from './scheduler.js';
 import type { Transaction, TransactionStore } from './transaction.js';
 import { Transactions } from './transactions.js';
 import type { Writer } from './writer.js';
@@ -30,52 +31,55 @@ interface Group {
   /** When the calls were made. */
   readonly time: number;
   readonly isUndoable: boolean;
-  /** `CallQueue.count` after the group was queued. */
+  /** `Scheduler.count` after the group was queued. */
   count: number;
 }
 
+/** The parts of a store that updates use. */
+interface UpdatesStore extends TransactionStore {
+  readonly scheduler: Scheduler;
+  readonly writer: Writer;
+  readonly views: Views;
+  readonly environment: Environment;
+}
+
 export class Updates {
-  readonly #store: TransactionStore;
-  readonly #queue: CallQueue;
-  readonly #writer: Writer;
-  readonly #views: Views;
+  readonly #store: UpdatesStore;
   /** The last group, until it has its turn. */
   #waiting: Group | undefined;
 
-  constructor(store: TransactionStore, queue: CallQueue, writer: Writer, views: Views) {
+  constructor(store: UpdatesStore) {
     this.#store = store;
-    this.#queue = queue;
-    this.#writer = writer;
-    this.#views = views;
   }
 
   /** Resolves when the update is durable, and shown in all views. */
   async add(apply: Update['apply'], isUndoable = true): Promise<void> {
     await new Promise<void>((resolve, reject) => {
       const update = { apply, resolve, reject };
-      const time = this.#writer.environment.turnTime();
+      const time = this.#store.environment.turnTime();
       const last = this.#waiting;
-      const canJoin = last?.count === this.#queue.count && last.time === time && last.isUndoable === isUndoable;
+      const canJoin =
+        last?.count === this.#store.scheduler.count && last.time === time && last.isUndoable === isUndoable;
       if (canJoin && last.updates.length < UPDATES_MAX) last.updates.push(update);
       else this.#enqueue({ updates: [update], time, isUndoable, count: 0 });
     });
-    await this.#views.settled();
+    await this.#store.views.settled();
   }
 
   #enqueue(group: Group): void {
     this.#waiting = group;
-    void this.#queue.exclusive(async () => {
+    void this.#store.scheduler.exclusive(async () => {
       // The further updates of this turn join the group.
       await undefined;
       if (this.#waiting === group) this.#waiting = undefined;
       await this.#commit(group);
     });
-    group.count = this.#queue.count;
+    group.count = this.#store.scheduler.count;
   }
 
   async #commit(group: Group): Promise<void> {
     const { updates, time, isUndoable } = group;
-    const transactions = new Transactions(this.#store, this.#writer.exclusiveAccess(time, isUndoable));
+    const transactions = new Transactions(this.#store, this.#store.writer.exclusiveAccess(time, isUndoable));
     try {
       const results = await transactions.run((tx) => Promise.allSettled(updates.map(({ apply }) => apply(tx))));
       for (const [i, { resolve, reject }] of updates.entries()) {

@@ -1,6 +1,6 @@
-import type { Calls, Failure } from '../engine/host.js';
+import { type Calls, type Failure, TABS_VERSION } from '../engine/host.js';
 import { loadWasm } from '../engine/load.js';
-import { type Announcement, type FollowerMessage, TABS_VERSION, type ToFollower, type ToLeader } from './messages.js';
+import type { Announcement, FollowerMessage, ToFollower, ToLeader } from './messages.js';
 import type { TabId } from './names.js';
 import { ReliableChannel } from './reliable-channel.js';
 import { mergeSettings } from './settings.js';

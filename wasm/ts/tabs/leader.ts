@@ -1,7 +1,7 @@
-import type { Failure } from '../engine/host.js';
+import { type Failure, TABS_VERSION } from '../engine/host.js';
 import { LocalHost } from '../engine/local-host.js';
 import { LEADER_TIMEOUT_MS, PING_INTERVAL_MS } from './follower.js';
-import { type Announcement, TABS_VERSION, type ToFollower, type ToLeader } from './messages.js';
+import type { Announcement, ToFollower, ToLeader } from './messages.js';
 import type { TabId } from './names.js';
 import type { OutgoingCall } from './outbox.js';
 import { areEqual, mergeSettings, type Settings } from './settings.js';

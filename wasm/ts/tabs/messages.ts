@@ -5,12 +5,6 @@ import { storeName, type TabId, tabName } from './names.js';
 import type { AckState, Numbered } from './reliable-channel.js';
 import type { Settings } from './settings.js';
 
-/**
- * The version of this protocol. Tabs with different versions cannot share a store, so old tabs of
- * an updated application have to be reloaded.
- */
-export const TABS_VERSION = 16;
-
 /** Messages to all tabs. */
 export type Announcement =
   /** The sender leads: it has the store open (`ready`) or is opening it. */

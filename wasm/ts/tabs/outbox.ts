@@ -5,7 +5,7 @@
  * A write that may be sent twice has a request id, so that the engine does not execute it twice. It
  * also waits for earlier reads of its keys: repeated at the next leader, they would see the write.
  */
-import { type Failure, isWrite, type Reply, type RequestId, type WriteCall, type WriteReply } from '../engine/host.js';
+import { type Failure, isWrite, kindOf, type Reply, type RequestId, scopeOf, type WriteReply } from '../engine/host.js';
 import type { WriteOutcome } from '../gossipstore.js';
 import type { ForwardedRequest } from './messages.js';
 import type { TabId } from './names.js';
@@ -50,7 +50,7 @@ export class Outbox {
   readonly #sent = new Map<number, PendingCall>();
   /** The sent writes that have a request id, by their numbers. */
   readonly #writesInFlight = new Map<number, PendingCall>();
-  /** For each key, how many of the sent calls read it. */
+  /** For each key and row, how many of the sent calls read it. */
   readonly #readCounts = new Map<string, number>();
   #nextId = 1;
   #nextWriteNumber = 1;
@@ -140,8 +140,16 @@ export class Outbox {
     this.#readCounts.clear();
   }
 
+  #isBeingRead(write: ForwardedRequest): boolean {
+    if (this.#readCounts.size === 0) return false;
+    const scope = scopeOf(write);
+    return 'prefixes' in scope || scope.some((key) => this.#readCounts.has(key));
+  }
+
   #countReads(request: ForwardedRequest, change: 1 | -1): void {
-    for (const key of keysReadBy(request)) {
+    const scope = kindOf(request) === 'read' ? scopeOf(request) : [];
+    // Ranges are left out, because a view that loads must not delay writes.
+    for (const key of 'prefixes' in scope ? [] : scope) {
       const count = (this.#readCounts.get(key) ?? 0) + change;
       if (count > 0) this.#readCounts.set(key, count);
       else this.#readCounts.delete(key);
@@ -172,7 +180,7 @@ export class Outbox {
         const n = next.request.requestId?.n ?? this.#nextWriteNumber;
         const [oldest = n] = this.#writesInFlight.keys();
         if (n - oldest >= WRITES_IN_FLIGHT_MAX) return;
-        if (this.#readCounts.size > 0 && mayChange(next.request, this.#readCounts)) return;
+        if (this.#isBeingRead(next.request)) return;
         if (!next.request.requestId) {
           this.#nextWriteNumber += 1;
           next.request = { ...next.request, requestId: { caller: this.#caller, n } };
@@ -185,20 +193,4 @@ export class Outbox {
       send({ id: next.id, request: next.request });
     }
   }
-}
-
-/** Returns the plain keys that a call reads. `CallQueue` orders the reads of rows. */
-function keysReadBy(request: ForwardedRequest): readonly string[] {
-  if (request.call === 'get') return request.keys;
-  return request.call === 'has' || request.call === 'siblings' ? [request.key] : [];
-}
-
-/** Returns whether a write may change one of these plain keys. */
-function mayChange(write: WriteCall, keys: ReadonlyMap<string, unknown>): boolean {
-  if (write.call === 'clear') return true;
-  if (write.call === 'transact') return write.keys.some((key) => keys.has(key));
-  return write.operations.some((operation) => {
-    if ('put' in operation) return keys.has(operation.put[0]);
-    return 'add' in operation ? keys.has(operation.add[0]) : 'undo' in operation;
-  });
 }

@@ -10,6 +10,7 @@
  * tab.
  */
 
+import { CLOSED, NOT_OPEN } from '../engine/failure.js';
 import {
   type Calls,
   type Failure,
@@ -61,7 +62,7 @@ export class SharedHost implements StoreHost {
   /** `undefined` before the store is opened, and after this tab has closed it or has failed. */
   #role: Leader | Follower | undefined;
   /** The error of calls while this tab has no role. */
-  #failure: Failure = { code: 'Closed', message: 'the store is not open; open it first' };
+  #failure = NOT_OPEN;
   /** The pending reply to `open`. */
   #pendingOpen: { resolve: (opened: OpenReply) => void; reject: (failure: Failure) => void } | undefined;
   #pingTimer: ReturnType<typeof setInterval> | undefined;
@@ -239,7 +240,7 @@ export class SharedHost implements StoreHost {
     await this.#tab?.outbox.drained();
     if (!this.#role) return;
     if (this.#role instanceof Leader) await this.#role.close();
-    this.#end({ code: 'Closed', message: 'the store is closed; open it again' });
+    this.#end(CLOSED);
   }
 
   /** Ends this tab's part in the store. Pending and later calls fail with `failure`. */

@@ -1,9 +1,11 @@
 /** The views of plain keys. */
 import { areEqualBytes } from '../codec/equal.js';
+import { unpack } from '../codec/packed-values.js';
 import { fromBytes, toBytes } from '../codec/payload.js';
+import { type KeyOperation, targetsOf } from '../engine/operation.js';
 import type { FileSource } from '../files/files.js';
 import type { ValueBytes } from '../gossipstore.js';
-import type { CallQueue } from '../operations/call-queue.js';
+import type { Scheduler } from '../operations/scheduler.js';
 import { compareKeys } from './key-order.js';
 import { type CellType, Table } from './table.js';
 import type { ListView, View } from './view.js';
@@ -50,19 +52,21 @@ const keyCells = (files: FileSource): CellType<KeyCell> => ({
   reuse: (before, after) => (areEqualBytes(before.bytes, after.bytes) ? before : after),
 });
 
+type WindowTest = (window: Window<KeyCell>) => boolean;
+
 const valueIn = ({ item }: Placed) => (item as KeyCell).value;
 const toEntry = (placed: Placed): [string, unknown] => [placed.slot.id, valueIn(placed)];
 
 export class KeyViews {
   readonly #views: Views;
-  readonly #queue: CallQueue;
+  readonly #scheduler: Scheduler;
   readonly #files: FileSource;
   readonly #table: Table<KeyCell>;
 
-  constructor(views: Views, queue: CallQueue, files: FileSource) {
+  constructor(views: Views, scheduler: Scheduler, files: FileSource) {
     this.#files = files;
     this.#views = views;
-    this.#queue = queue;
+    this.#scheduler = scheduler;
     this.#table = new Table(keyCells(files), views);
   }
 
@@ -92,20 +96,37 @@ export class KeyViews {
     return this.#views.view(`value ${key}`, this.#table, selection, { all, one: toEntry });
   }
 
-  /** Returns whether a key is in the range of a view. */
-  covers(key: string, test?: (window: Window<KeyCell>) => boolean): boolean {
-    if (!this.#table.hasWindows) return false;
+  /** Returns whether an operation writes a key in the range of a view. */
+  covers(operation: KeyOperation, test?: WindowTest): boolean {
+    return this.#table.hasWindows && targetsOf(operation).some((key) => this.#coversKey(key, test));
+  }
+
+  /** Shows an own write in the views that cover its keys. */
+  show(operation: KeyOperation, show: Show): void {
+    if (!this.covers(operation)) return;
+    if ('add' in operation) this.#showKey(...operation.add, show);
+    else if ('put' in operation) {
+      const [key, value, context] = operation.put;
+      // Other siblings may remain after a deletion with a context. The engine reports which.
+      if (value || !context) this.#showKey(key, value ?? null, show);
+    } else {
+      const values = unpack(operation.puts);
+      for (const [i, key] of targetsOf(operation).entries()) this.#showKey(key, values[i] ?? null, show);
+    }
+  }
+
+  #coversKey(key: string, test?: WindowTest): boolean {
     return this.#table.someWindow(key, (window) => key.startsWith(window.selection.prefix) && (!test || test(window)));
   }
 
-  /** Shows a write: `null` is a deletion, a number an addition to a counter. */
-  show(key: string, value: Uint8Array | number | null, show: Show): void {
+  /** @param value `null` is a deletion, a number an addition to a counter */
+  #showKey(key: string, value: Uint8Array | number | null, show: Show): void {
     let bytes = value;
     if (typeof bytes === 'number') {
       const sum = (this.#table.shown(key)?.value as number | undefined) ?? 0;
       // The sum is not known yet, or the key holds another value and the write will fail.
       if (
-        !this.covers(key, ({ isLoaded }) => isLoaded) ||
+        !this.#coversKey(key, ({ isLoaded }) => isLoaded) ||
         !Number.isSafeInteger(sum) ||
         !Number.isSafeInteger(sum + bytes)
       )
@@ -113,7 +134,7 @@ export class KeyViews {
       bytes = toBytes(sum + bytes);
     }
     const cell = bytes ? new KeyCell(key, bytes, this.#files) : undefined;
-    if (this.covers(key)) show(this.#table, key, () => cell);
+    if (this.#coversKey(key)) show(this.#table, key, () => cell);
   }
 
   #selection(range: { prefix: string; lte?: string }, reverse: boolean, limit: number): Selection<KeyCell> {
@@ -138,8 +159,8 @@ export class KeyViews {
           isFirstPage,
         } as const;
         const { keys, values, next, revision } = await (isFirstPage
-          ? this.#queue.call(request)
-          : this.#queue.callNow(request));
+          ? this.#scheduler.call(request)
+          : this.#scheduler.callNow(request));
         const cells = keys.slice(0, count).map((key, i) => new KeyCell(key, values[i] as ValueBytes, this.#files));
         return { cells, last: keys.length > count ? keys[count - 1] : next, revision };
       },

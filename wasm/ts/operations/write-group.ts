@@ -1,0 +1,89 @@
+/**
+ * The writes of one turn that reach the engine as one transaction. One call costs as much as some
+ * ten writes, and so does the message to the other members.
+ */
+import { Packer } from '../codec/packed-values.js';
+import type { RequestOf, StoreHost, WriteReply } from '../engine/host.js';
+import { type Put, puts, sizeOf, targetOf } from '../engine/operation.js';
+import type { WriteOperation } from '../gossipstore.js';
+
+/**
+ * The highest size of a group: keys in characters and values in bytes. Gossip carries it whole,
+ * with room for its header. A longer value gets a transaction of its own.
+ */
+const BYTES_MAX = 32 * 1024;
+
+/** The highest size of writes to one row or key. They mostly replace each other. */
+const SAME_TARGET_BYTES_MAX = 8 * 1024 * 1024;
+
+/** The highest number of writes in a group; each has a header, too. */
+const WRITES_MAX = 256;
+
+export class WriteGroup {
+  readonly #operations: WriteOperation[] = [];
+  #last: RequestOf<'write'>;
+  #bytes = 0;
+  #resolve: (reply: Promise<WriteReply>) => void = () => {};
+  readonly #reply = new Promise<WriteReply>((resolve) => (this.#resolve = resolve));
+  /** Simple puts share one promise, because thousands would take longer than the writes. */
+  #sharedReply: Promise<WriteReply> | undefined;
+
+  constructor(first: RequestOf<'write'>) {
+    this.#last = first;
+  }
+
+  /** Adds a request of one operation and returns its reply, or `undefined` if it does not fit. */
+  add(request: RequestOf<'write'>): Promise<WriteReply> | undefined {
+    const operation = request.operations[0] as WriteOperation;
+    const bytes = this.#bytes + sizeOf(operation);
+    if (request.undoStep !== this.#last.undoStep || !this.#fits(operation, bytes)) return undefined;
+    const index = this.#operations.push(operation) - 1;
+    this.#last = request;
+    this.#bytes = bytes;
+    if (!isSimplePut(operation)) return this.#replyTo(index);
+    this.#sharedReply ??= this.#replyTo(index);
+    return this.#sharedReply;
+  }
+
+  sendTo(host: StoreHost): void {
+    this.#resolve(host.call(packed({ ...this.#last, operations: this.#operations })));
+  }
+
+  #fits(operation: WriteOperation, bytes: number): boolean {
+    const previous = this.#operations.at(-1);
+    if (!previous) return true;
+    // A storage that is full still accepts transactions that only delete.
+    if (isDelete(operation) !== isDelete(previous) || this.#operations.length === WRITES_MAX) return false;
+    return bytes <= BYTES_MAX || (bytes <= SAME_TARGET_BYTES_MAX && targetOf(operation) === targetOf(previous));
+  }
+
+  #replyTo(index: number): Promise<WriteReply> {
+    return this.#reply.then((reply) =>
+      reply.failures.length === 0 ? reply : { ...reply, failures: reply.failures.filter(([at]) => at === index) },
+    );
+  }
+}
+
+/** Encodes the operations of a request as columns, if all are simple puts. */
+export function packed(request: RequestOf<'write'>): RequestOf<'write'> {
+  const { operations } = request;
+  if (!operations.every(isSimplePut)) return request;
+  if (operations.length <= 1) return { ...request, isAtomic: true };
+  const values = new Packer(operations.reduce((sum, { put }) => sum + (put[1]?.length ?? 0), 0));
+  for (const { put } of operations) {
+    if (put[1]) values.append(put[1], put[1].length);
+    else values.delete();
+  }
+  return { ...request, isAtomic: true, operations: [puts(operations.map(targetOf), values.take())] };
+}
+
+/** Returns whether this is a short put or a delete without options. Those never fail alone. */
+function isSimplePut(operation: WriteOperation): operation is Put {
+  if (!('put' in operation)) return false;
+  const [, value, context, ttl] = operation.put;
+  return !context && ttl === undefined && (value?.length ?? 0) <= BYTES_MAX;
+}
+
+function isDelete(operation: WriteOperation): boolean {
+  return 'put' in operation ? !operation.put[1] : 'delete' in operation;
+}
