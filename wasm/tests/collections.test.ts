@@ -116,10 +116,11 @@ describe('concurrent changes', () => {
   });
 });
 
-describe.each(['with a view', 'without a view'])('calls that are not awaited, %s,', (mode) => {
+describe.each(['with a subscriber', 'with a view', 'without a view'])('calls that are not awaited, %s,', (mode) => {
   async function start() {
     const ada = await person();
-    if (mode === 'with a view') await ada.cards.view().ready;
+    if (mode === 'with a subscriber') ada.cards.view().subscribe(() => {});
+    if (mode !== 'without a view') await ada.cards.view().ready;
     ada.cards.insert({ title: 'a', likes: 0 }, 'r');
     return { ada, cards: ada.cards };
   }

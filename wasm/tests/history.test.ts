@@ -7,6 +7,7 @@ describe('of plain keys', () => {
   it('groups changes without a pause, and forgets undone steps after the next change', async () => {
     const { store } = await person();
     const view = store.view({ prefix: '' });
+    view.subscribe(() => {});
     const all = () => Object.fromEntries(view.current);
     await skipTime();
     await store.set('a', 1);
@@ -33,6 +34,7 @@ describe('of plain keys', () => {
   it('keeps the concurrent value of another member', async () => {
     const { ada, ben, sync } = await two();
     const view = ada.store.view('k');
+    view.subscribe(() => {});
     await ben.store.set('k', 'Ben');
     await skipTime();
     await ada.store.set('k', 'Ada');
@@ -44,6 +46,7 @@ describe('of plain keys', () => {
   it('keeps a counter a counter', async () => {
     const { store } = await person();
     const view = store.view('k');
+    view.subscribe(() => {});
     await store.counter('k').increment(5);
     await skipTime();
     await store.delete('k');

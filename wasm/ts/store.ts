@@ -591,10 +591,11 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   }
 
   /**
-   * Undoes the last changes of this tab, in rows and in keys that one of its views covers. Changes
-   * within half a second are undone together. It removes only what this device wrote, and puts back
-   * all that this had replaced. So an insert stays once somebody else has changed the row. Batches
-   * such as `setMany`, and `clear`, cannot be undone. Resolves when the result is durable.
+   * Undoes the last changes of this tab, in rows and in keys that a view with a subscriber covered.
+   * Changes within half a second are undone together. It removes only what this device wrote, and
+   * puts back all that this had replaced. So an insert stays once somebody else has changed the
+   * row. Batches such as `setMany`, and `clear`, cannot be undone. Resolves when the result is
+   * durable.
    */
   async undo(): Promise<void> {
     await this.#pending.add(this.#writer.reverse('undo'));

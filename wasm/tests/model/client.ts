@@ -55,6 +55,8 @@ export class Client {
       schema: this.hasSchema ? SCHEMA : undefined,
     });
     this.keys = store.view({ prefix: `${scene.name}/k`, limit: 2 });
+    // The subscriber makes the writes of these keys undoable.
+    this.#subscriptions.push(this.keys.subscribe(() => {}));
     for (let count = dice.below(3); count > 0; count -= 1) this.addView(dice);
     this.#watchTransfers();
   }

@@ -98,11 +98,11 @@ export class Collection<T extends object = Record<string, unknown>> {
   /**
    * Changes some fields of a row. `undefined` removes one; `increment`, `add`, `remove` and
    * `assign` merge with concurrent changes. Only fields that differ are sent. Values that others
-   * have written meanwhile, and that this tab did not show yet, become conflicts.
+   * have written meanwhile, and that the row's subscribers have not got yet, become conflicts.
    *
-   * Views that hold the row show the change at once. A function gets the row, is called again if
-   * that changes before the commit, and is shown afterwards. Rejects with `NoSuchRow` if there is
-   * no such row.
+   * Views that hold the row show the change at once; with a schema, one of them needs a subscriber
+   * for that. A function gets the row, is called again if that changes before the commit, and is
+   * shown afterwards. Rejects with `NoSuchRow` if there is no such row.
    */
   async update(id: string, changes: RowChanges<T>): Promise<void> {
     await this.#update('update', id, toChange(this.#writes, 'update', this.#begin('update', id), changes));
@@ -233,7 +233,7 @@ export class Collection<T extends object = Record<string, unknown>> {
     const seen = this.#format.cellOf(row);
     const write = async (value: T[K]) => {
       const given = this.#writes.edits('update', id, { [name]: value });
-      const cell = this.#format.hasSchema ? (this.#reads.table.shown(id) ?? seen) : undefined;
+      const cell = this.#format.hasSchema ? (this.#reads.table.seen(id) ?? seen) : undefined;
       if (this.#format.hasSchema && !cell) return this.#update('update', id, given);
       const edits = cell ? this.#writes.checked('update', id, cell, given) : given;
       return writer.writeEdited(this.#writes.update('update', id, edits, seen && (() => seen)).write);
@@ -288,7 +288,7 @@ export class Collection<T extends object = Record<string, unknown>> {
   /** Returns the edits to write at once, or `undefined` if the row has to be read first. */
   #checkedNow(method: UpdateMethod, id: string, edits: readonly Edit[]): readonly Edit[] | undefined {
     if (!this.#writes.needsRow(edits)) return edits;
-    const cell = this.#reads.table.shown(id);
+    const cell = this.#reads.table.seen(id);
     try {
       return cell && this.#writes.checked(method, id, cell, edits);
     } catch (error) {

@@ -11,7 +11,7 @@ import type { Views } from '../views/views.js';
 import type { Selection } from '../views/window.js';
 import { QUERY_OPTIONS, Query, type RowQuery, rowRequest } from './query.js';
 import type { RowConflict } from './row.js';
-import { freeze, type RowCell, reuse, toCell } from './row-cell.js';
+import { freeze, NO_FIELDS, type RowCell, reuse, toCell } from './row-cell.js';
 import type { RowFormat } from './row-format.js';
 import { compareBytes } from './sort-key.js';
 
@@ -44,7 +44,7 @@ export class RowReads {
   readonly #onRead: (cell: RowCell) => void;
   readonly table: Table<RowCell>;
 
-  /** @param onRead takes the rows that a single read returns */
+  /** @param onRead takes the rows that the application reads */
   constructor(
     collection: string,
     format: RowFormat,
@@ -122,7 +122,7 @@ export class RowReads {
       `rows ${numberOf(this)} ${numberOf(query.filter)} ${hasTotal} ${query.key}`,
       this.table,
       selection,
-      LIST,
+      this.#asRead(LIST),
     );
   }
 
@@ -135,7 +135,20 @@ export class RowReads {
       compare: compareBytes,
       itemOf: (cell) => this.#format.rowOf(cell),
     };
-    return this.#views.view(`row ${numberOf(this)} ${id}`, this.table, selection, SINGLE);
+    return this.#views.view(`row ${numberOf(this)} ${id}`, this.table, selection, this.#asRead(SINGLE));
+  }
+
+  /** Returns a projection for which `view.current` counts as a read of conflicts, like `find`. */
+  #asRead<T>({ all, one }: Projection<T, unknown>): Projection<T, unknown> {
+    const read: typeof all = (entries) => {
+      for (const { slot } of entries) {
+        const cell = slot.shown as RowCell | undefined;
+        // Own writes may hide values that the version of the row includes.
+        if (cell && cell.conflicts !== NO_FIELDS && !cell.fieldVersions) this.#onRead(cell);
+      }
+      return all(entries);
+    };
+    return { all: read, one };
   }
 
   #query(method: string, query: RowQuery<never>): Query {

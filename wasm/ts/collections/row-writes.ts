@@ -48,7 +48,7 @@ export class RowWrites {
   readonly #me: string;
   readonly #environment: Environment;
   readonly #idBytesMax: number;
-  /** A later update resolves the conflicts that a read has shown, also if no view holds the row. */
+  /** A later update resolves the conflicts that a read has shown, also without a subscriber. */
   readonly #readVersions = new Map<string, string>();
 
   constructor(collection: string, format: RowFormat, table: Table<RowCell>, { me, limits, environment }: RowStore) {
@@ -108,7 +108,7 @@ export class RowWrites {
       size: id.length,
       apply: () => undefined,
       write: (show) => {
-        const version = show && this.#table.shown(id)?.version;
+        const version = show && this.#table.seen(id)?.version;
         show?.(this.#table, id, () => undefined);
         return { delete: [this.#collection, id, version] };
       },
@@ -168,7 +168,7 @@ export class RowWrites {
 
   /**
    * Returns an update.
-   * @param base returns the row that the caller has seen. Default: the one that views show
+   * @param base returns the row that the caller has seen. Default: the one that subscribers have
    */
   update(method: UpdateMethod, id: string, edits: readonly Edit[], base?: () => RowCell | undefined): RowWrite {
     const orNew = (cell: RowCell | undefined, time: number) =>
@@ -182,7 +182,12 @@ export class RowWrites {
       apply: (cell) => patch(this.#plan(id, edits, orNew(cell, 0), cell).results, this.#environment.now())(cell),
       write: (show, time): WriteOperation => {
         const shown = show && this.#table.shown(id);
-        const { changes, results } = this.#plan(id, edits, show && orNew(shown, time), base ? base() : shown);
+        const { changes, results } = this.#plan(
+          id,
+          edits,
+          show && orNew(shown, time),
+          base ? base() : show && this.#table.seen(id),
+        );
         if (results.length > 0 || method === 'upsert') show?.(this.#table, id, patch(results, time));
         return method === 'update'
           ? { update: [this.#collection, id, changes] }
@@ -221,7 +226,8 @@ export class RowWrites {
       const resolvesConflict = kind === 'set' && shown !== undefined && Object.hasOwn(shown.conflicts, field);
       if (result && (!result.isSame || resolvesConflict))
         results.push({ field, value: result.value, version, resolvesConflict });
-      const isKept = kind === 'set' && result?.isSame && !resolvesConflict && seen === shown;
+      const isKept =
+        kind === 'set' && result?.isSame && !resolvesConflict && seen === shown && seen === this.#table.seen(id);
       const seenVersion = version ?? this.#readVersions.get(id) ?? '';
       return {
         field,

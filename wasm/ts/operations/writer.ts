@@ -170,7 +170,7 @@ export class Writer {
     });
     if (!mode.isEdit) for (const operation of operations) this.#edited?.onWrite(operation);
     const isUndoable =
-      mode.mayBeUndone && writes.some((write) => typeof write === 'function' || keyViews.covers(write));
+      mode.mayBeUndone && writes.some((write) => typeof write === 'function' || keyViews.isSubscribed(write));
     return { call: 'write', operations, isAtomic: mode.isAtomic, isUndoable, time };
   }
 

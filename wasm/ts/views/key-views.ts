@@ -101,6 +101,11 @@ export class KeyViews {
     return this.#table.hasWindows && targetsOf(operation).some((key) => this.#coversKey(key, test));
   }
 
+  /** As `covers`, for the views that have a subscriber. */
+  isSubscribed(operation: KeyOperation): boolean {
+    return this.covers(operation, (window) => window.isSubscribed);
+  }
+
   /** Shows an own write in the views that cover its keys. */
   show(operation: KeyOperation, show: Show): void {
     if (!this.covers(operation)) return;

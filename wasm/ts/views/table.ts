@@ -68,6 +68,11 @@ export class Table<C extends Cell> {
     return this.#slots.get(id)?.shown;
   }
 
+  /** As `shown`, but only if a subscriber has the cell in its result. */
+  seen(id: string): C | undefined {
+    return this.someWindow(id, (window) => window.isSubscribed && window.shows(id)) ? this.shown(id) : undefined;
+  }
+
   /** Returns the ids of all cells that are shown. */
   ids(): string[] {
     return [...this.#slots.keys()];

@@ -54,7 +54,7 @@ export interface Projection<T, Item> {
 }
 
 /** The parts of a window that a view reads. */
-type Source = Pick<Window<unknown>, 'isLoaded' | 'loaded' | 'hasMore' | 'total' | 'onChange'> & {
+type Source = Pick<Window<unknown>, 'isLoaded' | 'isSubscribed' | 'loaded' | 'hasMore' | 'total' | 'onChange'> & {
   readonly visible: readonly Placed[];
   readonly selection: Pick<Window<unknown>['selection'], 'compare' | 'count' | 'id'>;
 };
@@ -116,9 +116,11 @@ export class LiveView<T, Item> implements ListView<T, Item> {
     };
     const unsubscribe = this.#signal.subscribe(call);
     this.#subscribed.add(this);
+    this.#window.isSubscribed = true;
     call();
     return () => {
       unsubscribe();
+      this.#window.isSubscribed = this.#signal.hasListeners;
       if (!this.#signal.hasListeners) this.#subscribed.delete(this);
     };
   };

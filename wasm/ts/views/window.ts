@@ -61,7 +61,7 @@ export interface Selection<C> {
 export interface Placed {
   readonly position: string;
   readonly item: unknown;
-  readonly slot: { readonly id: string };
+  readonly slot: { readonly id: string; readonly shown: unknown };
 }
 
 interface Entry<C> extends Placed {
@@ -84,6 +84,11 @@ export class Window<C> {
   /** The last position that the window covers. `undefined` if it covers all. */
   end: string | undefined;
   isLoaded = false;
+  /**
+   * Whether its view has a subscriber. Only then may the window influence a write, because the
+   * garbage collector decides how long any other view lasts.
+   */
+  isSubscribed = false;
   counted: Counted | undefined;
   /** Called when something that the view shows may have changed. */
   onChange = () => {};
@@ -100,6 +105,13 @@ export class Window<C> {
     });
     // Nobody has to wait for it. The store reports the error as well.
     this.loaded.catch(() => {});
+  }
+
+  /** Returns whether an item is in the result, and not one of the spare items. */
+  shows(id: string): boolean {
+    const entry = this.#byId.get(id);
+    const firstSpare = this.#entries[this.selection.limit];
+    return entry !== undefined && (!firstSpare || this.selection.compare(entry.position, firstSpare.position) < 0);
   }
 
   get size(): number {

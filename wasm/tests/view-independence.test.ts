@@ -1,0 +1,110 @@
+/** A call has the same result with and without a view, whenever the garbage collector runs. */
+import { setTimeout } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+import { increment } from '@gossipstore/core';
+import { describe, expect, it } from 'vitest';
+import { card, type Member, siblings, skipTime, two } from './cards.js';
+
+setFlagsFromString('--expose_gc');
+const collectGarbage: () => void = runInNewContext('gc');
+
+const MODES = ['no view', 'an unused view', 'a collected view', 'a former subscriber', 'a subscriber'] as const;
+type Mode = (typeof MODES)[number];
+
+const referenced: object[] = [];
+
+function openViews({ store, cards }: Member, mode: Mode): WeakRef<object>[] {
+  return [store.view({ prefix: '' }), cards.view()].map((view) => {
+    if (mode !== 'a collected view') referenced.push(view);
+    if (mode === 'a former subscriber') view.subscribe(() => {})();
+    if (mode === 'a subscriber') view.subscribe(() => {});
+    return new WeakRef(view);
+  });
+}
+
+/** Returns two members with a conflict in the key `k` and in the title of the card `r`. */
+async function inConflict(mode: Mode) {
+  const members = await two();
+  const { ada, ben, sync } = members;
+  const views = mode === 'no view' ? [] : openViews(ada, mode);
+  while (mode === 'a collected view' && views.some((view) => view.deref())) {
+    // `deref` keeps its target until the end of the task.
+    await setTimeout();
+    collectGarbage();
+  }
+  for (const [{ store, cards }, title] of [
+    [ben, 'soy'],
+    [ada, 'oat'],
+  ] as const) {
+    await skipTime();
+    await Promise.all([store.setMany([['k', title]]), cards.updateMany([['r', { title }]])]);
+  }
+  await sync();
+  return members;
+}
+
+const codesOf = (calls: Promise<unknown>[]) => Promise.all(calls.map((call) => call.catch(({ code }) => code)));
+
+describe.each(MODES)('with %s,', (mode) => {
+  it('`set` replaces only the winner', async () => {
+    const { store } = (await inConflict(mode)).ada;
+    await store.set('k', 'rice');
+    expect((await store.getSiblings('k')).values.map(({ value }) => value)).toEqual(['rice', 'soy']);
+  });
+
+  it('puts, deletes and additions of one turn apply in order', async () => {
+    const { store } = (await inConflict(mode)).ada;
+    const add = (key: string) => store.counter(key).increment(2);
+    const calls = [store.set('a', 1), add('a'), add('b'), store.set('b', 'put'), add('c'), store.delete('c'), add('c')];
+    expect(await codesOf(calls)).toEqual(calls.map((_, i) => (i === 1 ? 'NotACounter' : undefined)));
+    expect(await store.getMany(['a', 'b', 'c'])).toEqual([1, 'put', 2]);
+  });
+
+  it('each write fails alone', async () => {
+    const { store, cards } = (await inConflict(mode)).ada;
+    const codes = await codesOf([
+      store.set('a', 1),
+      store.set('a', new Uint8Array(17 * 1024 * 1024)),
+      store.set('a', 2, { context: Uint8Array.of(255, 255, 255) }),
+      cards.update('missing', { done: true }),
+      cards.update('r', { title: increment(1) as never }),
+      store.set('b', 1),
+    ]);
+    expect(codes).toEqual([undefined, 'ValueTooLarge', 'InvalidContext', 'NoSuchRow', 'NotACounter', undefined]);
+    expect(await store.getMany(['a', 'b'])).toEqual([1, 1]);
+  });
+
+  it('only a subscriber makes keys undoable', async () => {
+    const { store } = (await inConflict(mode)).ada;
+    await Promise.all([store.set('a', 1), store.transaction((tx) => tx.set('b', 1)), store.update('c', () => 1)]);
+    await store.undo();
+    expect(await store.getMany(['a', 'b', 'c'])).toEqual(Array(3).fill(mode === 'a subscriber' ? undefined : 1));
+  });
+
+  it('an update keeps a concurrent value, unless a subscriber has got it', async () => {
+    const { ada } = await inConflict(mode);
+    await ada.cards.update('r', { title: 'rice' });
+    expect(await siblings(ada, 'title')).toEqual(mode === 'a subscriber' ? undefined : ['rice', 'soy']);
+  });
+
+  it.each([
+    ['`get`', card],
+    ['a view', ({ cards }: Member) => cards.view().ready],
+  ])('an update resolves a conflict that %s has returned', async (_, read) => {
+    const { ada } = await inConflict(mode);
+    await read(ada);
+    await ada.cards.update('r', { title: 'rice' });
+    expect([await card(ada), await siblings(ada, 'title')]).toEqual([{ title: 'rice' }, undefined]);
+  });
+});
+
+it('keeps a concurrent value of a row beyond the limit of a subscribed view', async () => {
+  const { ada } = await inConflict('no view');
+  await ada.cards.upsert('a', {});
+  const view = ada.cards.view({ limit: 1 });
+  view.subscribe(() => {});
+  await view.ready;
+  await ada.cards.update('r', { title: 'rice' });
+  expect(await siblings(ada, 'title')).toEqual(['rice', 'soy']);
+});
