@@ -1,6 +1,7 @@
 /** `@gossipstore/core/testing`: several members in one process, without a relay. */
 import type { LocalHost } from '../engine/local-host.js';
 import { GossipStore, type MemberRole } from '../replicated-store.js';
+import { linkDirectly } from '../simulation/direct-link.js';
 
 export type { MessageInFlight } from '../simulation/link.js';
 export {
@@ -66,7 +67,7 @@ export async function connect<V, P>(one: GossipStore<V, P>, other: GossipStore<V
   if (one.internals.shared === other.internals.shared) {
     throw new Error('connect: both are the same replica; open the store a second time under another name');
   }
-  return hostOf(one).connect(hostOf(other));
+  return linkDirectly(hostOf(one), hostOf(other));
 }
 
 function hostOf<V, P>({ name, internals: { host, shared } }: GossipStore<V, P>): LocalHost {

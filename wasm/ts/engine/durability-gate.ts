@@ -5,6 +5,8 @@
  * would lose their cause: a reply without its question, or a delete that finds no key.
  */
 export class DurabilityGate {
+  /** The store, for as long as another tab could take it over. */
+  store: { durable(): Promise<unknown> | undefined } | undefined;
   /** Settles when everything that waits has been shown. */
   #last: Promise<void> | undefined;
 
@@ -14,11 +16,11 @@ export class DurabilityGate {
   }
 
   /**
-   * Calls `show` after all earlier calls, and returns its result.
-   * @param durable resolves when the state is durable; `undefined` if it is. If it rejects, `show`
-   * is not called
+   * Calls `show` after all earlier calls, when the present state is durable, and returns its
+   * result. If storing fails, `show` is not called.
    */
-  pass<T>(durable: Promise<unknown> | undefined, show: () => T): T | Promise<T> {
+  pass<T>(show: () => T): T | Promise<T> {
+    const durable = this.store?.durable();
     if (!durable && !this.#last) return show();
     const shown = Promise.all([this.#last, durable]).then(show);
     const onSettled = () => {

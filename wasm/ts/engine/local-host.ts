@@ -1,12 +1,10 @@
 /** Runs the engine in this thread, behind the `StoreHost` interface. */
 
-import type { EngineEvent, Status, ValueBytes, WasmStore, WriteProgress } from '../gossipstore.js';
-import { setRealTimeout } from './background.js';
+import type { EngineEvent, WasmStore, WriteProgress } from '../gossipstore.js';
 import { Barrier } from './barrier.js';
 import { onDefect, unlessDefect } from './defects.js';
-import { openDirectory } from './directory.js';
 import { DurabilityGate } from './durability-gate.js';
-import { toError, toFailure } from './failure.js';
+import { CLOSED, NOT_OPEN, toError, toFailure } from './failure.js';
 import {
   type Admission,
   type Calls,
@@ -17,90 +15,61 @@ import {
   type Reply,
   type Request,
   type RequestId,
+  type RequestOf,
   type StoreHost,
   type WriteReply,
 } from './host.js';
 import { keepAlive } from './keep-alive.js';
 import { type Bindings, loadWasm } from './load.js';
-import { post, UnloadUploader } from './mailbox.js';
-import { onNetworkChange } from './network-changes.js';
+import { LoadQueue } from './load-queue.js';
 import { offlineStatus } from './offline-status.js';
+import { hasRecoveryCopy, openEngine } from './open-engine.js';
+import { PendingReplies } from './pending-replies.js';
 import { preconnect } from './preconnect.js';
 import { TRACE } from './prefixes.js';
 import { Preview } from './preview.js';
-import { loadRecoveryCopy, saveRecoveryCopy } from './recovery-copy.js';
-import { StorageQuota } from './storage-quota.js';
+import { saveRecoveryCopy } from './recovery-copy.js';
+import { RelayAccess } from './relay-access.js';
+import { StatusReporter } from './status-reporter.js';
 import { StoreState } from './store-state.js';
-import { subscribeToTokens, type TokenSubscription } from './tokens.js';
+import { UnfinishedFiles } from './unfinished-files.js';
 
-/**
- * The shortest time between two status events, in milliseconds. The first change is reported at
- * once. During a sync the status changes with every message, which nobody can read.
- */
-const STATUS_INTERVAL_MS = 100;
+/** An open store of the engine, and the parts that last as long as it does. */
+interface Running {
+  readonly store: WasmStore;
+  readonly request: RequestOf<'open'>;
+  readonly status: StatusReporter;
+  readonly relays: RelayAccess;
+  readonly files: UnfinishedFiles;
+  /** Each function releases one reference that keeps a Node process running. */
+  readonly keepAlives: Set<() => void>;
+  /** The number of the engine's last presence change that was reported. */
+  presenceVersion: number;
+}
 
-/**
- * The highest number of keys that are read one by one while the store is still loading. For more
- * keys, waiting until everything is loaded is as fast.
- */
-const KEYS_WHILE_LOADING_MAX = 16;
-
-/** A file that has got no chunk for so many milliseconds counts as abandoned. */
-const ADDING_TIMEOUT_MS = 30_000;
+type Phase =
+  | { readonly is: 'new' }
+  | { readonly is: 'loading'; readonly running: Running; readonly queue: LoadQueue }
+  | { readonly is: 'open'; readonly running: Running }
+  | { readonly is: 'ended'; readonly failure: Failure };
 
 export class LocalHost implements StoreHost {
   /** See `EngineHost`. */
   readonly local = this;
   state: StoreState | undefined;
   readonly #load: () => Promise<Bindings>;
+  #phase: Phase = { is: 'new' };
   readonly #listeners = new Set<(event: HostEvent) => void>();
-  /** Rejects the pending calls if the engine stops without answering them. */
-  readonly #pendingRejects = new Set<(failure: Failure) => void>();
-  #store: WasmStore | undefined;
-  /** Calls that wait until the store is loaded, in order; `undefined` when it is loaded. */
-  #queuedCalls: (() => void)[] | undefined;
-  /** Whether one of those calls may write. Reads must not overtake it. */
-  #isWriteQueued = false;
+  readonly #replies = new PendingReplies();
   /** Holds calls back behind a write that waits for values, and a read that waits for writes. */
   readonly #barrier = new Barrier();
+  readonly #gate = new DurabilityGate();
   /** `undefined` in memory. */
   #preview: Preview | undefined;
-  /** The store, for as long as another tab could take it over. */
-  #sharedStore: WasmStore | undefined;
-  readonly #gate = new DurabilityGate();
-  /** Steps that must run after loading and before the queued calls. */
-  readonly #loadHooks: (() => void)[] = [];
-  /** The error of calls while no store is open. */
-  #failure: Failure = { code: 'Closed', message: 'the store is not open; open it first' };
-  #hasEnded = false;
-  #unsubscribeNetwork: (() => void) | undefined;
+  #hasFinalStatus = false;
   #unsubscribeDefects: () => void = () => {};
-  /** Each function releases one reference that keeps a Node process running. */
-  readonly #keepAlives = new Set<() => void>();
-  /** For each link of `connect`, a function that cuts or restores it. */
-  readonly #links = new Set<() => void>();
   /** Aborts an opening that is in progress, because another tab has taken the store over. */
   readonly #openAbort = new AbortController();
-  #hasFinalStatus = false;
-  /** The name of the store, if it has a recovery copy. */
-  #recoveryName: string | undefined;
-  #quota: StorageQuota | undefined;
-  /** Set while relays keep copies of the store. */
-  #unloadUploader: UnloadUploader | undefined;
-  /** The number of the engine's last presence change that was reported. */
-  #presenceVersion = 0;
-  /** Why the store is in memory although that was not asked for. */
-  #storageProblem: string | undefined;
-  /** True for a short time after a status event; further ones wait for its end. */
-  #isStatusThrottled = false;
-  #isStatusDirty = false;
-  /** The relays with which the store was opened, as a text. */
-  #tokenAudience: string | undefined;
-  #tokens: TokenSubscription | undefined;
-  /** The time of the last chunk of each unfinished file. */
-  readonly #addingFiles = new Map<string, number>();
-  #isTracing = false;
-  #isSimulated = false;
 
   /** @param load loads the engine; tests pass one that fails */
   constructor(load: () => Promise<Bindings> = loadWasm) {
@@ -108,21 +77,95 @@ export class LocalHost implements StoreHost {
   }
 
   call<R extends Request>(request: R): Promise<Reply<R>> {
-    const mustWait = this.#queuedCalls && !canRunWhileLoading(request, this.#isWriteQueued);
-    if (mustWait && !this.#isWriteQueued && (request.call === 'scan' || request.call === 'query')) {
-      const page = this.#preview?.find(request);
-      if (page) return Promise.resolve(page as Reply<R>);
-    }
-    if (mustWait) this.#isWriteQueued ||= ['write', 'merge'].includes(kindOf(request));
-    const reply = mustWait
-      ? new Promise<unknown>((resolve) => this.#queuedCalls?.push(() => resolve(this.#call(request))))
-      : this.#call(request);
+    const phase = this.#phase;
+    const reply =
+      phase.is === 'loading'
+        ? phase.queue.call(request, this.#preview, () => this.#call(request))
+        : this.#call(request);
     return (isNotice(request) ? reply.catch(this.#reportUnlessEnded) : reply) as Promise<Reply<R>>;
   }
 
   subscribe(listener: (event: HostEvent) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
+  }
+
+  /** The engine's store, until it is closed. */
+  get engine(): WasmStore | undefined {
+    return this.#running?.store;
+  }
+
+  get hasEnded(): boolean {
+    return this.#phase.is === 'ended';
+  }
+
+  /** Returns the reply to `open`, with the current size, status and presences. */
+  opened(): Calls['open']['reply'] {
+    if (!this.#running || !this.state) throw this.#failure;
+    this.state.status = this.#running.status.read();
+    return this.state.opened;
+  }
+
+  /** Resolves when the store is loaded. Rejects with the application's error if it has ended. */
+  async loaded(): Promise<void> {
+    if (this.#phase.is === 'loading') await this.#phase.queue.drained();
+    if (this.hasEnded) throw toError(this.#failure);
+  }
+
+  /** See `RelayAccess.setAdmission`. */
+  setAdmission(admission: Admission): void {
+    this.#afterLoad(({ relays }) => relays.setAdmission(admission));
+  }
+
+  /**
+   * Restores the presences that the previous leader has reported, so that they stay visible until
+   * each is renewed or expires.
+   */
+  restorePresences({ presences, presenceHost }: StoreState): void {
+    const ids = [...presences.keys()];
+    const authors = Array.from(presences.values(), ({ by }) => by);
+    const values = Array.from(presences.values(), ({ bytes }) => bytes);
+    this.state?.presences.update(ids, [...presences]);
+    this.#afterLoad(({ store }) => store.restorePresences(ids, authors, values, presenceHost));
+  }
+
+  /** Merges the membership logs of two loaded stores of this page, for tests. */
+  exchangeLogs(other: LocalHost): void {
+    if (this.engine && other.engine) this.engine.exchangeLogs(other.engine);
+    this.#emitMembers();
+    other.#emitMembers();
+  }
+
+  /** Keeps a process running until the returned function is called or this host has ended. */
+  keepAlive(): () => void {
+    const keepAlives = this.#running?.keepAlives;
+    if (!keepAlives) return () => {};
+    const release = keepAlive();
+    keepAlives.add(release);
+    return () => keepAlives.delete(release) && release();
+  }
+
+  /**
+   * Stops this host because another tab has taken the store over. It writes and sends nothing after
+   * that, and pending calls fail with `Superseded`.
+   */
+  supersede(): void {
+    this.#openAbort.abort();
+    const store = this.engine;
+    if (!store) return;
+    this.#detach(SUPERSEDED);
+    this.#unsubscribeDefects();
+    this.#gate.store = undefined;
+    freeSuperseded(store);
+  }
+
+  get #running(): Running | undefined {
+    return 'running' in this.#phase ? this.#phase.running : undefined;
+  }
+
+  /** The error of calls while no store is open. */
+  get #failure(): Failure {
+    return this.#phase.is === 'ended' ? this.#phase.failure : NOT_OPEN;
   }
 
   #call(request: Request): Promise<unknown> {
@@ -132,34 +175,14 @@ export class LocalHost implements StoreHost {
 
   /** Executes a request. The reply rejects with a `Failure`, also if the engine stops first. */
   #callNow(request: Request): Promise<unknown> {
-    let reply: unknown;
     try {
-      const executed = kindOf(request) === 'read' ? this.#store?.executed() : undefined;
-      reply = executed ? executed.then(() => this.#execute(request)) : this.#execute(request);
+      const executed = kindOf(request) === 'read' ? this.engine?.executed() : undefined;
+      const reply = andThen(executed, () => this.#execute(request));
       if (executed) this.#barrier.closeUntil(executed);
+      return reply instanceof Promise ? this.#replies.add(reply) : Promise.resolve(reply);
     } catch (error) {
       return Promise.reject(toFailure(error));
     }
-    if (!(reply instanceof Promise)) return Promise.resolve(reply);
-    return new Promise((resolve, reject) => {
-      const release = keepAlive();
-      const settle = () => {
-        this.#pendingRejects.delete(fail);
-        release();
-      };
-      const fail = (failure: Failure) => {
-        settle();
-        reject(failure);
-      };
-      this.#pendingRejects.add(fail);
-      reply.then(
-        (reply) => {
-          settle();
-          resolve(reply);
-        },
-        (error) => fail(toFailure(error)),
-      );
-    });
   }
 
   /**
@@ -168,8 +191,10 @@ export class LocalHost implements StoreHost {
    */
   #execute(request: Request): unknown {
     if (request.call === 'open') return this.#open(request);
-    const store = this.#store;
-    if (!store) throw this.#failure;
+    const running = this.#running;
+    if (!running) throw this.#failure;
+    const { store, files } = running;
+    const isLoading = this.#phase.is === 'loading';
     switch (request.call) {
       case 'configure':
         return this.setAdmission(request);
@@ -178,20 +203,20 @@ export class LocalHost implements StoreHost {
       case 'clear':
         return this.#toReply([undefined, store.clear(request.requestId?.caller, request.requestId?.n)]);
       case 'status': {
-        const status = this.#readStatus(store);
+        const status = running.status.read();
         // After `await synced()`, an event that is still throttled must not leave "saving"
         // standing.
         if (status.sync !== this.state?.status.sync) this.#emit({ event: 'status', status });
         return status;
       }
       case 'get': {
-        if (this.#queuedCalls) return this.#getWhileLoading(store, request.keys, (values) => values);
+        if (isLoading) return this.#getWhileLoading(store, request.keys);
         const [key] = request.keys;
         const isSingle = request.keys.length === 1 && key !== undefined;
         return this.#whenDurable(isSingle ? andThen(store.get(key), (value) => [value]) : store.getMany(request.keys));
       }
       case 'has':
-        if (this.#queuedCalls) return this.#getWhileLoading(store, [request.key], ([value]) => value !== undefined);
+        if (isLoading) return this.#getWhileLoading(store, [request.key]).then(([value]) => value !== undefined);
         return this.#whenDurable(store.has(request.key));
       case 'siblings':
         return request.isExpected ? store.siblings(request.key) : this.#whenDurable(store.siblings(request.key));
@@ -214,12 +239,12 @@ export class LocalHost implements StoreHost {
         return restored.then(async (counts) => ({ ...counts, revision: await this.#awaitWrite(undefined) }));
       }
       case 'addChunk':
-        this.#addingFiles.set(fileKey(request.reference), performance.now());
+        files.onChunk(request.reference);
         return store.addChunk(request.reference, request.chunk, request.bytes);
       case 'addingFiles':
-        return [...this.#addingFiles.values()].filter((at) => performance.now() - at < ADDING_TIMEOUT_MS).length;
+        return files.count;
       case 'finishFile':
-        this.#addingFiles.delete(fileKey(request.reference));
+        files.onFinished(request.reference);
         return store.finishFile(request.reference, request.hashes);
       case 'hasFile':
         return store.hasFile(request.reference);
@@ -234,7 +259,7 @@ export class LocalHost implements StoreHost {
       case 'collections':
         return store.collections();
       case 'watch':
-        this.#setTracing(request.prefixes.includes(TRACE));
+        this.#afterLoad(({ status }) => status.setTracing(request.prefixes.includes(TRACE)));
         return store.watch(request.prefixes);
       case 'present':
         store.setPresence(request.id, request.value);
@@ -248,91 +273,63 @@ export class LocalHost implements StoreHost {
       }
       case 'introduce':
         store.introduce(request.invitation, request.memberName);
-        this.#saveRecoveryCopy();
+        updateRecoveryCopy(running);
         return this.#emitMembers();
       case 'setDisconnected':
         store.setDisconnected(request.disconnected);
-        if (!request.disconnected) this.#tokens?.refresh();
+        if (!request.disconnected) running.relays.tokens?.refresh();
         // Not throttled: the next leader takes it from the status of its tab.
-        this.#emit({ event: 'status', status: this.#readStatus(store) });
-        for (const update of this.#links) update();
-        return undefined;
+        return running.status.reportNow();
       case 'eraseMailbox':
         return store.eraseMailboxes(request.discard);
       case 'close':
-        return this.#close(store);
+        return this.#close(running);
       default:
         // The compiler reports a missing case here.
         return request satisfies never;
     }
   }
 
-  async #open(request: Calls['open']['request']): Promise<Calls['open']['reply']> {
+  async #open(request: RequestOf<'open'>): Promise<Calls['open']['reply']> {
     if (!request.disconnected && !request.simulation) preconnect(request.relays);
-    const { WasmStore, limits } = await this.#load();
-    const onEvent = (event: EngineEvent) => this.#onEvent(event);
-    const usesIndexedDb = request.storage === 'indexeddb';
-    // Also if the store should be stored and cannot be: the recovery copy makes it the same
-    // store.
-    const isRecoverable = usesIndexedDb || request.problem !== undefined;
-    const recoveryCopy = isRecoverable ? loadRecoveryCopy(request.name) : undefined;
-    const options = { ...request, recoveryCopy, needsToken: request.isInspection || request.token !== undefined };
-    const { storage, takesOver = false } = request;
-    let store: WasmStore;
-    this.#isSimulated = request.simulation !== undefined;
-    if (request.simulation) {
-      const { seed, environment } = request.simulation;
-      store = WasmStore.openSimulated(options, seed, environment.now(), onEvent);
-    } else if (storage === 'memory') store = WasmStore.open(options, onEvent);
-    else if (storage === 'indexeddb') {
-      store = await unlessDefect(WasmStore.openStored(options, takesOver, this.#openAbort.signal, onEvent));
-    } else {
-      const records = await openDirectory(storage.folder, request.name);
-      store = await unlessDefect(WasmStore.openRecords(options, records, onEvent));
-    }
-    if (storage !== 'memory') this.#preview = await unlessDefect(Preview.open(store, this.#reportUnlessEnded));
+    const bindings = await this.#load();
+    const store = await openEngine(bindings, request, this.#openAbort.signal, (event) => this.#onEvent(event));
+    if (request.storage !== 'memory') this.#preview = await unlessDefect(Preview.open(store, this.#reportUnlessEnded));
     if (this.#openAbort.signal.aborted) {
       freeSuperseded(store);
       throw SUPERSEDED;
     }
-    this.#store = store;
-    if (usesIndexedDb) this.#sharedStore = store;
-    this.#unsubscribeNetwork = onNetworkChange(() => store.networkChanged());
-    this.#unsubscribeDefects = onDefect((failure) => this.#fail(failure));
-    this.#storageProblem = request.problem;
-    if (usesIndexedDb) this.#quota = new StorageQuota(() => this.#emitStatus());
+    if (request.storage === 'indexeddb') this.#gate.store = store;
+    const status = new StatusReporter(store, request, (event) => this.#emit(event), this.#reportUnlessEnded);
     const { id, me, size } = store;
-    const status = this.#readStatus(store);
-    this.state = new StoreState({
-      store: id,
-      me,
-      limits: limits(),
-      status,
-      size,
-      revision: 0,
-      presences: [],
-      members: store.members(),
-    });
-    if (status.relays.length > 0) this.#keepAlive();
-    if (store.loaded) {
-      this.#queuedCalls = [];
-      const release = this.#keepAlive();
-      store.loaded.then(
-        () => {
-          release();
-          this.#drainQueue();
-        },
-        (error) => this.#fail(toFailure(error)),
-      );
-    }
-    this.#tokenAudience = audienceOf(request);
-    if (status.relays.length > 0) this.setAdmission(request);
-    if (isRecoverable) this.#recoveryName = request.name;
-    this.#afterLoad(() => this.#saveRecoveryCopy());
-    if (request.mailbox !== false && !request.isInspection && status.relays.length > 0) {
-      this.#afterLoad(() => this.#startMailboxSync(request.referrals ?? []));
+    const opened = { store: id, me, size, limits: bindings.limits(), status: status.read(), members: store.members() };
+    this.state = new StoreState({ ...opened, revision: 0, presences: [] });
+    const relays = new RelayAccess(store, request, this.state);
+    const files = new UnfinishedFiles();
+    this.#start({ store, request, status, relays, files, keepAlives: new Set(), presenceVersion: 0 });
+    this.#unsubscribeDefects = onDefect((failure) => this.#fail(failure));
+    this.#afterLoad(updateRecoveryCopy);
+    if (opened.status.relays.length > 0) {
+      this.keepAlive();
+      this.#afterLoad(() => relays.start());
     }
     return this.opened();
+  }
+
+  #start(running: Running): void {
+    const { loaded } = running.store;
+    const queue = new LoadQueue();
+    this.#phase = loaded ? { is: 'loading', running, queue } : { is: 'open', running };
+    if (!loaded) return;
+    const release = this.keepAlive();
+    const onLoaded = () => {
+      if (this.hasEnded) return;
+      release();
+      this.#phase = { is: 'open', running };
+      for (const hook of queue.hooks) hook();
+      queue.drain();
+    };
+    loaded.then(onLoaded, (error) => this.#fail(toFailure(error)));
   }
 
   #write(store: WasmStore, request: Calls['write']['request']): WriteReply | Promise<WriteReply> {
@@ -363,174 +360,27 @@ export class LocalHost implements StoreHost {
   #whenDurable<T>(result: T | Promise<T>): T | Promise<T> {
     if (result instanceof Promise) return result.then((value) => this.#whenDurable(value));
     if (this.#failure === SUPERSEDED) throw SUPERSEDED;
-    return this.#gate.pass(this.#sharedStore?.durable(), () => result);
+    return this.#gate.pass(() => result);
   }
 
   /** Reads keys while the store is still loading. */
-  async #getWhileLoading<T>(
-    store: WasmStore,
-    keys: readonly string[],
-    read: (values: readonly (ValueBytes | undefined)[]) => T,
-  ): Promise<T> {
+  async #getWhileLoading(store: WasmStore, keys: readonly string[]): Promise<Calls['get']['reply']> {
     try {
-      return read(await Promise.all(keys.map((key) => store.getWhileLoading(key))));
+      return await Promise.all(keys.map((key) => store.getWhileLoading(key)));
     } catch {
       // The store may have been loaded and written to in the meantime, so read again after loading.
       // If the stored data is damaged, loading fails, and so does this.
-      await this.#whenLoaded();
-      if (!this.#store) throw this.#failure;
-      return read(await this.#whenDurable(this.#store.getMany(keys)));
+      if (this.#phase.is === 'loading') await this.#phase.queue.drained();
+      if (this.hasEnded) throw this.#failure;
+      return this.#whenDurable(store.getMany(keys));
     }
   }
 
   /** Runs a function when the store is loaded, before all calls that wait for that. */
-  #afterLoad(hook: () => void): void {
-    if (this.#queuedCalls) this.#loadHooks.push(hook);
-    else hook();
-  }
-
-  #setTracing(isOn: boolean): void {
-    if (isOn !== this.#isTracing) this.#afterLoad(() => this.#store?.setTracing(isOn));
-    this.#isTracing = isOn;
-  }
-
-  #startMailboxSync(referrals: readonly string[]): void {
-    if (!this.#store) return;
-    this.#store.syncMailboxes(post, [...referrals]);
-    this.#unloadUploader = new UnloadUploader(this.#store);
-  }
-
-  #saveRecoveryCopy(): void {
-    if (this.#store && this.#recoveryName !== undefined)
-      saveRecoveryCopy(this.#recoveryName, this.#store.recoveryCopy());
-  }
-
-  /** Reports the members and the status now, so that they are current when a call is answered. */
-  #emitMembers(): void {
-    if (!this.#store) return;
-    this.#emit({ event: 'members', list: this.#store.members() });
-    this.#emit({ event: 'status', status: this.#readStatus(this.#store) });
-  }
-
-  /** Resolves when the store is loaded or loading has failed. */
-  #whenLoaded(): Promise<void> {
-    return new Promise((resolve) => {
-      if (this.#queuedCalls) this.#queuedCalls.push(resolve);
-      else resolve();
-    });
-  }
-
-  /** Executes the waiting calls, because the store is loaded or loading has failed. */
-  #drainQueue(): void {
-    const queue = this.#queuedCalls;
-    this.#queuedCalls = undefined;
-    for (const hook of this.#loadHooks.splice(0)) hook();
-    for (const execute of queue ?? []) execute();
-  }
-
-  /** Takes tokens from this source from now on, if they are meant for the store's relays. */
-  setAdmission(admission: Admission): void {
-    const { token } = admission;
-    if (!token || audienceOf(admission) !== this.#tokenAudience) return;
-    this.#afterLoad(() => {
-      const store = this.#store;
-      if (!store) return;
-      if (token === this.#tokens?.provider) return this.#tokens.refresh();
-      this.#tokens?.end();
-      this.#tokens = subscribeToTokens(token, store, () => this.state?.status.relays.some(({ refused }) => refused));
-    });
-  }
-
-  /** The engine's store, until it is closed. */
-  get engine(): WasmStore | undefined {
-    return this.#store;
-  }
-
-  get hasEnded(): boolean {
-    return this.#hasEnded;
-  }
-
-  /** Returns the reply to `open`, with the current size, status and presences. */
-  opened(): Calls['open']['reply'] {
-    if (!this.#store || !this.state) throw this.#failure;
-    this.state.status = this.#readStatus(this.#store);
-    return this.state.opened;
-  }
-
-  /**
-   * Restores the presences that the previous leader has reported, so that they stay visible until
-   * each is renewed or expires.
-   */
-  restorePresences({ presences, presenceHost }: StoreState): void {
-    const ids = [...presences.keys()];
-    const published = [...presences.values()];
-    this.state?.presences.update(ids, [...presences]);
-    this.#afterLoad(() =>
-      this.#store?.restorePresences(
-        ids,
-        published.map(({ by }) => by),
-        published.map(({ bytes }) => bytes),
-        presenceHost,
-      ),
-    );
-  }
-
-  /**
-   * Links this store with another one of this page, for tests. They keep a process running until
-   * the returned function disconnects them, or both are closed.
-   */
-  async connect(other: LocalHost): Promise<() => void> {
-    await this.#whenLoaded();
-    await other.#whenLoaded();
-    if (!this.#store || !other.#store) throw toError((this.#store ? other : this).#failure);
-    const hosts = [this, other];
-    const releases = hosts.map((host) => host.#keepAlive());
-    let cut: (() => void) | undefined;
-    const update = () => {
-      const [ours, theirs] = hosts.map(
-        (host) => host.#links.has(update) && !host.state?.status.disconnected && host.#store,
-      );
-      if (!ours || !theirs) cut?.();
-      cut = ours && theirs ? (cut ?? ours.connect(theirs)) : undefined;
-    };
-    for (const host of hosts) host.#links.add(update);
-    update();
-    return () => {
-      for (const host of hosts) host.#links.delete(update);
-      update();
-      for (const release of releases) release();
-    };
-  }
-
-  /** Merges the membership logs of two loaded stores of this page, for tests. */
-  exchangeLogs(other: LocalHost): void {
-    if (this.#store && other.#store) this.#store.exchangeLogs(other.#store);
-    this.#emitMembers();
-    other.#emitMembers();
-  }
-
-  /** Keeps a process running until the returned function is called or this host has ended. */
-  #keepAlive(): () => void {
-    const release = keepAlive();
-    this.#keepAlives.add(release);
-    return () => {
-      this.#keepAlives.delete(release);
-      release();
-    };
-  }
-
-  /**
-   * Stops this host because another tab has taken the store over. It writes and sends nothing after
-   * that, and pending calls fail with `Superseded`.
-   */
-  supersede(): void {
-    this.#openAbort.abort();
-    const store = this.#store;
-    if (!store) return;
-    this.#detach(SUPERSEDED);
-    this.#unsubscribeDefects();
-    this.#sharedStore = undefined;
-    freeSuperseded(store);
+  #afterLoad(hook: (running: Running) => void): void {
+    const phase = this.#phase;
+    if (phase.is === 'loading') phase.queue.hooks.push(() => hook(phase.running));
+    else if (phase.is === 'open') hook(phase.running);
   }
 
   /**
@@ -539,33 +389,30 @@ export class LocalHost implements StoreHost {
    * reason it does not leave a status standing that says that all is saved.
    */
   #awaitWrite(done: Promise<undefined> | undefined): number | Promise<number> {
-    this.#quota?.onWrite();
-    this.#unloadUploader?.onWrite();
+    this.#running?.status.quota?.onWrite();
+    this.#running?.relays.uploader?.onWrite();
     return done ? done.then(() => this.#finishWrite()) : this.#finishWrite();
   }
 
   #finishWrite(): number {
-    const size = this.#store?.size;
+    const size = this.engine?.size;
     if (size !== undefined && size !== this.state?.size) this.#emit({ event: 'size', size });
     const status = this.state?.status;
-    if (this.#store && (status?.sync === 'saved' || status?.pending === 0)) {
-      this.#emit({ event: 'status', status: this.#readStatus(this.#store) });
-    }
+    if (status?.sync === 'saved' || status?.pending === 0) this.#running?.status.reportNow();
     // A store that is closing may not report the change. Views keep the write until they reload.
-    return this.#store?.revision ?? Number.MAX_SAFE_INTEGER;
+    return this.engine?.revision ?? Number.MAX_SAFE_INTEGER;
   }
 
-  async #close(store: WasmStore): Promise<string | undefined> {
-    const uploader = this.#unloadUploader;
+  async #close({ store, status, relays }: Running): Promise<string | undefined> {
     this.#preview?.close();
-    this.#detach({ code: 'Closed', message: 'the store is closed; open it again' });
+    this.#detach(CLOSED);
     try {
-      if (uploader) await uploader.flush();
-      if (this.state) this.state.status = this.#readStatus(store);
+      if (relays.uploader) await relays.uploader.flush();
+      if (this.state) this.state.status = status.read();
     } finally {
       await store.close();
     }
-    this.#sharedStore = undefined;
+    this.#gate.store = undefined;
     await this.#gate.drained;
     this.#emitFinalStatus('the store is closed');
     this.#unsubscribeDefects();
@@ -575,16 +422,16 @@ export class LocalHost implements StoreHost {
   }
 
   #onEvent(event: EngineEvent): void {
-    if (event.event === 'statusChanged') this.#emitStatus();
+    if (event.event === 'statusChanged') this.#running?.status.onChanged();
     else if (event.event === 'presenceChanged') this.#emitPresence();
     else if (event.event !== 'changed') this.#emit(event);
     else if (this.#failure !== SUPERSEDED) {
       this.#preview?.invalidate();
-      const shown = this.#gate.pass(this.#sharedStore?.durable(), () => {
+      const shown = this.#gate.pass(() => {
         // The size may have been reported since, with the reply to a write.
-        this.#emit({ ...event, size: this.#store?.size ?? event.size });
+        this.#emit({ ...event, size: this.engine?.size ?? event.size });
         // The size of the stored data is part of the status.
-        this.#emitStatus();
+        this.#running?.status.onChanged();
       });
       shown?.catch(this.#reportUnlessEnded);
     }
@@ -593,58 +440,33 @@ export class LocalHost implements StoreHost {
   /** Reports an error that belongs to no pending call. The end of the store is reported anyway. */
   readonly #reportUnlessEnded = (error: unknown): void => {
     const failure = toFailure(error);
-    if (this.#store && failure.code !== 'Superseded') this.#emit({ event: 'error', failure });
+    if (this.engine && failure.code !== 'Superseded') this.#emit({ event: 'error', failure });
   };
 
-  #emitStatus(): void {
-    // Throttled: if a status was reported a short time ago, the timer below reports the next one.
-    this.#isStatusDirty = true;
-    if (this.#isStatusThrottled || !this.#store) return;
-    this.#isStatusDirty = false;
-    // A real timer would make two runs of a simulation differ.
-    if (!this.#isSimulated) {
-      this.#isStatusThrottled = true;
-      setRealTimeout(() => {
-        this.#isStatusThrottled = false;
-        if (this.#isStatusDirty) this.#emitStatus();
-      }, STATUS_INTERVAL_MS);
-    }
-    try {
-      const messages = this.#isTracing && !this.#queuedCalls ? this.#store.takeTrace() : [];
-      if (messages.length > 0) this.#emit({ event: 'trace', messages });
-      this.#emit({ event: 'status', status: this.#readStatus(this.#store) });
-    } catch (error) {
-      this.#reportUnlessEnded(error);
-    }
+  /** Reports the members and the status now, so that they are current when a call is answered. */
+  #emitMembers(): void {
+    if (this.engine) this.#emit({ event: 'members', list: this.engine.members() });
+    this.#running?.status.reportNow();
   }
 
   #emitPresence(): void {
-    if (!this.#store) return;
-    const { host, version, present, changed } = this.#store.presences(this.#presenceVersion);
-    if (version === this.#presenceVersion) return;
-    this.#presenceVersion = version;
+    const running = this.#running;
+    if (!running) return;
+    const { host, version, present, changed } = running.store.presences(running.presenceVersion);
+    if (version === running.presenceVersion) return;
+    running.presenceVersion = version;
     this.#emit({ event: 'presence', host, present, changed });
-  }
-
-  #readStatus(store: WasmStore): Status {
-    const status = store.status();
-    const problem = status.storage.problem ?? this.#storageProblem;
-    return { ...status, storage: { ...status.storage, ...this.#quota?.status(), ...(problem && { problem }) } };
   }
 
   /** Detaches the engine. Later calls, and those that wait for loading, fail with `failure`. */
   #detach(failure: Failure): void {
-    this.#unsubscribeNetwork?.();
-    this.#tokens?.end();
-    this.#failure = failure;
-    this.#hasEnded = true;
-    this.#store = undefined;
-    this.#unloadUploader?.stop();
-    this.#unloadUploader = undefined;
-    for (const release of this.#keepAlives) release();
-    this.#keepAlives.clear();
+    const before = this.#phase;
+    this.#running?.relays.stop();
+    this.#running?.status.stop();
+    for (const release of this.#running?.keepAlives ?? []) release();
+    this.#phase = { is: 'ended', failure };
     this.#preview?.end();
-    this.#drainQueue();
+    if (before.is === 'loading') before.queue.drain();
     this.#barrier.open();
   }
 
@@ -660,15 +482,14 @@ export class LocalHost implements StoreHost {
 
   #emit(event: HostEvent): void {
     this.state?.apply(event);
-    if (event.event === 'status') this.#tokens?.check();
+    if (event.event === 'status') this.#running?.relays.tokens?.check();
     for (const listener of this.#listeners) listener(event);
   }
 
   #fail(failure: Failure): void {
     this.#detach(failure);
-    this.#sharedStore = undefined;
-    for (const reject of this.#pendingRejects) reject(failure);
-    this.#pendingRejects.clear();
+    this.#gate.store = undefined;
+    this.#replies.rejectAll(failure);
     const isDefect = failure.code === 'Internal';
     this.#emitFinalStatus(isDefect ? 'the engine stopped because of a defect; reload the page' : failure.message);
     this.#emit({ event: 'presence', present: [], changed: [] });
@@ -678,13 +499,8 @@ export class LocalHost implements StoreHost {
 
 const SUPERSEDED: Failure = { code: 'Superseded', message: 'another tab has taken the store over' };
 
-/** A reference begins with the file's random key. */
-function fileKey(reference: Uint8Array): string {
-  return reference.subarray(0, 32).join();
-}
-
-function audienceOf({ relays, referrals }: Admission): string {
-  return JSON.stringify([relays, referrals]);
+function updateRecoveryCopy({ store, request }: Running): void {
+  if (hasRecoveryCopy(request)) saveRecoveryCopy(request.name, store.recoveryCopy());
 }
 
 function freeSuperseded(store: WasmStore): void {
@@ -695,21 +511,4 @@ function freeSuperseded(store: WasmStore): void {
 /** Calls `next` with a value, synchronously if that is not a promise. */
 function andThen<T, U>(value: T | Promise<T>, next: (value: T) => U | Promise<U>): U | Promise<U> {
   return value instanceof Promise ? value.then(next) : next(value);
-}
-
-/**
- * Returns whether a request can be executed while the store is still loading. Reads must not
- * overtake queued writes.
- */
-function canRunWhileLoading(request: Request, isWriteQueued: boolean): boolean {
-  switch (request.call) {
-    case 'watch':
-      return true;
-    case 'has':
-      return !isWriteQueued;
-    case 'get':
-      return !isWriteQueued && request.keys.length <= KEYS_WHILE_LOADING_MAX;
-    default:
-      return false;
-  }
 }

@@ -1,0 +1,39 @@
+/** The calls that wait until a store is loaded. */
+import { kindOf, type Request } from './host.js';
+import type { Preview } from './preview.js';
+
+/**
+ * The highest number of keys that are read one by one while the store is still loading. For more
+ * keys, waiting until everything is loaded is as fast.
+ */
+const KEYS_WHILE_LOADING_MAX = 16;
+
+export class LoadQueue {
+  /** Steps that run after a successful load, before the calls. */
+  readonly hooks: (() => void)[] = [];
+  readonly #calls: (() => void)[] = [];
+  /** Whether one of the calls may write. Reads must not overtake it. */
+  #hasWrite = false;
+
+  /** Executes a request now if that is possible, answers it from the preview, or queues it. */
+  call(request: Request, preview: Preview | undefined, execute: () => Promise<unknown>): Promise<unknown> {
+    if (request.call === 'watch') return execute();
+    if (!this.#hasWrite) {
+      if (request.call === 'has' || (request.call === 'get' && request.keys.length <= KEYS_WHILE_LOADING_MAX))
+        return execute();
+      const page = (request.call === 'scan' || request.call === 'query') && preview?.find(request);
+      if (page) return Promise.resolve(page);
+    }
+    this.#hasWrite ||= ['write', 'merge'].includes(kindOf(request));
+    return new Promise((resolve) => this.#calls.push(() => resolve(execute())));
+  }
+
+  drained(): Promise<void> {
+    return new Promise((resolve) => this.#calls.push(resolve));
+  }
+
+  /** Executes the calls, because the store is loaded or loading has failed. */
+  drain(): void {
+    for (const execute of this.#calls) execute();
+  }
+}

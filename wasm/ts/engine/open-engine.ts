@@ -1,0 +1,28 @@
+/** Opens the engine's store in the place that a request names. */
+import type { EngineEvent, WasmStore } from '../gossipstore.js';
+import { unlessDefect } from './defects.js';
+import { openDirectory } from './directory.js';
+import type { RequestOf } from './host.js';
+import type { Bindings } from './load.js';
+import { loadRecoveryCopy } from './recovery-copy.js';
+
+/** @param superseded aborts when another tab has taken the store over */
+export async function openEngine(
+  { WasmStore }: Bindings,
+  request: RequestOf<'open'>,
+  superseded: AbortSignal,
+  onEvent: (event: EngineEvent) => void,
+): Promise<WasmStore> {
+  const { name, storage, simulation, takesOver = false } = request;
+  const recoveryCopy = hasRecoveryCopy(request) ? loadRecoveryCopy(name) : undefined;
+  const options = { ...request, recoveryCopy, needsToken: request.isInspection || request.token !== undefined };
+  if (simulation) return WasmStore.openSimulated(options, simulation.seed, simulation.environment.now(), onEvent);
+  if (storage === 'memory') return WasmStore.open(options, onEvent);
+  if (storage === 'indexeddb') return unlessDefect(WasmStore.openStored(options, takesOver, superseded, onEvent));
+  return unlessDefect(WasmStore.openRecords(options, await openDirectory(storage.folder, name), onEvent));
+}
+
+/** Also true if the store should be stored and cannot be: the copy makes it the same store. */
+export function hasRecoveryCopy({ storage, problem }: RequestOf<'open'>): boolean {
+  return storage === 'indexeddb' || problem !== undefined;
+}
