@@ -10,4 +10,15 @@ export function load({ converter }) {
       if (member.name === '[toStringTag]') project.removeReflection(member);
     }
   });
+  // `KeyValueStore` is not exported, so its methods are shown as those of `GossipStore`.
+  converter.on(
+    Converter.EVENT_RESOLVE_END,
+    ({ project }) => {
+      for (const member of Object.values(project.reflections)) {
+        if (member.inheritedFrom?.name.startsWith('KeyValueStore')) member.inheritedFrom = undefined;
+        if (member.name === 'GossipStore') member.typeHierarchy = undefined;
+      }
+    },
+    -1,
+  );
 }

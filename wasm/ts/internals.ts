@@ -1,23 +1,73 @@
 /**
- * The inside of a store, for `/inspect`, `/testing` and the adapters. These are bundled apart, so
- * they reach the store's code only through the objects here.
+ * The parts of one opening of a store. `/inspect`, `/testing` and the adapters are bundled apart,
+ * so they reach the store's code only through these objects.
  */
-import type { Collections } from './collections/collections.js';
-import type { Environment } from './engine/environment.js';
-import type { StoreHost } from './engine/host.js';
-import type { GossipStoreError } from './errors.js';
-import type { EngineHost } from './openings/registry.js';
-import type { Scheduler } from './operations/scheduler.js';
-import type { WatchedPrefixes } from './operations/watched-prefixes.js';
 
-export interface Internals {
-  /** The host of this opening, and the one that all openings share. */
-  readonly host: StoreHost;
-  readonly shared: EngineHost;
-  readonly scheduler: Scheduler;
-  readonly watched: WatchedPrefixes;
-  readonly collections: Collections;
-  readonly environment: Environment;
+import { Collections } from './collections/collections.js';
+import { SYSTEM } from './engine/environment.js';
+import { toError, toFailure } from './engine/failure.js';
+import type { Simulation } from './engine/host.js';
+import { StatusTracker } from './engine/status-tracker.js';
+import type { GossipStoreError } from './errors.js';
+import { StatusEvent, StoreErrorEvent } from './events.js';
+import { Files } from './files/files.js';
+import type { AcquiredStore } from './openings/open-stores.js';
+import { ChangeStreams } from './operations/changes.js';
+import { PendingWrites } from './operations/pending-writes.js';
+import { RangeReader } from './operations/range.js';
+import { Transactions } from './operations/transactions.js';
+import { Updates } from './operations/updates.js';
+import { WatchedPrefixes } from './operations/watched-prefixes.js';
+import { type Access, type Commit, Writer } from './operations/writer.js';
+import { KeyViews } from './views/key-views.js';
+import { Views } from './views/views.js';
+
+export type Internals = Readonly<ReturnType<typeof assemble>>;
+
+/** Creates the parts. `target` gets the events `status` and `error`. */
+export function assemble(
+  name: string,
+  acquired: AcquiredStore,
+  simulation: Simulation | undefined,
+  target: EventTarget,
+) {
+  const { host, shared, state, place } = acquired;
+  const { scheduler } = host;
+  const { limits, me } = state.opened;
+  const environment = simulation?.environment ?? SYSTEM;
+  const reportError = (error: unknown) => void target.dispatchEvent(new StoreErrorEvent(toError(toFailure(error))));
+  const files = new Files(host, place === 'memory' ? state : JSON.stringify([me, place, name]), simulation);
+  const status = new StatusTracker(state.status, (status) => target.dispatchEvent(new StatusEvent(status)));
+  const pending = new PendingWrites(status);
+  const watched = new WatchedPrefixes((prefixes) => host.watch(prefixes));
+  const views = new Views(state.revision, watched, reportError);
+  const keyViews = new KeyViews(views, scheduler, files);
+  const ranges = new RangeReader((request) => scheduler.call(request));
+  const base = { me, limits, environment, scheduler, files, status, pending, views, keyViews, ranges, reportError };
+
+  const writer = new Writer(base);
+  const updates = new Updates({ ...base, writer });
+  const commit = async (commit: Commit) => {
+    await writer.commit(commit);
+    ranges.skip(commit.writes.flatMap((write) => ('put' in write && !write.put[1] ? [write.put[0]] : [])));
+  };
+  const exclusive = (done: Promise<void>) =>
+    new Promise<Access>((resolve) => {
+      const hold = () => {
+        resolve(writer.exclusiveAccess());
+        return done;
+      };
+      void pending.add(scheduler.exclusive(hold));
+    });
+  const transactions = new Transactions(base, { read: (request) => scheduler.call(request), commit }, exclusive);
+  const collections = new Collections({ ...base, writer, updates, isInTransaction: () => transactions.isInCallback });
+  const isShared = state.status.storage.kind === 'indexeddb';
+  const streams = new ChangeStreams(
+    watched,
+    isShared ? (request) => scheduler.call({ call: 'catchUp', ...request }) : undefined,
+  );
   /** The errors of the last `error` events, the oldest first. */
-  readonly errors: { readonly at: number; readonly error: GossipStoreError }[];
+  const errors: { readonly at: number; readonly error: GossipStoreError }[] = [];
+  const opening = { host, shared, state, place, simulation };
+  return { ...base, ...opening, watched, writer, updates, transactions, collections, streams, errors };
 }

@@ -5,34 +5,14 @@
  */
 
 import { asyncDispose } from './built-in.js';
-import {
-  checkEntry,
-  checkFile,
-  checkFlag,
-  checkFunction,
-  checkIterable,
-  checkKey,
-  checkLimit,
-  checkOptions,
-  checkText,
-  checkTtl,
-} from './check.js';
-import { fromBytes, toBytes, toSink } from './codec/payload.js';
+import { checkFile, checkFlag, checkFunction, checkOptions } from './check.js';
 import { seedOrderKeys } from './collections/between.js';
 import type { Collection } from './collections/collection.js';
-import { Collections } from './collections/collections.js';
 import type { CollectionOptions } from './collections/row-format.js';
-import { SYSTEM } from './engine/environment.js';
-import { toError, toFailure } from './engine/failure.js';
-import type { HostEvent, Simulation, StoreHost } from './engine/host.js';
-import { put } from './engine/operation.js';
-import type { Place } from './engine/place.js';
-import { StatusTracker } from './engine/status-tracker.js';
-import type { StoreState } from './engine/store-state.js';
+import { CLOSED, toError, toFailure } from './engine/failure.js';
+import type { Simulation } from './engine/host.js';
 import { whenIdle } from './engine/tasks.js';
 import { GossipStoreError } from './errors.js';
-import { eventsOf, StatusEvent, StoreErrorEvent, StoreEventTarget } from './events.js';
-import { asFile } from './files/attachments.js';
 import {
   applyBackup,
   checkExport,
@@ -42,11 +22,10 @@ import {
   readBackup,
   writeBackup,
 } from './files/backup.js';
-import { Files } from './files/files.js';
-import type { Storable } from './files/stored-file.js';
-import type { Limits, MemberChange, Restored, Status, ValueBytes } from './gossipstore.js';
-import type { Internals } from './internals.js';
-import { accessErrors } from './membership/access.js';
+import type { MemberChange, Restored, Status } from './gossipstore.js';
+import { dispatchHostEvents } from './host-events.js';
+import { assemble } from './internals.js';
+import { KeyValueStore } from './key-value-store.js';
 import {
   checkInvite,
   type Invitation,
@@ -58,47 +37,15 @@ import { join } from './membership/join.js';
 import { checkLink, type LinkOptions, type OpenLinkOptions, openLink, toLink } from './membership/link.js';
 import { Members } from './membership/members.js';
 import { type AcquiredStore, acquire, acquireSimulated } from './openings/open-stores.js';
-import {
-  type BatchOptions,
-  checkBatch,
-  checkExpiringBatch,
-  type EncodeItem,
-  type ExpiringBatchOptions,
-  KeySplitter,
-  writeBatch,
-} from './operations/batch.js';
-import { type Change, ChangeStreams, type ChangesOptions, checkChanges } from './operations/changes.js';
-import { Counter } from './operations/counter.js';
-import { PendingWrites } from './operations/pending-writes.js';
+import { type Change, type ChangesOptions, checkChanges } from './operations/changes.js';
 import type { Presence } from './operations/presence.js';
-import { checkRange, type Range, RangeReader } from './operations/range.js';
-import type { Scheduler } from './operations/scheduler.js';
-import {
-  checkContext,
-  checkSet,
-  decodeSiblings,
-  type ExpiryOptions,
-  type SetOptions,
-  type Siblings,
-  type WriteOptions,
-} from './operations/siblings.js';
 import { checkSynced, type SyncedOptions, untilSynced } from './operations/synced.js';
 import type { Transaction } from './operations/transaction.js';
-import { Transactions } from './operations/transactions.js';
-import { Updates } from './operations/updates.js';
-import { WatchedPrefixes } from './operations/watched-prefixes.js';
-import { type Commit, Writer } from './operations/writer.js';
 import { type CheckedOptions, checkOpen, type EngineOptions, type ForgetOptions, type OpenOptions } from './options.js';
 import { forget } from './storage/forget.js';
 import { type ListedStore, type ListOptions, list } from './storage/list.js';
 import { type Rescued, rescue } from './storage/rescue.js';
 import { type UploadOptions, type UploadResult, upload } from './storage/upload.js';
-import { type KeyQuery, KeyViews } from './views/key-views.js';
-import type { ListView, View } from './views/view.js';
-import { Views } from './views/views.js';
-
-/** How many past errors an inspector can show. */
-const ERRORS_KEPT = 100;
 
 /**
  * A replicated key-value store. Every call works offline. Writes are exchanged with other replicas
@@ -108,28 +55,8 @@ const ERRORS_KEPT = 100;
  * that was not awaited. An `async` transaction is the exception: it takes effect at its commit.
  * And while a file is being added, later calls pass it unless they concern its key or row.
  */
-export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
-  readonly #host: StoreHost;
-  readonly #files: Files;
-  readonly #state: StoreState;
-  readonly #place: Place;
-  readonly #limits: Limits;
-  readonly #status: StatusTracker;
-  readonly #scheduler: Scheduler;
-  readonly #pending: PendingWrites;
-  readonly #writer: Writer;
-  readonly #updates: Updates;
-  readonly #transactions: Transactions<V>;
-  readonly #ranges = new RangeReader((request) => this.#scheduler.call(request));
-  readonly #streams: ChangeStreams;
-  readonly #views: Views;
-  readonly #keyViews: KeyViews;
-  readonly #collections: Collections;
-  readonly #simulation: Simulation | undefined;
-  #isClosed = false;
+export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
   #closing: Promise<void> | undefined;
-  /** The codes of the errors about access that still apply, and were reported. */
-  #reportedAccess: readonly string[] = [];
 
   /** The members, with their names and roles, and the open invitations. */
   readonly members: Members;
@@ -150,96 +77,15 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    */
   readonly me: string;
 
-  /** @internal */
-  readonly internals: Internals;
-
-  private constructor(
-    { name }: CheckedOptions,
-    { host, shared, state, place, presence }: AcquiredStore,
-    simulation?: Simulation,
-  ) {
-    super();
-    const environment = simulation?.environment ?? SYSTEM;
-    this.#simulation = simulation;
-    const { opened } = state;
-    const { limits, me } = opened;
+  private constructor({ name }: CheckedOptions, acquired: AcquiredStore, simulation?: Simulation) {
+    super((target) => assemble(name, acquired, simulation, target));
+    const { store, me, members } = acquired.state.opened;
     this.name = name;
-    this.id = opened.store;
+    this.id = store;
     this.me = me;
-    this.presence = presence as Presence<P>;
-    const files = new Files(host, place === 'memory' ? state : JSON.stringify([me, place, name]), simulation);
-    this.#host = host;
-    this.#files = files;
-    this.#state = state;
-    this.#place = place;
-    this.#limits = limits;
-    const reportError = (error: unknown) => this.reportError(error);
-    const status = new StatusTracker(opened.status, (status) => this.dispatchEvent(new StatusEvent(status)));
-    const { scheduler } = host;
-    const pending = new PendingWrites(status);
-    const watched = new WatchedPrefixes((prefixes) => host.watch(prefixes));
-    const views = new Views(opened.revision, watched, reportError);
-    this.#keyViews = new KeyViews(views, scheduler, files);
-    const writer = new Writer({ scheduler, files, views, keyViews: this.#keyViews, status, environment });
-    const updates = new Updates({ limits, files, scheduler, writer, views, environment });
-    this.#status = status;
-    this.#scheduler = scheduler;
-    this.#pending = pending;
-    this.#views = views;
-    this.#writer = writer;
-    this.#updates = updates;
-    this.members = new Members(opened.members, (change) => this.#changeMembers(change));
-    const commit = async (commit: Commit) => {
-      await writer.commit(commit);
-      this.#ranges.skip(commit.writes.flatMap((write) => ('put' in write && !write.put[1] ? [write.put[0]] : [])));
-    };
-    this.#transactions = new Transactions(
-      { limits, files },
-      { read: (request) => scheduler.call(request), commit },
-      (done) => {
-        return new Promise((resolve) => {
-          const hold = () => {
-            resolve(writer.exclusiveAccess());
-            return done;
-          };
-          void pending.add(scheduler.exclusive(hold));
-        });
-      },
-    );
-    const isShared = opened.status.storage.kind === 'indexeddb';
-    this.#streams = new ChangeStreams(
-      watched,
-      isShared ? (request) => scheduler.call({ call: 'catchUp', ...request }) : undefined,
-    );
-    const isInTransaction = () => this.#transactions.isInCallback;
-    this.#collections = new Collections({
-      me,
-      environment,
-      limits,
-      files,
-      scheduler,
-      writer,
-      updates,
-      views,
-      pending,
-      isInTransaction,
-      reportError,
-    });
-    this.internals = { host, shared, scheduler, watched, collections: this.#collections, environment, errors: [] };
-    // Hidden from `console.log`, and from tools that copy or observe the store.
-    Object.defineProperty(this, 'internals', { enumerable: false });
-    Object.freeze(this.internals);
-    this.addEventListener('error', ({ error }) => {
-      if (this.internals.errors.push({ at: environment.now(), error }) > ERRORS_KEPT) this.internals.errors.shift();
-    });
-    host.subscribe((event) => this.#onHostEvent(event));
-    // Deferred, so that the caller of `open` can add a listener first.
-    if (accessErrors(opened.status).length > 0) setTimeout(() => this.#reportAccess());
-    const { lost } = opened.status.storage;
-    if (lost !== undefined) {
-      const error = new GossipStoreError('StorageLost', `the stored data was lost: ${lost}`);
-      setTimeout(() => this.dispatchEvent(new StoreErrorEvent(error)));
-    }
+    this.presence = acquired.presence as Presence<P>;
+    this.members = new Members(members, (change) => this.#changeMembers(change));
+    dispatchHostEvents(this, this.internals, this.members);
   }
 
   /**
@@ -356,7 +202,9 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
     const backup = await readBackup(checkFile('import', file));
     const store = await GossipStore.open<V, P>(name, options);
     try {
-      await applyBackup(backup, store.#files, {}, (snapshot) => store.#scheduler.call({ call: 'import', snapshot }));
+      await applyBackup(backup, store.internals.files, {}, (snapshot) =>
+        store.internals.scheduler.call({ call: 'import', snapshot }),
+      );
       return store;
     } catch (error) {
       await store.close();
@@ -374,20 +222,12 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   }
 
   /**
-   * The number of keys that have a value, as of the last change that this tab has received. Rows do
-   * not count.
-   */
-  get size(): number {
-    return this.#state.size;
-  }
-
-  /**
    * Where the data is stored, which members are connected, and why something does not work. A new
    * object after each `status` event, at most about 0.1 s old. `sync` and `pending` include the
    * writes of this tab as soon as their calls return.
    */
   get status(): Status {
-    return this.#status.current;
+    return this.internals.status.current;
   }
 
   /**
@@ -413,163 +253,12 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
   }
 
   /**
-   * Sets the value of a key. Resolves when the write is durable on this device; it is sent to peers
-   * at the same time. A `Blob` or `File` is stored as a file, and read as a `StoredFile`.
-   */
-  set(key: string, value: Storable<V>, options?: SetOptions): Promise<void> {
-    // Not an `async` function, because that would make one more promise for each write.
-    try {
-      return this.#writer.write(put(checkKey(key, this.#limits), toBytes(value, 0), options && checkSet(options)));
-    } catch (error) {
-      return Promise.reject(error);
-    }
-  }
-
-  /**
-   * Returns the value of a key, or `undefined`. Of concurrent values it returns the winner: the
-   * latest by its writer's clock, the same on every replica.
-   */
-  async get<T = V>(key: string): Promise<T | undefined> {
-    const [bytes] = await this.#scheduler.call({ call: 'get', keys: [checkKey(key, this.#limits)] });
-    return fromBytes<T>(bytes, this.#files);
-  }
-
-  /**
-   * Returns when the value of a key expires, in milliseconds since 1970. `undefined` if it does
-   * not, or if there is none.
-   */
-  async expiresAt(key: string): Promise<number | undefined> {
-    return this.#scheduler.call({ call: 'expiry', key: checkKey(key, this.#limits) });
-  }
-
-  /** Returns whether the key has a value. */
-  async has(key: string): Promise<boolean> {
-    return this.#scheduler.call({ call: 'has', key: checkKey(key, this.#limits) });
-  }
-
-  /**
-   * Deletes a key. Resolves when that is durable on this device. Does nothing if the key has no
-   * value.
-   */
-  async delete(key: string, options?: WriteOptions): Promise<void> {
-    checkKey(key, this.#limits);
-    const deleted = this.#writer.write(put(key, undefined, options && { context: checkContext('delete', options) }));
-    this.#ranges.skip([key]);
-    await deleted;
-  }
-
-  /**
-   * Returns the counter under a key. Concurrent increments by several replicas add up. Nothing is
-   * written before the first `increment` or `decrement`.
-   */
-  counter(key: string): Counter {
-    const keys = [checkKey(key, this.#limits)];
-    return new Counter(key, {
-      add: (amount) => this.#writer.write({ add: [key, amount] }),
-      read: async () => (await this.#scheduler.call({ call: 'get', keys }))[0],
-    });
-  }
-
-  /**
-   * Deletes every key and row, on all replicas (`forget` affects this device alone). Concurrent
-   * writes of peers survive.
-   */
-  async clear(): Promise<void> {
-    this.#ranges.skip(undefined);
-    await this.#writer.clear();
-  }
-
-  /**
-   * Writes many entries, in as few transactions as gossip can carry. All keys and values are
-   * checked first: if one cannot be stored, nothing is written. The batch as a whole is not atomic
-   * (`transaction` is). Later calls wait for it, and views show one above 300 KB as it is stored.
-   * A `Blob` is read only in its turn, so one that cannot be read fails alone.
-   */
-  async setMany(
-    entries: Iterable<readonly [key: string, value: Storable<V>]>,
-    options?: ExpiringBatchOptions,
-  ): Promise<void> {
-    checkIterable('setMany', 'entries, each an array of a key and a value', entries);
-    const batch = checkExpiringBatch('setMany', options);
-    await this.#writeMany(entries, batch, (entry, index, values) => {
-      const [key, value] = checkEntry('setMany', entry, index);
-      const checked = checkKey(key, this.#limits);
-      if (asFile(value)) return put(checked, toBytes(value, 0), batch);
-      toSink(value, values);
-      return checked;
-    });
-  }
-
-  /** Deletes many keys, in batches as `setMany` does. */
-  async deleteMany(keys: Iterable<string>, options?: BatchOptions): Promise<void> {
-    checkIterable('deleteMany', 'keys', keys);
-    const deleted: string[] = [];
-    await this.#writeMany(keys, checkBatch('deleteMany', options), (key, _, values) => {
-      values.delete();
-      deleted.push(checkKey(key, this.#limits));
-      return key;
-    });
-    this.#ranges.skip(deleted);
-  }
-
-  /** Returns the values of these keys, in the same order, all read at one moment. */
-  async getMany<T = V>(keys: Iterable<string>): Promise<(T | undefined)[]> {
-    const checked = Array.from(checkIterable('getMany', 'keys', keys), (key) => checkKey(key, this.#limits));
-    const values = await this.#scheduler.call({ call: 'get', keys: checked });
-    return values.map((bytes) => fromBytes<T>(bytes, this.#files));
-  }
-
-  /**
-   * Returns all concurrent values of a key and their context. For a key without a value the list is
-   * empty, and its context can be used for writing, too.
-   */
-  async getSiblings<T = V>(key: string): Promise<Siblings<T>> {
-    checkKey(key, this.#limits);
-    return decodeSiblings<T>(await this.#scheduler.call({ call: 'siblings', key }), this.#files);
-  }
-
-  /**
-   * Returns a live view of the entries under a prefix, as a map in key order, or of one key's
-   * value. It is read synchronously, for rendering: `view.current` includes the writes of this tab
-   * as soon as the call returns. Calls with equal arguments return the same view.
-   */
-  view<T = V>(query: KeyQuery): ListView<ReadonlyMap<string, T>, [key: string, value: T]>;
-  view<T = V>(key: string): View<T | undefined>;
-  view<T = V>(target: string | KeyQuery): View<T | undefined> | View<ReadonlyMap<string, T>> {
-    if (typeof target === 'string') return this.#keyViews.value<T>(checkKey(target, this.#limits));
-    const { prefix, reverse, limit } = checkOptions('view', target, ['prefix', 'reverse', 'limit']);
-    const text = checkText('view', 'prefix', prefix) ?? '';
-    return this.#keyViews.entries<T>(text, checkFlag('view', 'reverse', reverse), checkLimit('view', limit));
-  }
-
-  /**
    * Returns the collection of this name: rows whose fields merge one by one. Rows are apart from
    * plain keys. Calls with equal options, and the same `schema` and `upgrade`, return the same
    * object, and a call without options returns the latest one.
    */
   collection<T extends object = Record<string, unknown>>(name: string, options?: CollectionOptions<T>): Collection<T> {
-    return this.#collections.get(name, options);
-  }
-
-  /**
-   * Replaces the value of a key by one that depends on it: `update('version', (n = 0) => n + 1)`.
-   * `undefined` deletes the key. As in a transaction, `change` is run again if the key has changed
-   * meanwhile. Later calls wait for it.
-   */
-  async update<T = V>(
-    key: string,
-    change: (value: T | undefined) => T | undefined,
-    options?: ExpiryOptions,
-  ): Promise<void> {
-    const ttl = checkTtl('update', checkOptions('update', options, ['ttl']).ttl);
-    checkFunction('update', 'change', change);
-    checkKey(key, this.#limits);
-    const apply = async (tx: Transaction) => {
-      const value = change(await tx.get<T>(key));
-      if (value === undefined) tx.delete(key);
-      else tx.set(key, value, { ttl });
-    };
-    await this.#pending.add(this.#updates.add(async (tx) => tx.sequence(key, () => apply(tx))));
+    return this.internals.collections.get(name, options);
   }
 
   /**
@@ -584,9 +273,10 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * views, when it is committed. `synced` waits for it, so do not await that inside the callback.
    */
   async transaction<T>(work: (tx: Transaction<V>) => T | PromiseLike<T>): Promise<T> {
+    const { pending, transactions, views } = this.internals;
     checkFunction('transaction', 'work', work);
-    const result = await this.#pending.addTransaction(this.#transactions.run(work));
-    await this.#views.settled();
+    const result = await pending.addTransaction(transactions.run(work));
+    await views.settled();
     return result;
   }
 
@@ -598,22 +288,22 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * durable.
    */
   async undo(): Promise<void> {
-    await this.#pending.add(this.#writer.reverse('undo'));
+    await this.internals.pending.add(this.internals.writer.reverse('undo'));
   }
 
   /** Repeats the changes that `undo` has last undone. */
   async redo(): Promise<void> {
-    await this.#pending.add(this.#writer.reverse('redo'));
+    await this.internals.pending.add(this.internals.writer.reverse('redo'));
   }
 
   /** Whether there is something to undo. */
   get canUndo(): boolean {
-    return this.#writer.history.can('undo');
+    return this.internals.writer.history.can('undo');
   }
 
   /** Whether there is something to redo. */
   get canRedo(): boolean {
-    return this.#writer.history.can('redo');
+    return this.internals.writer.history.can('redo');
   }
 
   /**
@@ -621,11 +311,12 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * `GossipStore.import`. Files that this device lacks are fetched; progress counts their bytes.
    */
   async export(options?: ExportOptions): Promise<Blob> {
+    const { pending, scheduler, files } = this.internals;
     const checked = checkExport(options);
     checked.signal?.throwIfAborted();
-    this.#pending.flush();
-    const exported = await this.#scheduler.exclusive(() => this.#scheduler.callNow({ call: 'export' }));
-    return writeBackup(exported, this.#files, checked);
+    pending.flush();
+    const exported = await scheduler.exclusive(() => scheduler.callNow({ call: 'export' }));
+    return writeBackup(exported, files, checked);
   }
 
   /**
@@ -637,60 +328,16 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * Progress counts the bytes of files, and `signal` ends it only until they are added.
    */
   async restore(backup: Blob | ArrayBuffer | Uint8Array, options?: RestoreOptions): Promise<Restored> {
+    const { scheduler, files, pending, views } = this.internals;
     const blob = checkFile('restore', backup);
     const { keepNewKeys: keepsNew = false, ...rest } = checkRestore(options);
-    const apply = (snapshot: Uint8Array) => this.#scheduler.callNow({ call: 'restore', snapshot, keepsNew });
-    const restore = async () => applyBackup(await readBackup(blob), this.#files, rest, apply);
-    this.#pending.flush();
-    const { revision, ...restored } = await this.#pending.add(this.#scheduler.exclusive(restore));
-    this.#views.expect(revision);
-    await this.#views.settled();
+    const apply = (snapshot: Uint8Array) => scheduler.callNow({ call: 'restore', snapshot, keepsNew });
+    const restore = async () => applyBackup(await readBackup(blob), files, rest, apply);
+    pending.flush();
+    const { revision, ...restored } = await pending.add(scheduler.exclusive(restore));
+    views.expect(revision);
+    await views.settled();
     return restored;
-  }
-
-  /**
-   * Iterates over the entries of a range in key order. It visits the keys that exist when the loop
-   * begins, except those that are deleted before the loop reaches them. So it ends even if entries
-   * are added meanwhile. Entries are read in pages of up to 256 keys, so a value may be as old as
-   * the first of its page.
-   */
-  entries<T = V>(range?: Range): AsyncGenerator<[key: string, value: T], undefined, undefined> {
-    return this.#ranges.read(checkRange('entries', range), { values: true }, (key, bytes) => [
-      key,
-      fromBytes<T>(bytes as ValueBytes, this.#files),
-    ]);
-  }
-
-  /** Returns the entries of a range as an array in key order. */
-  async toArray<T = V>(range?: Range): Promise<[key: string, value: T][]> {
-    const checked = checkRange('toArray', range);
-    const entries: [key: string, value: T][] = [];
-    const iterator = this.#ranges.read(checked, { values: true, bulk: true }, (key, bytes) => {
-      entries.push([key, fromBytes<T>(bytes as ValueBytes, this.#files)]);
-    });
-    for await (const _ of iterator);
-    return entries;
-  }
-
-  /** Iterates over the keys of a range in order, as `entries` does. */
-  keys(range?: Range): AsyncGenerator<string, undefined, undefined> {
-    return this.#ranges.read(checkRange('keys', range), { values: false }, (key) => key);
-  }
-
-  /** Iterates over the values of a range in key order, as `entries` does. */
-  values<T = V>(range?: Range): AsyncGenerator<T, undefined, undefined> {
-    return this.#ranges.read(checkRange('values', range), { values: true }, (_, bytes) =>
-      fromBytes<T>(bytes as ValueBytes, this.#files),
-    );
-  }
-
-  /** Iterates over the keys of a range that have more than one value, as `entries` does. */
-  conflicts(range?: Range): AsyncGenerator<string, undefined, undefined> {
-    return this.#ranges.read(checkRange('conflicts', range), { values: false, conflicts: true }, (key) => key);
-  }
-
-  [Symbol.asyncIterator](): AsyncGenerator<[key: string, value: V], undefined, undefined> {
-    return this.entries();
   }
 
   /**
@@ -700,8 +347,8 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    */
   changes<T = V>(options?: ChangesOptions): AsyncIterableIterator<Change<T>, undefined, undefined> {
     const { prefix, signal } = checkChanges(options);
-    if (this.#isClosed) throw new GossipStoreError('Closed', 'the store is closed; open it again');
-    return this.#streams.open<T>(prefix, signal, this.#files);
+    if (this.#closing) throw toError(CLOSED);
+    return this.internals.streams.open<T>(prefix, signal, this.internals.files);
   }
 
   /**
@@ -712,18 +359,19 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * Rejects if this member was removed, or its invitation was refused.
    */
   async synced(options?: SyncedOptions): Promise<void> {
+    const { pending, simulation, scheduler, host, views, writer } = this.internals;
     const checked = checkSynced(options);
-    await this.#pending.allSettled(checked.signal);
+    await pending.allSettled(checked.signal);
     // Adding a file is real work, for which a simulated network does not wait.
-    if (this.#simulation) await this.#scheduler.call({ call: 'status' });
+    if (simulation) await scheduler.call({ call: 'status' });
     const synced = untilSynced(checked, {
-      call: (request) => this.#scheduler.call(request),
-      subscribe: (listener) => this.#host.subscribe(listener),
+      call: (request) => scheduler.call(request),
+      subscribe: (listener) => host.subscribe(listener),
     });
-    await (this.#simulation?.run(synced) ?? synced);
-    if (this.#views.isEmpty) return;
+    await (simulation?.run(synced) ?? synced);
+    if (views.isEmpty) return;
     // The reply to an empty transaction has the revision that includes the received changes.
-    await this.#writer.commit({ writes: [], reads: {} });
+    await writer.commit({ writes: [], reads: {} });
   }
 
   /**
@@ -732,12 +380,12 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * `reconnect`, or until no tab has the store open. `status.disconnected` shows it.
    */
   async disconnect(): Promise<void> {
-    await this.#scheduler.call({ call: 'setDisconnected', disconnected: true });
+    await this.internals.scheduler.call({ call: 'setDisconnected', disconnected: true });
   }
 
   /** Ends `disconnect`. It does not wait for members; `synced` does. */
   async reconnect(): Promise<void> {
-    await this.#scheduler.call({ call: 'setDisconnected', disconnected: false });
+    await this.internals.scheduler.call({ call: 'setDisconnected', disconnected: false });
   }
 
   /**
@@ -747,18 +395,22 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    */
   async eraseMailbox(options?: { discard?: boolean | undefined }): Promise<void> {
     const { discard } = checkOptions('eraseMailbox', options, ['discard']);
-    await this.#scheduler.call({ call: 'eraseMailbox', discard: checkFlag('eraseMailbox', 'discard', discard) });
+    await this.internals.scheduler.call({
+      call: 'eraseMailbox',
+      discard: checkFlag('eraseMailbox', 'discard', discard),
+    });
     // An event that is still throttled must not leave "saved" standing.
-    await this.#scheduler.call({ call: 'status' });
+    await this.internals.scheduler.call({ call: 'status' });
   }
 
   /** Deletes the store from this device only; see `GossipStore.forget`. */
   async forget(options?: Pick<ForgetOptions, 'discard'>): Promise<void> {
+    const { pending, scheduler, place } = this.internals;
     const { discard } = checkOptions('forget', options, ['discard']);
-    const pending = !discard && this.#pending.allSettled();
-    if (pending) await pending;
+    const settled = !discard && pending.allSettled();
+    if (settled) await settled;
     // A write between the check and the deletion would be lost.
-    await this.#scheduler.exclusive(async () => forget(this.name, this.#place, discard));
+    await scheduler.exclusive(async () => forget(this.name, place, discard));
   }
 
   /**
@@ -767,15 +419,14 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * harmless.
    */
   close(): Promise<void> {
-    this.#pending.flush();
-    this.#isClosed = true;
+    this.internals.pending.flush();
     this.#closing ??= this.#close();
     return this.#closing;
   }
 
   /** @internal Dispatches an `error` event, also for the adapters. */
   reportError(error: unknown): void {
-    this.dispatchEvent(new StoreErrorEvent(toError(toFailure(error))));
+    this.internals.reportError(error);
   }
 
   /**
@@ -783,64 +434,30 @@ export class GossipStore<V = unknown, P = unknown> extends StoreEventTarget {
    * `synced` and `forget` count it from now on. It must not reject.
    */
   deferWrite(write: () => Promise<unknown> | undefined): void {
-    this.#pending.defer(write);
+    this.internals.pending.defer(write);
   }
 
   [asyncDispose](): Promise<void> {
     return this.close();
   }
 
-  async #writeMany<T>(items: Iterable<T>, options: ExpiringBatchOptions, encodeItem: EncodeItem<T>): Promise<void> {
-    const splitter = new KeySplitter(this.#limits, options.ttl, encodeItem);
-    await this.#pending.add(writeBatch(items, splitter, this.#writer.batchTarget(), options));
-  }
-
   #changeMembers(change: MemberChange): Promise<string> {
-    return this.#pending.add(this.#scheduler.call({ call: 'changeMembers', change }));
-  }
-
-  #reportAccess(): void {
-    const [errors, reported] = [accessErrors(this.status), this.#reportedAccess];
-    this.#reportedAccess = errors.map(({ code }) => code);
-    for (const error of errors) if (!reported.includes(error.code)) this.dispatchEvent(new StoreErrorEvent(error));
-  }
-
-  #onHostEvent(event: HostEvent): void {
-    if (event.event === 'members') this.members.update(event.list);
-    if (event.event === 'reopened') this.#collections.onReopened();
-    for (const consumer of [this.#views, this.#streams]) {
-      try {
-        consumer.onHostEvent(event);
-      } catch (error) {
-        this.reportError(error);
-      }
-    }
-    if (event.event === 'status') {
-      this.#status.report(event.status);
-      this.#reportAccess();
-    }
-    // Another opening of this page may have deleted the store.
-    if (this.#host.hasEnded) this.#views.end();
-    for (const domEvent of eventsOf(event)) {
-      // The engine has stopped, or the store was deleted: no more changes will come.
-      const isFatal = domEvent instanceof StoreErrorEvent && ['Internal', 'Forgotten'].includes(domEvent.error.code);
-      if (isFatal) this.#streams.fail(domEvent.error);
-      this.dispatchEvent(domEvent);
-    }
+    return this.internals.pending.add(this.internals.scheduler.call({ call: 'changeMembers', change }));
   }
 
   async #close(): Promise<void> {
-    this.#streams.end();
-    const pending = this.#pending.operationsSettled();
-    if (pending) await pending;
-    this.#views.end();
+    const { streams, pending, views, scheduler, files } = this.internals;
+    streams.end();
+    const settled = pending.operationsSettled();
+    if (settled) await settled;
+    views.end();
     try {
-      await this.#scheduler.write(() => this.#scheduler.callNow({ call: 'close' }));
+      await scheduler.write(() => scheduler.callNow({ call: 'close' }));
     } catch (error) {
       // An engine that has stopped has nothing left to close.
       if (!(error instanceof GossipStoreError && ['Closed', 'Internal'].includes(error.code))) throw error;
     } finally {
-      this.#files.end();
+      files.end();
     }
   }
 }

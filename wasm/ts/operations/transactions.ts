@@ -32,7 +32,7 @@ const TURN_TIMEOUT_MS = 100;
  * callback runs. At the commit the engine checks in one step that the keys that were read are
  * unchanged, and writes. If one has changed, the callback is run again.
  */
-export class Transactions<V> {
+export class Transactions {
   readonly #store: TransactionStore;
   readonly #access: Access;
   readonly #exclusive: Exclusive | undefined;
@@ -51,7 +51,7 @@ export class Transactions<V> {
    * Runs a callback until its transaction is committed. A callback that returns synchronously keeps
    * its place among the calls, so a later read sees its writes.
    */
-  async run<T>(callback: (tx: Transaction<V>) => T | PromiseLike<T>): Promise<T> {
+  async run<V, T>(callback: (tx: Transaction<V>) => T | PromiseLike<T>): Promise<T> {
     let release = () => {};
     const exclusive = () => this.#exclusive?.(new Promise((resolve) => (release = resolve)));
     try {
@@ -61,7 +61,7 @@ export class Transactions<V> {
     }
   }
 
-  async #repeat<T>(
+  async #repeat<V, T>(
     callback: (tx: Transaction<V>) => T | PromiseLike<T>,
     exclusive: () => Promise<Access> | undefined,
   ): Promise<T> {
@@ -106,7 +106,7 @@ export class Transactions<V> {
     throw new GossipStoreError('TransactionConflict', `the transaction wrote nothing: ${reason}; ${remedy}`);
   }
 
-  #call<T>(callback: (tx: Transaction<V>) => T, tx: Transaction<V>): T {
+  #call<V, T>(callback: (tx: Transaction<V>) => T, tx: Transaction<V>): T {
     const wasInCallback = this.isInCallback;
     this.isInCallback = true;
     try {

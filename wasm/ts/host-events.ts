@@ -1,0 +1,54 @@
+import { eventsOf, StoreErrorEvent, type StoreEventTarget } from './events.js';
+import type { Internals } from './internals.js';
+import { accessErrors } from './membership/access.js';
+import type { Members } from './membership/members.js';
+
+/** How many past errors an inspector can show. */
+const ERRORS_KEPT = 100;
+
+/** Passes the events of an opening's host to its parts, and then to the application. */
+export function dispatchHostEvents(target: StoreEventTarget, internals: Internals, members: Members): void {
+  const { host, status, views, streams, collections, errors, environment, reportError } = internals;
+  target.addEventListener('error', ({ error }) => {
+    if (errors.push({ at: environment.now(), error }) > ERRORS_KEPT) errors.shift();
+  });
+
+  /** The codes of the errors about access that still apply, and were reported. */
+  let reportedAccess: readonly string[] = [];
+  const reportAccess = () => {
+    const all = accessErrors(status.current);
+    const unreported = all.filter(({ code }) => !reportedAccess.includes(code));
+    reportedAccess = all.map(({ code }) => code);
+    for (const error of unreported) target.dispatchEvent(new StoreErrorEvent(error));
+  };
+
+  host.subscribe((event) => {
+    if (event.event === 'members') members.update(event.list);
+    if (event.event === 'reopened') collections.onReopened();
+    for (const consumer of [views, streams]) {
+      try {
+        consumer.onHostEvent(event);
+      } catch (error) {
+        reportError(error);
+      }
+    }
+    if (event.event === 'status') {
+      status.report(event.status);
+      reportAccess();
+    }
+    // Another opening of this page may have deleted the store.
+    if (host.hasEnded) views.end();
+    for (const domEvent of eventsOf(event)) {
+      // The engine has stopped, or the store was deleted: no more changes will come.
+      const isFatal = domEvent instanceof StoreErrorEvent && ['Internal', 'Forgotten'].includes(domEvent.error.code);
+      if (isFatal) streams.fail(domEvent.error);
+      target.dispatchEvent(domEvent);
+    }
+  });
+
+  // Deferred, so that the caller of `open` can add a listener first.
+  if (accessErrors(status.current).length > 0) setTimeout(reportAccess);
+  const { lost } = status.current.storage;
+  if (lost !== undefined)
+    setTimeout(() => reportError({ code: 'StorageLost', message: `the stored data was lost: ${lost}` }));
+}
