@@ -159,8 +159,8 @@ impl Member {
         };
         let batch_size = 1_000.min(10 * MIB / (case.key_bytes + case.value_bytes));
         for first in (0..case.entries).step_by(batch_size) {
-            let writes = (first..case.entries.min(first + batch_size)).map(write).collect();
-            let (id, command) = (CommandId(0), Command::Transact(writes));
+            let writes = (first..case.entries.min(first + batch_size)).map(write);
+            let (id, command) = (CommandId(0), Command::write(writes));
             self.feed(Input::Command { id, command })?;
             while self.write(Maintenance::None)? {}
         }

@@ -41,6 +41,8 @@ pub enum Mutation {
     ContentsIgnored,
     /// A put without a context removes all siblings, also those that plain reads never showed.
     HiddenSuperseded,
+    /// A write that waits for a merge supersedes the winners after that merge.
+    WinnersReadLate,
     /// A peer may bring any number of authors.
     AuthorsUnlimited,
     /// A session may make the frontier longer than a replica accepts when it is opened.
@@ -137,7 +139,7 @@ pub enum Mutation {
 
 impl Mutation {
     /// The deliberate bugs of replication.
-    pub const OF_REPLICATION: [Self; 18] = [
+    pub const OF_REPLICATION: [Self; 19] = [
         Self::ContextAtHello,
         Self::VisibleBeforeEnd,
         Self::VectorOverGaps,
@@ -154,6 +156,7 @@ impl Mutation {
         Self::AuthorKeptOffline,
         Self::ContentsIgnored,
         Self::HiddenSuperseded,
+        Self::WinnersReadLate,
         Self::AuthorsUnlimited,
         Self::TipsUnlimited,
     ];

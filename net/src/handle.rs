@@ -95,7 +95,7 @@ impl Handle {
     /// The future resolves when the transaction is durable. The write happens even if the future is
     /// not awaited.
     pub fn transact(&self, writes: Vec<Write>) -> impl Future<Output = Result<(), StoreError>> + 'static {
-        self.command(Command::Transact(writes))
+        self.command(Command::write(writes))
     }
 
     /// Deletes every key. Otherwise like [`Handle::transact`].
@@ -122,7 +122,7 @@ impl Handle {
     /// # Errors
     /// Fails if the storage cannot be read, or like [`Handle::transact`].
     pub async fn write(&self, mut batch: WriteBatch) -> Result<Outcome, StoreError> {
-        if let Some(values) = self.load_for(&batch) {
+        if let Some(values) = self.load_for(&mut batch) {
             batch.values.extend(values.await?);
         }
         let (executed, durable) = self.submit(batch, None);
@@ -134,9 +134,16 @@ impl Handle {
     /// no value from the storage.
     pub fn load_for(
         &self,
-        batch: &WriteBatch,
+        batch: &mut WriteBatch,
     ) -> Option<impl Future<Output = Result<Vec<(Dot, Value)>, StorageError>> + use<>> {
-        let evicted = self.read(|replica| batch.evicted_values(replica.store()));
+        let evicted = self.read(|replica| {
+            let evicted = batch.evicted_values(replica.store());
+            if !evicted.is_empty() {
+                // The batch must not supersede writes of others that arrive during the read.
+                batch.view = Some(replica.causal_view(&batch.operations));
+            }
+            evicted
+        });
         (!evicted.is_empty()).then(|| self.load(evicted))
     }
 

@@ -64,7 +64,7 @@ impl Node {
 
     /// Executes one transaction.
     pub fn transact(&mut self, writes: Vec<Write>) {
-        self.command(Command::Transact(writes));
+        self.command(Command::write(writes));
     }
 
     pub fn command(&mut self, command: Command) {

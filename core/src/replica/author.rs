@@ -1,7 +1,7 @@
 //! The author id under which this opening writes.
 
 use super::{Replica, VersionVector};
-use crate::id::Dot;
+use crate::id::{AuthorId, Dot};
 
 impl Replica {
     /// Continues under the author id of an earlier opening, whose last event is `last`. Returns
@@ -22,8 +22,16 @@ impl Replica {
 
     /// Continues under this author id although that violates the protocol: a deliberate bug.
     #[cfg(feature = "mutations")]
-    pub fn resume_author(&mut self, author: Option<crate::id::AuthorId>) {
+    pub fn resume_author(&mut self, author: Option<AuthorId>) {
         self.commands.author = author;
+    }
+
+    /// Returns the author id of the next event.
+    pub(super) fn next_author(&mut self) -> AuthorId {
+        let draw = || self.random.author(self.config.member);
+        self.commands
+            .author
+            .unwrap_or_else(|| *self.commands.unused_author.get_or_insert_with(draw))
     }
 
     /// Notes that an event exists. If it has this replica's author id but is unknown here, another

@@ -1,27 +1,17 @@
-//! Validates commands, then executes or queues them.
+//! Accepts commands, then executes or queues them.
 
-use alloc::{collections::VecDeque, vec::Vec};
+use alloc::collections::VecDeque;
 
 use super::{
-    BatchId, COMMAND_MERGE_BUDGET, Command, CommandError, CommandId, Expected, Output, Replica, RequestId, Rights,
-    Write,
-    causal_view::CausalView,
+    BatchId, COMMAND_MERGE_BUDGET, CausalView, Command, CommandError, CommandId, Operation, Output, Replica, RequestId,
+    Rights,
     pending_command::{CommandKind, PendingCommand},
     write_job::WriteJob,
 };
 use crate::{
-    budget::Budget,
-    causality::{Key, TxnHasher, is_reserved},
-    id::AuthorId,
-    limits::{KEY_BYTES_MAX, TXN_EVENTS_MAX, VALUE_BYTES_MAX},
-    ordered::{self, OrderedMap},
-    time::Timestamp,
+    budget::Budget, causality::TxnHasher, id::AuthorId, limits::TXN_EVENTS_MAX, mutation::Mutation, time::Timestamp,
     wire::TxnWriter,
 };
-
-/// The most writes of a command that is executed before the call returns. They take about a
-/// millisecond. A longer command is executed in slices.
-const IMMEDIATE_WRITES_MAX: usize = 1_000;
 
 /// The commands that are not executed yet, and the author that writes their events.
 #[derive(Debug, Default)]
@@ -29,6 +19,8 @@ pub(super) struct Commands {
     pub(super) rights: Rights,
     /// The author id of this opening, drawn at its first write.
     pub(super) author: Option<AuthorId>,
+    /// An id that was drawn for a command which has written nothing so far.
+    pub(super) unused_author: Option<AuthorId>,
     /// Commands that wait for the merge or for the command in progress.
     pub(super) queue: VecDeque<PendingCommand>,
     /// The command that is executed in slices. There is never a merge at the same time, because
@@ -48,12 +40,13 @@ impl Replica {
         if is_first {
             self.renew_author_if_offline();
         }
-        let pending = match self.prepare_command(id, request, command) {
-            Ok(pending) => pending,
-            Err(error) => {
-                self.outputs.push_back(Output::Reply { id, result: Err(error) });
-                return;
-            }
+        let pending = match self.prepare_command(command) {
+            Ok(kind) => PendingCommand {
+                id: Some(id),
+                request,
+                kind,
+            },
+            Err(error) => return self.refuse(Some(id), error),
         };
         let mut merge_budget = Budget::of(COMMAND_MERGE_BUDGET);
         if is_first && self.advance_merge(&mut merge_budget, now) {
@@ -63,12 +56,7 @@ impl Replica {
         }
     }
 
-    fn prepare_command(
-        &self,
-        id: CommandId,
-        request: Option<RequestId>,
-        command: Command,
-    ) -> Result<PendingCommand, CommandError> {
+    fn prepare_command(&self, command: Command) -> Result<CommandKind, CommandError> {
         if !command.only_compares() {
             self.check_rights()?;
         }
@@ -80,41 +68,28 @@ impl Replica {
         {
             return Err(CommandError::StorageFails(failure.clone()));
         }
-        let (expected, kind) = match command {
-            Command::Transact(writes) => (Vec::new(), CommandKind::Transact(validate_all(writes)?)),
-            Command::TransactIf { expected, .. } if expected.len() > TXN_EVENTS_MAX => {
-                return Err(CommandError::TransactionTooLarge { events: expected.len() });
+        // Only these events of others can become visible before a command that has arrived.
+        let is_overtaken = (self.merge.is_some() || self.pending_txns.has_work())
+            && !self.config.mutated.is(Mutation::WinnersReadLate);
+        let view = |operations: &[Operation]| is_overtaken.then(|| self.causal_view(operations));
+        Ok(match command {
+            Command::Write(mut batch) => {
+                let events = batch.operations.len().max(batch.expected.len());
+                if events > TXN_EVENTS_MAX {
+                    return Err(CommandError::TransactionTooLarge { events });
+                }
+                batch.view = batch.view.take().or_else(|| view(&batch.operations));
+                CommandKind::Write(batch)
             }
-            Command::TransactIf { expected, writes } => (expected, CommandKind::Transact(validate_all(writes)?)),
-            Command::Write(mut batch) => (core::mem::take(&mut batch.expected), CommandKind::Write(batch)),
-            Command::Clear => (Vec::new(), CommandKind::Clear),
-            Command::Join => (Vec::new(), CommandKind::Join),
-        };
-        let is_merging = self.merge.is_some();
-        let puts = match &kind {
-            CommandKind::Transact(writes) if is_merging => &writes[..],
-            _ => &[],
-        };
-        // A put without a context supersedes the value that its caller could read. If a merge is in
-        // progress, that value may change before the put is executed, so it is recorded here.
-        let is_plain = |write: &Write| matches!(write, Write::Put { context: None, .. });
-        let keys = puts.iter().filter(|write| is_plain(write)).map(Write::key);
-        let view = CausalView {
-            vector: is_merging.then(|| self.snapshot()),
-            winners: keys.map(|key| (key.clone(), self.store.winning_dots(key))).collect(),
-            own_events: self
-                .commands
-                .author
-                .map_or(0, |author| self.store.vector().get(&author)),
-        };
-        let id = Some(id);
-        Ok(PendingCommand {
-            id,
-            request,
-            expected,
-            kind,
-            view,
+            Command::Clear => CommandKind::Clear(view(&[])),
+            Command::Join => CommandKind::Join,
         })
+    }
+
+    /// Returns the present state as [`WriteBatch::view`](super::WriteBatch::view) for these
+    /// operations.
+    pub fn causal_view(&self, operations: &[Operation]) -> CausalView {
+        CausalView::new(&self.store, self.snapshot(), operations)
     }
 
     /// Checks that this device may write.
@@ -134,16 +109,7 @@ impl Replica {
         self.commands.queue.push_back(PendingCommand {
             request: None,
             id: None,
-            expected: Vec::new(),
             kind,
-            view: CausalView {
-                vector: None,
-                winners: OrderedMap::new(),
-                own_events: self
-                    .commands
-                    .author
-                    .map_or(0, |author| self.store.vector().get(&author)),
-            },
         });
     }
 
@@ -167,39 +133,18 @@ impl Replica {
             self.reply_when_durable(pending.id, self.last_batch());
             return;
         }
-        // Compare and set: all earlier commands have been executed, and nothing can change the
-        // store between this comparison and the first write.
-        if let Some(Expected { key, .. }) = pending.expected.iter().find(|expected| !self.is_unchanged(expected)) {
-            let result = Err(CommandError::Changed { key: key.clone() });
-            self.outputs.extend(pending.id.map(|id| Output::Reply { id, result }));
-            return;
-        }
         let id = pending.id;
-        let (job, writes) = match self.start_job(pending, now) {
-            Ok(started) => started,
-            Err(error) => {
-                return self
-                    .outputs
-                    .extend(id.map(|id| Output::Reply { id, result: Err(error) }));
-            }
-        };
-        if writes > IMMEDIATE_WRITES_MAX {
-            self.write(job, budget, now);
-        } else {
-            let mut unlimited = Budget::unlimited();
-            self.write(job, &mut unlimited, now);
-            budget.spend(usize::MAX - unlimited.remaining());
+        match self.start_job(pending, now) {
+            Ok(job) => self.commands.job = Some(job),
+            Err(error) => self.refuse(id, error),
         }
+        self.advance_write(budget, now);
     }
 
-    /// Whether a key holds exactly the siblings that a caller has read.
-    fn is_unchanged(&self, Expected { key, context }: &Expected) -> bool {
-        // The store orders siblings by rank, a context that was encoded and decoded may have
-        // another order.
-        let [mut current, mut read] = [self.store.dots(key).collect::<Vec<_>>(), context.dots().to_vec()];
-        ordered::sort(&mut current);
-        ordered::sort(&mut read);
-        current == read
+    /// Answers a command that has failed.
+    pub(super) fn refuse(&mut self, id: Option<CommandId>, error: CommandError) {
+        self.outputs
+            .extend(id.map(|id| Output::Reply { id, result: Err(error) }));
     }
 
     /// Answers an executed command, once `last`, its last batch, is durable.
@@ -210,48 +155,13 @@ impl Replica {
 
 impl Command {
     fn only_compares(&self) -> bool {
-        match self {
-            Self::TransactIf { writes, .. } => writes.is_empty(),
-            Self::Write(batch) => batch.operations.is_empty(),
-            Self::Transact(_) | Self::Clear | Self::Join => false,
-        }
+        matches!(self, Self::Write(batch) if batch.operations.is_empty())
     }
 
     fn only_deletes(&self) -> bool {
         match self {
-            Self::Transact(writes) | Self::TransactIf { writes, .. } => {
-                writes.iter().all(|write| matches!(write, Write::Delete { .. }))
-            }
             Self::Write(batch) => batch.only_deletes(),
             Self::Clear | Self::Join => true,
         }
     }
-}
-
-impl Write {
-    pub(crate) fn key(&self) -> &Key {
-        match self {
-            Self::Put { key, .. } | Self::Delete { key, .. } | Self::Add { key, .. } => key,
-        }
-    }
-
-    pub(super) fn validate(&self) -> Result<(), CommandError> {
-        match (self.key(), self) {
-            (key, _) if key.is_empty() => Err(CommandError::KeyEmpty),
-            (key, _) if is_reserved(key) => Err(CommandError::KeyReserved),
-            (key, _) if key.len() > KEY_BYTES_MAX => Err(CommandError::KeyTooLong { bytes: key.len() }),
-            (_, Self::Put { value, .. }) if value.len() > VALUE_BYTES_MAX => {
-                Err(CommandError::ValueTooLarge { bytes: value.len() })
-            }
-            _ => Ok(()),
-        }
-    }
-}
-
-fn validate_all(writes: Vec<Write>) -> Result<Vec<Write>, CommandError> {
-    if writes.len() > TXN_EVENTS_MAX {
-        return Err(CommandError::TransactionTooLarge { events: writes.len() });
-    }
-    writes.iter().try_for_each(Write::validate)?;
-    Ok(writes)
 }

@@ -62,6 +62,9 @@ pub struct Config {
     /// events mean less overhead, fewer events free a tab's thread sooner. 1,000 take two or three
     /// milliseconds.
     pub slice_events: usize,
+    /// The most writes of a command that is executed before the call returns. A longer command is
+    /// executed in slices.
+    pub immediate_writes_max: usize,
     /// How many bytes of values a session transfers before its END. Further values are deferred:
     /// their keys become visible without them, and they are fetched afterwards, up to a quarter of
     /// this limit at a time. The values of a session are held in memory in addition to the visible
@@ -110,6 +113,7 @@ impl Config {
             vector_authors_max: 1_024,
             frames_per_turn: 8,
             slice_events: 1_000,
+            immediate_writes_max: 1_000,
             value_bytes_max: 64 * 1024 * 1024,
             replay_bytes_max: usize::MAX,
             siblings_max: 16,

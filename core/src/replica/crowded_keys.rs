@@ -10,11 +10,10 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::{Event, Output, Replica, Write, pending_command::CommandKind};
+use super::{Event, Output, Replica, pending_command::CommandKind};
 use crate::{
-    causality::{Context, Key, Kind, distinct},
+    causality::{Key, Kind, distinct},
     id::Dot,
-    limits::REMOVES_MAX,
     mutation::Mutation,
     ordered::{OrderedMap, OrderedSet},
     rows::{Part, Place, RowKey},
@@ -92,11 +91,8 @@ impl Replica {
                 self.outputs
                     .push_back(Output::Emit(Event::SiblingsDropped { key, values }));
             }
-            // An event can name at most `REMOVES_MAX` dots.
-            for surplus in surplus.chunks(REMOVES_MAX) {
-                let context = Some(Context::new(surplus.iter().copied()));
-                let key = key.clone();
-                self.queue_own_command(CommandKind::Transact([Write::Delete { key, context }].into()));
+            if !surplus.is_empty() {
+                self.queue_own_command(CommandKind::Remove(surplus));
             }
         }
     }

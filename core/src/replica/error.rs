@@ -71,11 +71,6 @@ pub enum CommandError {
         /// The key, or the name of the field.
         key: Key,
     },
-    /// The transaction increments a key and also writes or deletes it. Nothing was changed.
-    CounterWritten {
-        /// The key.
-        key: Key,
-    },
     /// The author's subtotal of a counter would leave the range of an `i64`, or a field that of
     /// ±(2^53 - 1). Nothing was changed.
     CounterOverflow {
@@ -85,8 +80,8 @@ pub enum CommandError {
     /// The store already has [`crate::limits::AUTHORS_MAX`] authors, and this opening would need
     /// another. Nothing was changed. Copy the data to a new store.
     TooManyAuthors,
-    /// A key of [`super::Command::TransactIf`] no longer holds the siblings that were read, or an
-    /// expected row has changed. Nothing was changed.
+    /// An [expected](super::WriteBatch::expected) key or row is no longer as it was read. Nothing
+    /// was changed.
     Changed {
         /// The key, or the id of the row.
         key: Key,
@@ -153,10 +148,6 @@ impl fmt::Display for CommandError {
                 f,
                 "the store has had {} authors, one for each opening that wrote, which is the maximum; copy the data to a new store",
                 crate::limits::AUTHORS_MAX
-            ),
-            Self::CounterWritten { key } => write!(
-                f,
-                "the transaction increments \"{key}\" and also writes or deletes it; do only one of them"
             ),
             Self::CounterOverflow { key } => write!(
                 f,

@@ -10,7 +10,6 @@ use core::time::Duration;
 use super::{Origin, Replica, pending_command::CommandKind};
 use crate::{
     id::Dot,
-    limits::EXPIRY_MAX,
     mutation::Mutation,
     rows::{self, RowKey},
     time::Timestamp,
@@ -57,11 +56,6 @@ impl Expiry {
     /// Returns the time for writing and hiding.
     pub(super) fn later(&self, now: Timestamp) -> Timestamp {
         Timestamp(now.0.saturating_add_signed(self.relay_ahead_ms.max(0)))
-    }
-
-    /// Returns the expiry of an entry that is written now.
-    pub(super) fn after(&self, now: Timestamp, ttl: Duration) -> Timestamp {
-        (self.later(now) + ttl).min(EXPIRY_MAX)
     }
 
     fn earlier(&self, now: Timestamp) -> Timestamp {

@@ -2,7 +2,7 @@
 
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
 
-use super::{CommandError, Outcome, StorageFailure, WriteBatch};
+use super::{CommandError, Operation, Outcome, StorageFailure, Write, WriteBatch};
 use crate::{
     causality::{Context, Equivocation, Key, StoredValue, Value, ValueRef, VersionVector},
     id::{Dot, MemberId, Peer, PresenceHost, PresenceId},
@@ -16,48 +16,6 @@ use crate::{
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct CommandId(pub u64);
 
-/// One change to a key.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Write {
-    /// Writes `value` under `key`.
-    Put {
-        /// The key to write.
-        key: Key,
-        /// The value, as opaque bytes.
-        value: Value,
-        /// The siblings that the writer has read, from [`super::Replica::siblings`]. Exactly these
-        /// are superseded. `None` supersedes the value that a plain read shows and all earlier
-        /// writes of this replica.
-        context: Option<Context>,
-    },
-    /// Removes the value of `key`. Creates no event if the key has no value.
-    Delete {
-        /// The key to delete.
-        key: Key,
-        /// The siblings to remove, from [`super::Replica::siblings`]. `None` removes all visible
-        /// ones.
-        context: Option<Context>,
-    },
-    /// Adds to the counter under `key`, which starts at 0. Refused if the winner is not a counter.
-    /// There is no context, because an increment only supersedes the author's own subtotal.
-    Add {
-        /// The key of the counter.
-        key: Key,
-        /// The amount to add. Negative to subtract.
-        amount: i64,
-    },
-}
-
-/// The siblings that a caller has read under a key, as a condition of [`Command::TransactIf`].
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Expected {
-    /// The key that was read.
-    pub key: Key,
-    /// The siblings that were read, from [`super::Replica::siblings`]. An empty context stands for
-    /// a key without a value.
-    pub context: Context,
-}
-
 /// A request to change the store. Each is answered by one [`Output::Reply`].
 ///
 /// A command is executed before [`super::Replica::handle`] returns, unless it makes more than a
@@ -67,20 +25,8 @@ pub struct Expected {
 /// the command arrived, and not those that the session brought.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
-    /// Makes all writes in one transaction, which becomes visible as a whole, here and on every
-    /// replica. If a key is written twice, the last write counts. Increments of one key are summed.
-    Transact(Vec<Write>),
-    /// Compare and set: like [`Self::Transact`], but only if every expected key still holds the
-    /// siblings that were read. The comparison and the writes are one atomic step. Otherwise the
-    /// command fails with [`CommandError::Changed`].
-    TransactIf {
-        /// The siblings that were read, for at most [`crate::limits::TXN_EVENTS_MAX`] keys.
-        expected: Vec<Expected>,
-        /// The writes. An empty list only checks that all reads are still valid at one moment.
-        writes: Vec<Write>,
-    },
-    /// Writes rows and keys in one transaction, or undoes earlier batches. [`Event::Executed`]
-    /// precedes the reply, unless the command fails or its request was executed before.
+    /// Writes rows and keys, or undoes earlier batches, in one transaction. That becomes visible as
+    /// a whole, here and on every replica.
     Write(Box<WriteBatch>),
     /// Deletes every key and row, in as few transactions as their maximum size allows: one for up
     /// to 65,536 keys.
@@ -88,6 +34,13 @@ pub enum Command {
     /// Makes an event that changes no key and depends on all others. It stays unconfirmed until a
     /// member or a mailbox has stored everything that is here.
     Join,
+}
+
+impl Command {
+    /// Returns an [atomic](WriteBatch::atomic) batch that writes plain keys.
+    pub fn write(writes: impl IntoIterator<Item = Write>) -> Self {
+        Self::Write(WriteBatch::atomic(writes.into_iter().map(Operation::Key)).into())
+    }
 }
 
 /// An input for [`super::Replica::handle`].
@@ -367,7 +320,8 @@ pub enum Event {
     /// removed entry. There is one event per transaction or session, so that changes which became
     /// visible together are reported together.
     Changed(Vec<Change>),
-    /// A [`Command::Write`] is visible. It may not be durable yet.
+    /// A command is visible, and perhaps not durable yet. This precedes its reply, unless it fails
+    /// or its request was executed before.
     Executed {
         /// The id of the command.
         id: CommandId,

@@ -5,14 +5,9 @@
 //! that its author has applied. If nobody writes, a replica writes a *join event*: a delete that
 //! removes nothing (PROTOCOL.md, section 1).
 
-use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::{
-    Replica,
-    causal_view::CausalView,
-    pending_command::{CommandKind, PendingCommand},
-};
+use super::{Replica, pending_command::CommandKind};
 use crate::time::Timestamp;
 
 /// Up to this many tips are left for the next ordinary write to join. So many tips mean that as
@@ -44,13 +39,7 @@ impl Replica {
     /// Queues the join event, if it is due.
     pub(super) fn join_frontier(&mut self, now: Timestamp) {
         if self.upkeep.join_at.take_if(|at| *at <= now).is_some() {
-            self.commands.queue.push_back(PendingCommand {
-                expected: Vec::new(),
-                id: None,
-                request: None,
-                kind: CommandKind::Join,
-                view: CausalView::default(),
-            });
+            self.queue_own_command(CommandKind::Join);
         }
     }
 }

@@ -21,7 +21,6 @@ mod audit;
 mod author;
 #[cfg(feature = "sim")]
 mod bounds;
-mod causal_view;
 mod commands;
 mod config;
 mod crowded_keys;
@@ -84,7 +83,9 @@ pub use self::{
     reads::Item,
     rescue::{Rescue, Rescued, SkippedPart},
     restore::{Restore, Restored},
-    write_batch::{FieldChange, FieldOperation, Operation, Outcome, RowAction, Seen, WriteBatch},
+    write_batch::{
+        CausalView, Expected, FieldChange, FieldOperation, Operation, Outcome, RowAction, Seen, Write, WriteBatch,
+    },
 };
 use crate::{
     budget::Budget,

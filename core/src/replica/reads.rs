@@ -178,7 +178,8 @@ impl Replica {
     /// [`Self::resume_after`].
     pub fn last_event(&self) -> Option<Dot> {
         let author = self.commands.author?;
-        Some(Dot::new(author, self.store.vector().get(&author)))
+        // Its first transaction may still be in progress.
+        Some(Dot::new(author, self.store.vector().get(&author))).filter(|dot| dot.n > 0)
     }
 
     /// The version vector: per author, the highest event applied.

@@ -21,9 +21,24 @@ impl World<'_> {
     /// Feeds one input and drains the outputs, as a real driver does.
     pub(super) fn feed(&mut self, at: usize, input: Input) -> Result<(), Failure> {
         let now = self.nodes[at].clock.read(self.now);
-        let Node { replica, authors, .. } = &mut self.nodes[at];
+        let is_predictable = self.is_predictable();
+        let Node {
+            replica,
+            authors,
+            commands,
+            ..
+        } = &mut self.nodes[at];
+        if is_predictable && let Input::Command { id, command } | Input::Request { id, command, .. } = &input {
+            // A reader sees no entry that has expired by now.
+            replica.handle(Input::Expire, now);
+            commands.on_command(*id, command, replica, &mut self.stats);
+        }
+        let expired = (input == Input::Tick && !replica.is_executing()).then(|| replica.store().first_expiry());
+        let last_event = replica.last_event();
         replica.handle(input, now);
         authors.extend(replica.author());
+        let has_written = replica.last_event() != last_event;
+        self.stats.expiries += u64::from(has_written && expired.is_some_and(|at| at != replica.store().first_expiry()));
         let outputs: Vec<_> = iter::from_fn(|| replica.poll_output()).collect();
         for output in outputs {
             self.hash_output(at, &output);
@@ -86,6 +101,11 @@ impl World<'_> {
                     self.stats.values_loaded += evicted.len() as u64;
                     self.nodes[at].loads.push_back((peer, evicted));
                 }
+                Output::Emit(Event::Executed { id, outcome }) => {
+                    let Node { commands, replica, .. } = &mut self.nodes[at];
+                    let checked = commands.on_executed(id, outcome, replica);
+                    checked.map_err(|message| Failure::from(message).at_replica(at))?;
+                }
                 Output::Emit(_) => {}
                 Output::Reply { id, result: Ok(()) } => {
                     let Node { client, replica, .. } = &mut self.nodes[at];
@@ -96,10 +116,22 @@ impl World<'_> {
                 }
                 Output::Reply {
                     id,
-                    result: Err(CommandError::NotACounter { .. } | CommandError::CounterWritten { .. }),
+                    result:
+                        Err(
+                            error @ (CommandError::NotACounter { .. }
+                            | CommandError::NoSuchRow { .. }
+                            | CommandError::UndoValueLost),
+                        ),
                 } => {
                     self.nodes[at].client.on_reply(id);
-                    self.stats.additions_refused += 1;
+                    self.stats.additions_refused += u64::from(matches!(error, CommandError::NotACounter { .. }));
+                }
+                // An undo makes the huge subtotals of the hostile member the replica's own.
+                Output::Reply {
+                    id,
+                    result: Err(CommandError::CounterOverflow { .. }),
+                } if self.hostile.is_some() => {
+                    self.nodes[at].client.on_reply(id);
                 }
                 Output::Reply { result: Err(error), .. } => return Err(error.to_string().into()),
             }
@@ -236,6 +268,7 @@ impl World<'_> {
                 step: self.step,
                 replica: at,
             };
+            self.nodes[at].commands.on_local_txn(batch);
             self.stats.deletes += batch.records.len() as u64;
             self.stats.transactions += u64::from(batch.entries.len() + batch.records.len() > 1);
             let result = self.oracle.record_txn(author, &past, batch, moment);

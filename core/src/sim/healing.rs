@@ -17,6 +17,7 @@ use super::{
 use crate::{
     causality::{StoredValue, ValueRef},
     replica::{Key, Replica, Scan},
+    time::Timestamp,
 };
 
 /// How long the replicas may take to synchronise after the repair, in simulated milliseconds.
@@ -340,11 +341,26 @@ impl World<'_> {
     }
 }
 
-/// Returns the visible state of a replica: per key, the winner and the number of siblings.
-fn visible_state(replica: &Replica) -> Vec<(Key, StoredValue, usize)> {
-    let all = Scan::default();
-    let items = replica.scan(&all);
-    items
-        .map(|item| (item.key.clone(), item.value.clone(), item.siblings))
-        .collect()
+/// The state of a replica that does not depend on its clock.
+#[derive(PartialEq)]
+struct VisibleState {
+    /// For each key of which no entry expires, also of rows: the winner and the number of siblings.
+    winners: Vec<(Key, StoredValue, usize)>,
+    /// The entries of all other keys, by rank.
+    expiring: Vec<(Key, StoredValue, Option<Timestamp>)>,
+}
+
+fn visible_state(replica: &Replica) -> VisibleState {
+    let store = replica.store();
+    let expires = |key: &Key| store.live_siblings(key).any(|entry| entry.expires.is_some());
+    let winners = store.scan(&Scan::default()).filter(|(key, ..)| !expires(key));
+    let expiring = store.entries(&Scan::default()).filter(|entry| expires(entry.key));
+    VisibleState {
+        winners: winners
+            .map(|(key, (_, value), siblings, _)| (key.clone(), value.clone(), siblings))
+            .collect(),
+        expiring: expiring
+            .map(|entry| (entry.key.clone(), entry.value.clone(), entry.expires))
+            .collect(),
+    }
 }

@@ -13,7 +13,7 @@ use super::{
 use crate::{
     causality::{Value, ValueRef},
     id::{Dot, Peer},
-    replica::{Input, Item, Scan},
+    replica::Input,
     wire::Gossip,
 };
 
@@ -110,11 +110,8 @@ impl World<'_> {
         let (peer, evicted) = match node.loads.pop_front() {
             Some((peer, evicted)) => (Some(peer), evicted),
             None => {
-                let all = Scan::default();
-                let evicted = |item: Item<'_>| ValueRef::of(item.dot, item.key, item.value);
-                let evicted = node.replica.scan(&all).filter_map(evicted);
                 let is_deferred = |evicted: &ValueRef| node.replica.store().is_deferred(&evicted.dot);
-                let (deferred, evicted): (Vec<_>, Vec<_>) = evicted.partition(is_deferred);
+                let (deferred, evicted): (Vec<_>, Vec<_>) = node.evicted().partition(is_deferred);
                 if !deferred.is_empty() && self.random.chance(50) {
                     self.stats.values_awaited += 1;
                     let dots = deferred.iter().map(|evicted| evicted.dot).take(1).collect();

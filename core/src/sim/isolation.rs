@@ -91,7 +91,7 @@ impl World<'_> {
         let action = if value.is_some() { "put" } else { "delete" };
         trace!(self, Some(at), "is asked to {action} {:?}", &*key);
         written.insert(key, value);
-        let (id, command) = (CommandId(self.step as u64), Command::Transact([write].into()));
+        let (id, command) = (CommandId(self.step as u64), Command::write([write]));
         self.feed(at, Input::Command { id, command })?;
         // A command that waits for a merge would be lost in a handover, because no client retries
         // it here.

@@ -24,6 +24,7 @@
 //!
 //! The simulation also checks that:
 //!
+//! * each write of keys and rows, and each undo, has the effect that its caller could expect;
 //! * no request is executed twice, and no answered request is lost in a crash;
 //! * at every step, the visible state equals the sum of the changes that the replica reported to
 //!   its subscribers;
@@ -35,6 +36,7 @@
 //! runs many seeds on all cores.
 
 mod client;
+mod command_oracle;
 mod disk;
 mod driver;
 mod healing;
@@ -52,6 +54,7 @@ mod steps;
 mod sweep;
 mod tracer;
 mod world;
+mod writes;
 
 pub use oracle::{Failure, Moment, Oracle};
 pub use profile::{Hostility, Lie, Profile};

@@ -5,11 +5,11 @@ use alloc::{
     vec::Vec,
 };
 
-use super::{client::Client, disk::Disk, oracle::Expected, random::Random};
+use super::{client::Client, command_oracle::CommandOracle, disk::Disk, oracle::Expected, random::Random};
 use crate::{
     causality::{ContentId, StoredValue, ValueRef},
     id::{AuthorId, Peer},
-    replica::{self, Context, Key, Replica, Scan, Value, VersionVector},
+    replica::{Context, Key, Replica, Scan, Value, VersionVector},
     testing::Subscriber,
     time::Timestamp,
 };
@@ -21,6 +21,7 @@ pub(super) struct Node {
     pub(super) disk: Disk,
     pub(super) clock: WallClock,
     pub(super) client: Client,
+    pub(super) commands: CommandOracle,
     /// All authors under which the replica has written.
     pub(super) authors: BTreeSet<AuthorId>,
     /// A context that was read earlier, for a write that has not seen the latest siblings.
@@ -47,6 +48,7 @@ impl Node {
             clock,
             disk,
             client,
+            commands: CommandOracle::default(),
             authors: BTreeSet::new(),
             stale_context: None,
             persisted: VersionVector::new(),
@@ -62,17 +64,22 @@ impl Node {
         self.disk.has_pending() || !self.loads.is_empty()
     }
 
+    /// Iterates over the visible values of keys and rows that are not in memory.
+    pub(super) fn evicted(&self) -> impl Iterator<Item = ValueRef> {
+        let winners = self.replica.store().scan(&Scan::default());
+        winners.filter_map(|(key, (dot, value), ..)| ValueRef::of(dot, key, value))
+    }
+
     /// Returns the visible values that are neither in memory nor on the disk.
     pub(super) fn unreadable(&self) -> Vec<ValueRef> {
-        let all = Scan::default();
-        let evicted = |item: replica::Item<'_>| ValueRef::of(item.dot, item.key, item.value);
-        let evicted = self.replica.scan(&all).filter_map(evicted);
-        evicted.filter(|evicted| self.disk.read(evicted).is_none()).collect()
+        self.evicted()
+            .filter(|evicted| self.disk.read(evicted).is_none())
+            .collect()
     }
 
     /// Returns whether the replica has the value of an entry, in memory or on the disk.
     pub(super) fn has_value(&self, evicted: &ValueRef) -> bool {
-        let mut siblings = self.replica.store().siblings(&evicted.key);
+        let mut siblings = self.replica.store().live_siblings(&evicted.key);
         let entry = siblings.find(|entry| entry.dot == evicted.dot);
         entry.is_some_and(|entry| match entry.value {
             StoredValue::Loaded(value) => ContentId::of(value) == evicted.content_id,

@@ -15,7 +15,7 @@ use alloc::{
 use crate::{
     causality::{Dots, Key, Kind, counter},
     id::{AuthorId, Dot},
-    replica::{Replica, Value, VersionVector},
+    replica::{Replica, Scan, Value, VersionVector},
     store::{Batch, RequestId},
 };
 
@@ -332,9 +332,8 @@ impl Oracle {
     /// replica must have passed [`Self::check`].
     pub(super) fn check_sums(&self, replica: &Replica) -> Result<(), Failure> {
         let mut keys: BTreeMap<&str, (i128, bool)> = BTreeMap::new();
-        let live = replica
-            .live_dots()
-            .filter_map(|dot| self.events.get(&dot)?.put.as_ref());
+        let shown = replica.store().shown(&Scan::default());
+        let live = shown.filter_map(|entry| self.events.get(&entry.dot)?.put.as_ref());
         let live: Vec<_> = live.collect();
         for put in &live {
             if let Some(subtotal) = put.subtotal {

@@ -135,6 +135,12 @@ pub struct Profile {
     pub large_percent: usize,
     /// How often a tab changes its presence, in percent of steps.
     pub presence_percent: usize,
+    /// The share of operations that write a row, in percent.
+    pub rows_percent: usize,
+    /// The share of puts and inserts that expire, in percent.
+    pub expiry_percent: usize,
+    /// The most writes of a command that is not executed in slices.
+    pub immediate_writes_max: usize,
     /// The behaviour of the last replica, if it is hostile.
     pub hostility: Option<Hostility>,
     /// The deliberate bug in the replicas, if any.
@@ -185,6 +191,9 @@ impl Profile {
             value_bytes_max: random.pick(&[0, 100, 300, usize::MAX, usize::MAX, usize::MAX]),
             authors_max: random.pick(&[500, AUTHORS_MAX, AUTHORS_MAX]),
             tips_max: random.pick(&[100, FRONTIER_MAX, FRONTIER_MAX]),
+            rows_percent: random.pick(&[0, 30, 60]),
+            expiry_percent: random.pick(&[0, 30]),
+            immediate_writes_max: random.pick(&[1, 1_000, 1_000]),
             mutation: None,
         }
     }
@@ -237,6 +246,7 @@ impl Profile {
             values: self.values,
             value_bytes_max: self.value_bytes_max,
             slice_events: self.slice_events,
+            immediate_writes_max: self.immediate_writes_max,
             mutated: Mutated::new(self.mutation),
             anti_entropy_interval: Duration::from_secs(20),
             ..Config::new(store(), seed)

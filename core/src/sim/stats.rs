@@ -34,10 +34,17 @@ counts! {
     transactions,
     /// Deletes that made an event.
     deletes,
+    /// Requested writes of rows.
+    row_writes,
+    /// Undos that had to put back known values.
+    undos,
+    /// Deletes of expired entries that replicas made on their own.
+    expiries,
+    /// Commands that arrived during other work, such as a merge.
+    commands_delayed,
     /// Requested additions to a counter.
     additions,
-    /// Additions that were refused, because the key held a plain value or the same transaction
-    /// wrote it.
+    /// Additions that were refused, because the key held a plain value.
     additions_refused,
     /// Additions to a counter with subtotals of several authors.
     additions_shared,

@@ -1,6 +1,6 @@
 //! The random steps of a schedule: writes, network faults, crashes, disk faults and clock jumps.
 
-use alloc::{borrow::ToOwned, format, string::String, vec::Vec};
+use alloc::{format, vec::Vec};
 
 use super::{
     disk::Disk,
@@ -10,11 +10,9 @@ use super::{
     world::{World, trace},
 };
 use crate::{
-    causality::Kind,
-    id::{Dot, PresenceId},
+    id::PresenceId,
     mutation::Mutation,
-    replica::{Command, CommandId, Input, Key, RequestId, Value, Write},
-    store::Status,
+    replica::{Input, RequestId, Value},
 };
 
 impl World<'_> {
@@ -49,6 +47,9 @@ impl World<'_> {
         if self.profile.presence_percent > 0 && self.random.chance(self.profile.presence_percent) {
             return self.change_presence(node);
         }
+        if self.profile.expiry_percent > 0 && self.random.chance(3) {
+            return self.report_relay_clock(node);
+        }
         match self.random.below(100) {
             0..24 => self.write(node),
             24..32 => self.connect(node, other),
@@ -60,90 +61,6 @@ impl World<'_> {
             91..94 => self.tick().map(|_| ()),
             _ => self.advance_time(),
         }
-    }
-
-    fn write(&mut self, at: usize) -> Result<(), Failure> {
-        let count = self.random.pick(&[1, 1, 1, 2, 5]);
-        let mut writes = Vec::new();
-        for _ in 0..count {
-            let index = self.random.below(self.profile.keys);
-            let key = Key::from(format!("key {index}"));
-            // The first key is mostly a counter. It is deleted more often than overwritten, because
-            // a plain value would end the counting.
-            let is_counter = index == 0;
-            if is_counter && self.random.chance(70) {
-                let amount = self.random.below(9) as i64 - 3;
-                self.stats.additions += 1;
-                let entries = self.nodes[at].replica.siblings(&key).context;
-                self.stats.additions_shared += u64::from(entries.dots().len() > 1);
-                writes.push(Write::Add { key, amount });
-                continue;
-            }
-            let stale = self.nodes[at]
-                .stale_context
-                .clone()
-                .filter(|(stale, _)| *stale == key && self.random.chance(50));
-            let context = stale.map(|(_, context)| context);
-            self.stats.stale_contexts += u64::from(context.is_some());
-            if self.random.chance(20) {
-                let context = self.nodes[at].replica.siblings(&key).context;
-                self.stats.siblings += u64::from(context.dots().len() > 1);
-                self.nodes[at].stale_context = Some((key.clone(), context));
-            }
-            writes.push(if self.random.chance(if is_counter { 80 } else { 30 }) {
-                Write::Delete { key, context }
-            } else {
-                let value = self.value();
-                Write::Put { key, value, context }
-            });
-        }
-        let command = if self.random.chance(2) {
-            Command::Clear
-        } else {
-            Command::Transact(writes)
-        };
-        trace!(self, Some(at), "is asked to {}", describe(&command));
-        let hidden = self.hidden_siblings(at, &command);
-        let id = CommandId(self.step as u64);
-        let input = if self.random.chance(50) {
-            self.stats.requests += 1;
-            self.nodes[at].client.request(id, command)
-        } else {
-            Input::Command { id, command }
-        };
-        self.feed(at, input)?;
-        let store = self.nodes[at].replica.store();
-        match hidden.iter().find(|dot| store.status(dot) != Status::Live) {
-            Some(dot) => Err(format!("replica {at} has overwritten {dot:?}, which plain reads never showed").into()),
-            None => Ok(()),
-        }
-    }
-
-    /// Returns the siblings that a command must not remove. A put without a context replaces only
-    /// the siblings that a plain read shows and those that the same replica wrote (PROTOCOL.md,
-    /// section 1, Writing).
-    ///
-    /// Returns none while other work is under way, which may remove them.
-    fn hidden_siblings(&mut self, at: usize, command: &Command) -> Vec<Dot> {
-        let replica = &self.nodes[at].replica;
-        let (Command::Transact(writes), false) = (command, replica.has_work()) else {
-            return Vec::new();
-        };
-        let is_plain = |write: &&Write| matches!(write, Write::Put { context: None, .. });
-        // Of several writes to one key the last counts, and it may be a delete.
-        let once = |write: &&Write| writes.iter().filter(|other| other.key() == write.key()).count() == 1;
-        let mut hidden = Vec::new();
-        for write in writes.iter().filter(is_plain).filter(once) {
-            let siblings: Vec<_> = replica.store().siblings(write.key()).collect();
-            let others = siblings.iter().filter(|entry| {
-                let is_winning =
-                    entry.kind == siblings[0].kind && (entry.kind == Kind::Counter || entry.value == siblings[0].value);
-                !is_winning && !replica.store().own_authors().contains(&entry.dot.author)
-            });
-            hidden.extend(others.map(|entry| entry.dot));
-        }
-        self.stats.siblings_kept += hidden.len() as u64;
-        hidden
     }
 
     /// Changes the presence of a replica's tab, or closes the tab.
@@ -161,20 +78,6 @@ impl World<'_> {
         let state = if value.is_some() { "present" } else { "gone" };
         trace!(self, Some(at), "has its tab {state}");
         self.feed(at, Input::SetPresence { id, value })
-    }
-
-    pub(super) fn value(&mut self) -> Value {
-        // One bit of randomness makes equal values at several replicas likely. Eight bytes are too
-        // short to be evicted.
-        let bits = self.random.pick(&[64, 64, 64, 1]);
-        let number = self.random.next_u64() & (u64::MAX >> (64 - bits));
-        let mut value = number.to_le_bytes().to_vec();
-        value.resize(self.random.pick(&[8, 60, 60, 200]), 7);
-        if self.random.chance(self.profile.large_percent) {
-            self.stats.large_values += 1;
-            value.resize(33_000 + self.random.below(100_000), 7);
-        }
-        Value::from(value)
     }
 
     pub(super) fn cut(&mut self, a: usize, b: usize) -> Result<(), Failure> {
@@ -297,6 +200,13 @@ impl World<'_> {
         trace!(self, Some(at), "has its clock set {millis} ms off the true time");
         self.stats.clock_jumps += 1;
         Ok(())
+    }
+
+    /// Reports the true time, as a relay does. From then on the replica deletes expired entries.
+    fn report_relay_clock(&mut self, at: usize) -> Result<(), Failure> {
+        let ahead_ms = self.now.0 as i64 - self.nodes[at].clock.read(self.now).0 as i64;
+        trace!(self, Some(at), "learns that a relay is {ahead_ms} ms ahead");
+        self.feed(at, Input::RelayClock { ahead_ms })
     }
 
     /// Implements the bug [`Mutation::DotEvicted`]. The oracle notices it at the next input.
@@ -454,23 +364,4 @@ impl World<'_> {
 /// Returns the presence id of the tab at a replica.
 pub(super) fn presence_id(at: usize) -> PresenceId {
     PresenceId(at as u64)
-}
-
-/// Describes a command.
-fn describe(command: &Command) -> String {
-    let Command::Transact(writes) = command else {
-        return "clear".to_owned();
-    };
-    let descriptions = writes.iter().map(|write| match write {
-        Write::Put { key, value, context } => {
-            let suffix = context.as_ref().map_or("", |_| " with a stale context");
-            format!("put {key:?} ({} bytes){suffix}", value.len())
-        }
-        Write::Delete { key, context } => {
-            let suffix = context.as_ref().map_or("", |_| " with a stale context");
-            format!("delete {key:?}{suffix}")
-        }
-        Write::Add { key, amount } => format!("add {amount} to {key:?}"),
-    });
-    descriptions.collect::<Vec<_>>().join(", ")
 }

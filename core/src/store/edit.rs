@@ -4,49 +4,21 @@ use alloc::vec::Vec;
 use core::mem;
 
 use super::{
-    Batch, Candidate, Change, Delivery, KeyView, Origin, Removed, Store, Winner,
-    entry_slot::{EntrySlot, KeyNumber, NO_SLOT, Slot, State},
+    Batch, Change, Delivery, KeyView, Origin, Removed, Store, Winner,
+    entry_slot::{EntrySlot, Slot, State},
 };
 use crate::{
     budget::Budget,
-    causality::{
-        Dots, Entry, Equivocation, Event, Frontier, Key, Kind, Op, Tip, Txn, Value, VersionVector, is_reserved,
-    },
+    causality::{Dots, Entry, Equivocation, Event, Frontier, Op, Tip, Txn, Value, VersionVector, is_reserved},
     id::{AuthorId, Dot, TxnHash},
     limits::FORKS_MAX,
     mutation::Mutation,
-    time::{Hlc, Timestamp},
 };
 
 /// The cost of removing an entry, where any other work on an entry costs 1. Removal is slower
 /// because it touches all indexes and the record ring, and most of that memory is not in the
 /// processor's cache.
 const REMOVAL_COST: usize = 2;
-
-/// The argument of [`Edit::write`].
-#[derive(Clone, Debug)]
-pub struct Put {
-    /// The key to write.
-    pub key: Key,
-    /// The value.
-    pub value: Value,
-    /// Whether it is a plain value or a counter's subtotal.
-    pub kind: Kind,
-    /// When it expires, if it does.
-    pub expires: Option<Timestamp>,
-}
-
-impl Put {
-    /// Returns a put that does not expire.
-    pub fn new(key: Key, value: Value, kind: Kind) -> Self {
-        Self {
-            key,
-            value,
-            kind,
-            expires: None,
-        }
-    }
-}
 
 /// Changes that become visible together. The caller must make sure that a step leads from one
 /// closed event set to another (PROTOCOL.md, "Invariants").
@@ -88,8 +60,14 @@ impl<'a> Edit<'a> {
         if self.store.vector.covers(&entry.dot) || self.store.slot(&entry.dot).is_some() {
             return;
         }
-        let key = self.store.keys.find_or_add(&entry.key);
-        self.add(key, entry);
+        let store = &mut *self.store;
+        let key = store.keys.find_or_add(&entry.key);
+        if !store.is_touched(key) {
+            store.step.touched.push(key);
+        }
+        let slot = store.insert(key, &entry, State::Added, false);
+        store.step.added.push(slot);
+        store.step.batch.entries.push(entry);
     }
 
     /// Removes the entry with this dot, if it is live.
@@ -97,42 +75,6 @@ impl<'a> Edit<'a> {
         if let Some(slot) = self.store.slot(dot) {
             self.remove_slot(slot);
         }
-    }
-
-    /// Writes a value under a key as a new event. The event supersedes the siblings for which
-    /// `supersedes` returns `true`. Returns the new entry.
-    pub fn write(
-        &mut self,
-        dot: Dot,
-        hlc: Hlc,
-        Put {
-            key,
-            value,
-            kind,
-            expires,
-        }: Put,
-        supersedes: impl FnMut(&Candidate<'_>) -> bool,
-    ) -> &Entry {
-        let number = self.store.keys.find_or_add(&key);
-        let removes = self.remove_siblings(number, supersedes);
-        let entry = Entry {
-            dot,
-            key,
-            value: value.into(),
-            kind,
-            expires,
-            hlc,
-            removes,
-            deferred: false,
-        };
-        self.add(number, entry)
-    }
-
-    /// Removes the siblings of a key for which `supersedes` returns `true`. Returns their dots, for
-    /// the event that removes them.
-    pub fn supersede(&mut self, key: &str, supersedes: impl FnMut(&Candidate<'_>) -> bool) -> Dots {
-        let key = self.store.keys.find(key);
-        key.map_or_else(Dots::default, |key| self.remove_siblings(key, supersedes))
     }
 
     /// Adds the record of a dead event that was never live on this replica: the dots that it had
@@ -375,18 +317,6 @@ impl<'a> Edit<'a> {
         published
     }
 
-    fn add(&mut self, key: KeyNumber, entry: Entry) -> &Entry {
-        let store = &mut *self.store;
-        if !store.is_touched(key) {
-            store.step.touched.push(key);
-        }
-        let slot = store.insert(key, &entry, State::Added, false);
-        store.step.added.push(slot);
-        let entries = &mut store.step.batch.entries;
-        entries.push(entry);
-        &entries[entries.len() - 1]
-    }
-
     fn remove_slot(&mut self, slot: Slot) {
         let store = &mut *self.store;
         let EntrySlot { state, key, .. } = store.slots[slot];
@@ -406,33 +336,5 @@ impl<'a> Edit<'a> {
             key: store.keys.get(key).text.clone(),
             bytes: entry.value.len(),
         });
-    }
-
-    fn remove_siblings(&mut self, key: KeyNumber, mut supersedes: impl FnMut(&Candidate<'_>) -> bool) -> Dots {
-        let (mut next, mut winner) = (self.store.keys.get(key).head, None);
-        let superseded = core::iter::from_fn(|| {
-            while next != NO_SLOT {
-                let slot = next;
-                next = self.store.slots[slot].next;
-                if !self.store.is_visible(slot) {
-                    continue;
-                }
-                winner = winner.or(self.store.is_shown(slot).then_some(slot));
-                let candidate = Candidate {
-                    store: self.store,
-                    slot,
-                    // A put replaces a hidden entry like a winner. Else the two would be a conflict
-                    // on a device whose clock is behind.
-                    winner: winner.filter(|_| self.store.is_shown(slot)).unwrap_or(slot),
-                };
-                if supersedes(&candidate) {
-                    let dot = candidate.dot();
-                    self.remove_slot(slot);
-                    return Some(dot);
-                }
-            }
-            None
-        });
-        superseded.collect()
     }
 }

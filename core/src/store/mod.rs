@@ -15,7 +15,6 @@
 
 mod authors;
 mod batch;
-mod candidate;
 mod change;
 mod edit;
 mod entry_slot;
@@ -43,9 +42,8 @@ mod winner;
 use alloc::{sync::Arc, vec::Vec};
 
 pub use batch::{Batch, BatchId, Removed, Totals};
-pub use candidate::Candidate;
 pub use change::{Change, Origin};
-pub use edit::{Edit, Put};
+pub use edit::Edit;
 pub use file_index::FileEntry;
 pub(crate) use idempotency_log::ClientWindow;
 pub use idempotency_log::{CLIENTS_MAX, ClientId, IdempotencyLog, REQUEST_WINDOW, RequestId};
@@ -313,18 +311,6 @@ impl Store {
             next = self.slots[slot].next;
             Some(slot)
         })
-    }
-
-    /// Iterates over the siblings of a key that readers see, the winner first.
-    fn candidates(&self, key: KeyNumber) -> impl Iterator<Item = Candidate<'_>> {
-        let mut winner = None;
-        self.chain(key)
-            .filter(|slot| self.is_shown(*slot))
-            .map(move |slot| Candidate {
-                store: self,
-                slot,
-                winner: *winner.get_or_insert(slot),
-            })
     }
 
     fn shown_entries(&self, key: KeyNumber) -> impl Iterator<Item = EntryRef<'_>> {

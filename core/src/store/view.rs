@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use super::{
-    Bitmap, Candidate, KeyView, Moment, SIBLINGS_COUNTED_MAX, Scan, Store, Winner,
+    Bitmap, KeyView, Moment, SIBLINGS_COUNTED_MAX, Scan, Store, Winner,
     authors::CompactDot,
     entry_slot::{EntrySlot, KeyNumber, NO_SLOT, Slot},
     is_same_allocation, mix,
@@ -32,33 +32,18 @@ impl Store {
         ))
     }
 
-    /// Returns the kind of the winner of `key`.
-    pub fn kind(&self, key: &str) -> Option<Kind> {
-        let mut slots = self.chain(self.keys.find(key)?);
-        let winner = slots.find(|slot| self.is_shown(*slot))?;
-        Some(self.slots[winner].kind)
-    }
-
-    /// Returns the dots of the author's live counters under a key, and their subtotal. An honest
-    /// author has one at most (PROTOCOL.md, "Counters").
-    pub fn subtotal(&self, key: &str, author: &AuthorId) -> (Dots, i64) {
-        let mut sum = Sum::default();
-        let own = self
-            .siblings(key)
-            .filter(|entry| entry.kind == Kind::Counter && entry.dot.author == *author);
-        let dots = own.map(|entry| {
-            sum.add_stored(entry.value);
-            entry.dot
-        });
-        (dots.collect(), sum.get())
-    }
-
     /// Returns the sum of all live counters under a key, or `None` if there are none.
     pub fn sum(&self, key: &str) -> Option<StoredValue> {
         self.sum_of(self.keys.find(key)?, self.step.is_published)
     }
 
-    /// Iterates over all live entries of a key, the winner first.
+    /// Iterates over the live entries of a key by rank. That includes hidden ones.
+    pub fn live_siblings(&self, key: &str) -> impl Iterator<Item = EntryRef<'_>> {
+        let slots = self.keys.find(key).into_iter().flat_map(|key| self.chain(key));
+        slots.filter(|slot| self.is_visible(*slot)).map(|slot| self.entry(slot))
+    }
+
+    /// Iterates over the entries of a key that readers see, the winner first.
     pub fn siblings(&self, key: &str) -> impl Iterator<Item = EntryRef<'_>> {
         self.keys.find(key).into_iter().flat_map(|key| self.shown_entries(key))
     }
@@ -74,15 +59,6 @@ impl Store {
         slots
             .filter(|slot| self.is_shown(*slot))
             .map(|slot| self.authors.dot(self.slots[slot].dot()))
-    }
-
-    /// Returns the dots of the live entries that a plain read of `key` shows: the winner and all
-    /// siblings of equal value, or all counters of a sum.
-    pub fn winning_dots(&self, key: &str) -> Dots {
-        let key = self.keys.find(key);
-        let candidates = key.into_iter().flat_map(|key| self.candidates(key));
-        let winning = candidates.filter(Candidate::is_winning);
-        winning.map(|candidate| candidate.dot()).collect()
     }
 
     /// Returns the current moment. A later [`Self::scan`] tells which keys got their values after

@@ -199,7 +199,7 @@ impl Driver {
     /// # Errors
     /// As [`Self::command`].
     pub fn transact(&mut self, writes: impl IntoIterator<Item = Write>) -> Result<(), CommandError> {
-        self.command(Command::Transact(writes.into_iter().collect()))
+        self.command(Command::write(writes))
     }
 
     /// Writes a key.
@@ -209,7 +209,7 @@ impl Driver {
 
     /// Writes a key without waiting for the write to become durable.
     pub fn set_unawaited(&mut self, key: &str) {
-        self.begin(Command::Transact([put(key, "soon")].into()));
+        self.begin(Command::write([put(key, "soon")]));
         self.run_until_idle();
     }
 

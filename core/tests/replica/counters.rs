@@ -278,6 +278,21 @@ fn clear_removes_counters() {
 }
 
 #[test]
+fn a_transaction_has_the_result_of_its_writes_one_after_the_other() {
+    let writes = [add(KEY, 2), put(KEY, "1"), delete(KEY)];
+    for choice in 0..27 {
+        let chosen = [choice % 3, choice / 3 % 3, choice / 9].map(|at| writes[at].clone());
+        let [mut together, mut apart] = [synced(3, 5).0, synced(3, 5).0];
+        let result = chosen.iter().try_for_each(|write| apart.transact([write.clone()]));
+        assert_eq!(together.transact(chosen.clone()), result, "{chosen:?}");
+        match result {
+            Ok(()) => assert_eq!(together.replica.get(KEY), apart.replica.get(KEY), "{chosen:?}"),
+            Err(_) => assert_eq!(read(&together), Some(8)),
+        }
+    }
+}
+
+#[test]
 fn an_invalid_addition_rejects_its_whole_transaction() {
     let mut a = Driver::new(1);
     a.set("name", "value");
@@ -291,16 +306,8 @@ fn an_invalid_addition_rejects_its_whole_transaction() {
         ),
         (vec![add("name", 1)], CommandError::NotACounter { key: named("name") }),
         (
-            vec![add("y", 1), put("y", "1")],
-            CommandError::CounterWritten { key: named("y") },
-        ),
-        (
             vec![put("y", "1"), add("y", 1)],
-            CommandError::CounterWritten { key: named("y") },
-        ),
-        (
-            vec![add("y", 1), delete("y")],
-            CommandError::CounterWritten { key: named("y") },
+            CommandError::NotACounter { key: named("y") },
         ),
         (vec![add(KEY, 1)], CommandError::CounterOverflow { key: named(KEY) }),
         (

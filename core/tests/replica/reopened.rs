@@ -435,7 +435,7 @@ fn a_replica_with_many_authors_of_its_own_can_join_a_large_store() {
 fn refuses_a_write_that_would_exceed_the_limit_of_authors() {
     let mut stored = outdated(AUTHORS_MAX as u32);
     let before = stored.driver.replica.digest();
-    let written = stored.driver.command(Command::Transact(vec![put("key", "again")]));
+    let written = stored.driver.command(Command::write([put("key", "again")]));
     assert_eq!(written, Err(CommandError::TooManyAuthors));
     assert_eq!(
         (stored.driver.replica.digest(), stored.driver.get("key")),

@@ -296,7 +296,7 @@ fn a_delete_of_a_missing_key_is_answered_when_the_key_is_missing_on_the_disk() {
     ann.delete("online");
     gossip(&mut ann, &mut ben);
     let (key, context) = ("online".into(), None);
-    ben.begin(gossipstore_core::replica::Command::Transact(vec![Write::Delete {
+    ben.begin(gossipstore_core::replica::Command::write([Write::Delete {
         key,
         context,
     }]));

@@ -79,7 +79,7 @@ impl StoredReplica {
         self.driver.feed(Input::Request {
             id: CommandId(0),
             request: request(n),
-            command: Command::Transact(writes.into_iter().collect()),
+            command: Command::write(writes),
         });
         self.driver.replies.pop().expect("an answer").expect("valid writes");
     }

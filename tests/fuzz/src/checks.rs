@@ -68,12 +68,12 @@ pub fn state(driver: &Driver) -> State {
 /// Writes a key.
 pub fn put(driver: &mut Driver, key: Key, value: &[u8], context: Option<Context>) {
     let value = Value::from(value);
-    driver.begin(Command::Transact(vec![Write::Put { key, value, context }]));
+    driver.begin(Command::write([Write::Put { key, value, context }]));
 }
 
 /// Deletes a key.
 pub fn delete(driver: &mut Driver, key: Key, context: Option<Context>) {
-    driver.begin(Command::Transact(vec![Write::Delete { key, context }]));
+    driver.begin(Command::write([Write::Delete { key, context }]));
 }
 
 /// Crashes a replica and opens it again. Batches that are not durable are lost.

@@ -372,8 +372,7 @@ fn write(driver: &mut Driver, context: &mut Option<Context>, tape: &mut Tape<'_>
                     }
                 }
             });
-            let writes = writes.collect();
-            driver.begin(Command::Transact(writes));
+            driver.begin(Command::write(writes));
         }
     }
 }

@@ -36,7 +36,7 @@ impl WasmStore {
     ) -> Result<JsValue, Failure> {
         let mut batch = WriteBatch::try_from(serde_wasm_bindgen::from_value::<WriteRequest>(request)?)?;
         let (handle, request) = (self.handle()?.clone(), request_id(client, n));
-        let Some(values) = handle.load_for(&batch) else {
+        let Some(values) = handle.load_for(&mut batch) else {
             return submit(&handle, batch, request);
         };
         let progress = promise(async move {

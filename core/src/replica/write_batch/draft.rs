@@ -2,11 +2,13 @@
 
 use alloc::vec::Vec;
 
+use super::causal_view::{CausalView, winners_among};
 use crate::{
-    causality::{Dots, Entry, Key, Kind, StoredValue, VersionVector},
+    causality::{Dots, Entry, Key, Kind, StoredValue},
     id::{AuthorId, Dot},
     limits::DOT_NUMBER_MAX,
-    ordered, rows,
+    ordered,
+    rows::{self, RowKey},
     store::Store,
     time::{Hlc, Timestamp},
 };
@@ -18,30 +20,45 @@ pub(super) const NOW: Hlc = Hlc(u64::MAX);
 /// The replica that writes.
 #[derive(Clone, Copy)]
 pub(in crate::replica) struct Writer<'a> {
-    pub(in crate::replica) store: &'a Store,
-    pub(in crate::replica) author: AuthorId,
-    /// The events that were visible when the command arrived, if a merge has ended since.
-    pub(in crate::replica) visible: Option<&'a VersionVector>,
+    pub(super) store: &'a Store,
+    pub(super) author: AuthorId,
+    /// The state when the command arrived, if events of others may have become visible since.
+    pub(super) view: Option<&'a CausalView>,
     /// The expiry of the present operation's value, if it has one.
-    pub(in crate::replica) expires: Option<Timestamp>,
+    pub(super) expires: Option<Timestamp>,
 }
 
-impl Writer<'_> {
+impl<'a> Writer<'a> {
+    pub(in crate::replica) fn new(store: &'a Store, author: AuthorId, view: Option<&'a CausalView>) -> Self {
+        Self {
+            store,
+            author,
+            view,
+            expires: None,
+        }
+    }
+
     /// Returns whether this replica wrote an entry, in this opening or an earlier one.
     pub(super) fn owns(&self, entry: &Entry) -> bool {
-        is_new(entry) || self.store.own_authors().contains(&entry.dot.author)
+        self.has_written(&entry.dot)
     }
 
     /// Returns whether the caller could have read an entry.
-    pub(super) fn could_see(&self, entry: &Entry) -> bool {
-        self.visible.is_none_or(|visible| visible.covers(&entry.dot)) || self.owns(entry)
+    pub(in crate::replica) fn could_see(&self, dot: &Dot) -> bool {
+        self.view.is_none_or(|view| view.covers(dot)) || self.has_written(dot)
     }
 
-    /// Returns the sibling that a read has shown to the caller. `None` if that is not known,
-    /// because a merge has changed the key since.
-    pub(super) fn winner<'a>(&self, siblings: &'a [Entry]) -> Option<&'a Entry> {
-        let winner = siblings.iter().find(|entry| !rows::is_marker(entry));
-        winner.filter(|_| siblings.iter().all(|entry| self.could_see(entry)))
+    /// Selects the siblings of a key that a plain read has returned to the caller.
+    pub(super) fn has_read(&self, siblings: &[Entry]) -> impl Fn(&Entry) -> bool {
+        let is_winner = winners_among(siblings);
+        move |entry| {
+            self.view
+                .map_or_else(|| is_winner(entry), |view| view.is_winner(&entry.dot))
+        }
+    }
+
+    fn has_written(&self, dot: &Dot) -> bool {
+        dot.n > DOT_NUMBER_MAX || self.store.own_authors().contains(&dot.author)
     }
 }
 
@@ -90,10 +107,14 @@ impl Changes {
 }
 
 /// The entries of a row or key after the operations so far.
-#[derive(Clone, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Draft {
+    /// The plain key, or the key of the head.
+    pub(super) unit: Key,
     /// By key, and the winner of each key first.
     pub(super) entries: Vec<Entry>,
+    /// The expired entries of a plain key.
+    pub(super) hidden: Vec<Entry>,
     /// The entries of the store that the operations have removed.
     pub(super) removed: Vec<Entry>,
     /// Whether the entries are those of a backup, each with its own expiry.
@@ -103,37 +124,49 @@ pub(super) struct Draft {
 }
 
 impl Draft {
-    pub(super) fn new(entries: Vec<Entry>) -> Self {
+    /// Copies the entries of a plain key, or of the row with this head.
+    pub(super) fn read(store: &Store, unit: &Key) -> Self {
+        let (hidden, entries) = match RowKey::of(unit) {
+            Some(row) => (Vec::new(), rows::entries_of(store, &row)),
+            None => store
+                .live_siblings(unit)
+                .map(Entry::from)
+                .partition(|entry| store.is_expired(entry.expires)),
+        };
         Self {
+            unit: unit.clone(),
             entries,
+            hidden,
             ..Self::default()
         }
     }
 
-    pub(super) fn apply(&mut self, Changes { mut removes, puts }: Changes) {
+    pub(super) fn apply(&mut self, Changes { mut removes, mut puts }: Changes) {
         ordered::sort(&mut removes);
-        let removed = self
-            .entries
-            .extract_if(.., |entry| removes.binary_search(&entry.dot).is_ok());
-        self.removed.extend(removed.filter(|entry| !is_new(entry)));
-        let mut puts: Vec<Entry> = puts.into_iter().map(|entry| self.with_new_dot(entry)).collect();
+        // Most drafts have one entry, and a batch may have 65,536 drafts.
+        if self.removed.is_empty() {
+            self.removed.reserve_exact(removes.len());
+        }
+        for entries in [&mut self.entries, &mut self.hidden] {
+            let removed = entries.extract_if(.., |entry| removes.binary_search(&entry.dot).is_ok());
+            self.removed.extend(removed.filter(|entry| !is_new(entry)));
+        }
+        for put in &mut puts {
+            // No event has this dot. It is replaced when the draft is committed.
+            self.added += 1;
+            put.dot = Dot::new(AuthorId([u8::MAX; 16]), DOT_NUMBER_MAX + self.added);
+        }
         ordered::sort_by(&mut puts, rows::rank_order);
         // Both lists are sorted, so one pass merges them.
-        let mut kept = core::mem::take(&mut self.entries).into_iter().peekable();
+        let merged = Vec::with_capacity(self.entries.len() + puts.len());
+        let mut kept = core::mem::replace(&mut self.entries, merged).into_iter().peekable();
         for put in puts {
-            self.entries.extend(core::iter::from_fn(|| {
-                kept.next_if(|entry| rows::rank_order(entry, &put))
-            }));
+            while let Some(entry) = kept.next_if(|entry| rows::rank_order(entry, &put)) {
+                self.entries.push(entry);
+            }
             self.entries.push(put);
         }
         self.entries.extend(kept);
-    }
-
-    /// Gives an entry a dot that no event has. It is replaced when the draft is committed.
-    fn with_new_dot(&mut self, entry: Entry) -> Entry {
-        self.added += 1;
-        let dot = Dot::new(AuthorId([u8::MAX; 16]), DOT_NUMBER_MAX + self.added);
-        Entry { dot, ..entry }
     }
 
     /// Returns the siblings of a key.

@@ -222,13 +222,12 @@ impl FieldWriter<'_> {
 
     /// Returns those siblings of a key that the change replaces.
     fn replaced<'e>(&self, siblings: &'e [Entry]) -> impl Iterator<Item = &'e Entry> {
-        let (version, winner) = match &self.change.seen {
+        let (version, has_read) = match &self.change.seen {
             Seen::Version(version) => (version, None),
-            Seen::WinnersAnd(version) => (version, Some(self.writer.winner(siblings))),
+            Seen::WinnersAnd(version) => (version, Some(self.writer.has_read(siblings))),
         };
         siblings.iter().filter(move |entry| {
-            let is_marker = rows::is_marker(entry) && self.writer.could_see(entry);
-            let is_shown = winner.is_some_and(|winner| is_marker || winner.is_some_and(|one| one.value == entry.value));
+            let is_shown = has_read.as_ref().is_some_and(|has_read| has_read(entry));
             is_shown || version.covers(&entry.dot) || self.writer.owns(entry) || self.is(Mutation::UnshownReplaced)
         })
     }

@@ -1,14 +1,71 @@
 //! Writes a plain key in a draft, by the rules of PROTOCOL.md, "Writing" and "Counters".
 
 use super::{
-    CommandError, Write,
+    CommandError,
     draft::{Changes, Draft, NOW, Writer, is_new},
 };
-use crate::causality::{Entry, Key, Kind, Value, counter};
+use crate::{
+    causality::{Context, Entry, Key, Kind, Value, counter, is_reserved},
+    limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX},
+    mutation::Mutation,
+};
+
+/// One change to a key.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Write {
+    /// Writes `value` under `key`.
+    Put {
+        /// The key to write.
+        key: Key,
+        /// The value, as opaque bytes.
+        value: Value,
+        /// The siblings that the writer has read, from [`crate::replica::Replica::siblings`].
+        /// Exactly these are superseded. `None` supersedes the value that a plain read shows and
+        /// all earlier writes of this replica.
+        context: Option<Context>,
+    },
+    /// Removes the value of `key`. Creates no event if the key has no value.
+    Delete {
+        /// The key to delete.
+        key: Key,
+        /// The siblings to remove, from [`crate::replica::Replica::siblings`]. `None` removes all
+        /// visible ones.
+        context: Option<Context>,
+    },
+    /// Adds to the counter under `key`, which starts at 0. Refused if the winner is not a counter.
+    /// There is no context, because an increment only supersedes the author's own subtotal.
+    Add {
+        /// The key of the counter.
+        key: Key,
+        /// The amount to add. Negative to subtract.
+        amount: i64,
+    },
+}
+
+impl Write {
+    pub(crate) fn key(&self) -> &Key {
+        match self {
+            Self::Put { key, .. } | Self::Delete { key, .. } | Self::Add { key, .. } => key,
+        }
+    }
+
+    pub(super) fn validate(&self) -> Result<(), CommandError> {
+        match (self.key(), self) {
+            (key, _) if key.is_empty() => Err(CommandError::KeyEmpty),
+            (key, _) if is_reserved(key) => Err(CommandError::KeyReserved),
+            (key, _) if key.len() > KEY_BYTES_MAX => Err(CommandError::KeyTooLong { bytes: key.len() }),
+            (_, Self::Put { value, .. }) if value.len() > VALUE_BYTES_MAX => {
+                Err(CommandError::ValueTooLarge { bytes: value.len() })
+            }
+            _ => Ok(()),
+        }
+    }
+}
 
 pub(super) fn apply(draft: &mut Draft, write: &Write, writer: &Writer<'_>) -> Result<(), CommandError> {
     let mut changes = Changes::default();
     let siblings = &draft.entries;
+    let live = siblings.iter().chain(&draft.hidden);
     match write {
         Write::Put {
             context: Some(read), ..
@@ -16,18 +73,16 @@ pub(super) fn apply(draft: &mut Draft, write: &Write, writer: &Writer<'_>) -> Re
         | Write::Delete {
             context: Some(read), ..
         } => {
-            changes.remove(siblings.iter().filter(|entry| read.contains(&entry.dot)));
+            // Of two writes of a key in one batch, the later one counts.
+            changes.remove(live.filter(|entry| read.contains(&entry.dot) || is_new(entry)));
         }
-        Write::Put { .. } => {
-            let winner = writer.winner(siblings);
-            let is_shown = |entry: &Entry| {
-                winner.is_some_and(|winner| {
-                    winner.kind == entry.kind && (entry.kind == Kind::Counter || winner.value == entry.value)
-                })
-            };
-            changes.remove(siblings.iter().filter(|entry| is_shown(entry) || writer.owns(entry)));
+        Write::Put { .. } if !writer.store.mutated().is(Mutation::HiddenSuperseded) => {
+            let has_read = writer.has_read(siblings);
+            changes.remove(siblings.iter().filter(|entry| has_read(entry) || writer.owns(entry)));
+            // On a device whose clock is behind, an expired value would be in conflict with this.
+            changes.remove(draft.hidden.iter().filter(|entry| writer.could_see(&entry.dot)));
         }
-        Write::Delete { .. } => changes.remove(siblings.iter().filter(|entry| writer.could_see(entry))),
+        Write::Put { .. } | Write::Delete { .. } => changes.remove(live.filter(|entry| writer.could_see(&entry.dot))),
         Write::Add { key, .. } if siblings.first().is_some_and(|winner| winner.kind == Kind::Value) => {
             return Err(CommandError::NotACounter { key: key.clone() });
         }
@@ -46,7 +101,8 @@ pub(super) fn apply(draft: &mut Draft, write: &Write, writer: &Writer<'_>) -> Re
     Ok(())
 }
 
-/// Replaces the author's subtotal of a counter.
+/// Replaces the author's subtotal of a counter. Those of other authors stay: they go on counting
+/// from them, so they would be counted twice.
 pub(super) fn add(
     siblings: &[Entry],
     key: &Key,

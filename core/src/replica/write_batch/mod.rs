@@ -5,10 +5,12 @@
 //! the difference becomes events, so twenty updates of a field make one put. The same difference is
 //! what an undo reverses.
 
+mod causal_view;
 mod draft;
-mod drafts;
 mod field_write;
 mod key_write;
+mod plan;
+mod planner;
 mod rewrite;
 mod row_write;
 mod undo;
@@ -17,15 +19,18 @@ mod undo_record;
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
 use core::time::Duration;
 
+pub use causal_view::CausalView;
 pub(super) use draft::Writer;
-pub(super) use drafts::{Drafts, Plan, PlannedEvent};
 pub use field_write::{FieldChange, FieldOperation, Seen};
+pub use key_write::Write;
+pub(super) use plan::{Plan, PlannedEvent};
+pub(super) use planner::Planner;
 pub(super) use rewrite::reads_same;
 pub use row_write::RowAction;
 
-use super::{CommandError, Expected, Write};
+use super::CommandError;
 use crate::{
-    causality::{Entry, Key, Value, ValueRef, VersionVector},
+    causality::{Context, Entry, Key, Value, ValueRef, VersionVector},
     id::Dot,
     ordered::OrderedMap,
     rows::{self, Place, RowKey, RowVersion},
@@ -36,9 +41,11 @@ use crate::{
 /// The argument of [`Command::Write`](super::Command::Write).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct WriteBatch {
-    /// The operations. Each sees the result of those before it.
+    /// The operations, at most [`crate::limits::TXN_EVENTS_MAX`]. Each sees the result of those
+    /// before it.
     pub operations: Vec<Operation>,
-    /// The keys that must be as they were read, as in [`super::Command::TransactIf`].
+    /// Compare and set: the keys that must be as they were read, or the command fails with
+    /// [`CommandError::Changed`]. The comparison and the writes are one atomic step.
     pub expected: Vec<Expected>,
     /// The rows that must be as they were read. A missing row has the default version.
     pub expected_rows: Vec<(RowKey, RowVersion)>,
@@ -53,6 +60,19 @@ pub struct WriteBatch {
     /// is made although it may change nothing, is not checked against the type of its field, and
     /// cannot be undone.
     pub values: OrderedMap<Dot, Value>,
+    /// The state in which the caller made the writes, if the driver has delayed them. The default
+    /// is the state when the command arrives.
+    pub view: Option<CausalView>,
+}
+
+/// The siblings that a caller has read under a key, as a condition of a [`WriteBatch`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Expected {
+    /// The key that was read.
+    pub key: Key,
+    /// The siblings that were read, from [`crate::replica::Replica::siblings`]. An empty context
+    /// stands for a key without a value.
+    pub context: Context,
 }
 
 /// One step of a [`WriteBatch`].
@@ -80,6 +100,15 @@ pub struct Outcome {
     pub failures: Vec<(usize, CommandError)>,
     /// The opaque argument of [`Operation::Undo`], if the batch is undoable and changed something.
     pub undo_record: Option<Value>,
+}
+
+impl Operation {
+    pub(crate) fn without_expiry(&self) -> &Self {
+        match self {
+            Self::Expiring(_, operation) => operation.without_expiry(),
+            operation => operation,
+        }
+    }
 }
 
 impl WriteBatch {

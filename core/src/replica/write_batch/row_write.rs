@@ -70,7 +70,7 @@ pub(super) fn apply(
             let is_seen = |entry: &&Entry| match version {
                 _ if mutated.is(Mutation::DeleteLeavesFields) => entry.key == *row.head(),
                 Some(version) => version.covers(&entry.dot) || writer.owns(entry),
-                None => writer.could_see(entry),
+                None => writer.could_see(&entry.dot),
             };
             let mut changes = Changes::default();
             changes.remove(draft.entries.iter().filter(is_seen));

@@ -56,15 +56,16 @@ pub(super) struct Difference {
 /// The differences of a plain key, or of all keys of a row.
 pub(super) type Unit = OrderedMap<Key, Difference>;
 
-pub(super) fn encode<'a>(drafts: impl Iterator<Item = &'a Draft>, writer: &Writer<'_>) -> Value {
-    let mut out = Vec::new();
-    for draft in drafts {
-        for entry in &draft.removed {
-            write_entry(entry, if writer.owns(entry) { OWN } else { 0 }, &mut out);
-        }
-        draft.added().for_each(|entry| write_entry(entry, ADDED, &mut out));
+/// Appends the difference of a draft to a record. An undo need not put back an expired entry.
+pub(super) fn write(draft: &Draft, writer: &Writer<'_>, out: &mut Vec<u8>) {
+    for entry in draft
+        .removed
+        .iter()
+        .filter(|entry| !writer.store.is_expired(entry.expires))
+    {
+        write_entry(entry, if writer.owns(entry) { OWN } else { 0 }, out);
     }
-    out.into()
+    draft.added().for_each(|entry| write_entry(entry, ADDED, out));
 }
 
 fn write_entry(entry: &Entry, flags: u8, out: &mut Vec<u8>) {

@@ -1,6 +1,6 @@
 //! Tests of writes and conditional transactions with a context, which names the values read.
 
-use gossipstore_core::replica::{Command, CommandError, Context, Expected, Key, Scan, Write};
+use gossipstore_core::replica::{Command, CommandError, Context, Expected, Key, Operation, Scan, Write, WriteBatch};
 
 use crate::support::{Driver, put, put_with_context};
 
@@ -36,9 +36,10 @@ fn rejects_a_conditional_transaction_if_a_key_that_it_read_has_changed() {
         key: Key::from(key),
         context: one.replica.siblings(key).context,
     };
-    let transact_if = |expected: &[Expected], writes: Vec<Write>| Command::TransactIf {
-        expected: expected.to_vec(),
-        writes,
+    let transact_if = |expected: &[Expected], writes: Vec<Write>| {
+        let batch = WriteBatch::atomic(writes.into_iter().map(Operation::Key));
+        let expected = expected.to_vec();
+        Command::Write(WriteBatch { expected, ..batch }.into())
     };
     let expected = [read(&one, "a"), read(&one, "missing")];
     one.command(transact_if(&expected, vec![put("b", "1")]))
@@ -96,4 +97,14 @@ fn the_later_of_two_writes_wins_even_if_the_clock_stands_still() {
     }
     assert_eq!(one.get("a"), Some("3".into()));
     assert_eq!(one.values("a"), ["1", "2", "3"]);
+}
+
+#[test]
+fn the_last_write_of_a_transaction_counts_although_it_has_a_context() {
+    let mut one = Driver::new(1);
+    one.set("a", "seen");
+    let context = Some(one.replica.siblings("a").context);
+    one.transact(["first", "last"].map(|value| put_with_context("a", value, context.clone())))
+        .expect("valid");
+    assert_eq!(one.values("a"), ["last"]);
 }

@@ -16,7 +16,7 @@ fn a_command_is_answered_when_its_batch_is_durable() {
     one.auto_persist = false;
     one.feed(Input::Command {
         id: CommandId(1),
-        command: Command::Transact(vec![put("a", "1")]),
+        command: Command::write([put("a", "1")]),
     });
     assert_eq!(
         (one.get("a"), one.replies.len(), one.replica.pending()),
@@ -30,7 +30,7 @@ fn a_command_is_answered_when_its_batch_is_durable() {
 
     one.feed(Input::Command {
         id: CommandId(2),
-        command: Command::Transact(vec![put("b", "1")]),
+        command: Command::write([put("b", "1")]),
     });
     one.feed(Input::PersistFailed { failure: full() });
     assert_eq!(one.replies.pop(), Some(Err(CommandError::NotDurable(full()))));
@@ -84,7 +84,7 @@ fn request(n: u64, write: Write) -> Input {
     Input::Request {
         id: CommandId(n),
         request: RequestId { client: ClientId(1), n },
-        command: Command::Transact(vec![write]),
+        command: Command::write([write]),
     }
 }
 

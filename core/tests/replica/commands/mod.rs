@@ -185,7 +185,7 @@ fn a_long_transaction_takes_several_turns_and_becomes_visible_at_once() {
     one.changes();
     // Each key is written twice. The second write counts.
     let writes = (0..WRITES).map(|n| put(&(n % (WRITES / 2)).to_string(), &n.to_string()));
-    let command = Command::Transact(writes.collect());
+    let command = Command::write(writes);
     assert!(turns_of(&mut one, command, Replica::len) > 10);
     assert_eq!((one.replies.pop(), one.replica.pending()), (Some(Ok(())), 0));
     assert_eq!(one.changes().iter().map(Vec::len).collect::<Vec<_>>(), [WRITES / 2]);

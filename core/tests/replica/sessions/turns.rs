@@ -1,10 +1,10 @@
 //! Tests of long sessions. A replica answers and applies them over several turns, and executes
 //! commands in between.
 
-use gossipstore_core::replica::{Command, CommandId, Input, Scan, Write};
+use gossipstore_core::replica::{Command, CommandId, Input, Operation, Scan, Write, WriteBatch};
 
 use super::filled;
-use crate::support::{Driver, PEER, connect, put, settle, slicing};
+use crate::support::{Driver, PEER, connect, gossip, put, rows, settle, slicing};
 
 /// Delivers frames turn by turn until the second replica begins to apply a session.
 fn until_merging(a: &mut Driver, b: &mut Driver) {
@@ -52,7 +52,7 @@ fn a_caller_reads_its_own_write_while_a_session_is_applied() {
     assert!(b.replica.is_empty());
     b.turn(Input::Command {
         id: CommandId(1),
-        command: Command::Transact(vec![put("key 00000003", "mine")]),
+        command: Command::write([put("key 00000003", "mine")]),
     });
     assert_eq!(b.get("key 00000003"), Some("mine".into()));
     // The writer had not seen the value from the session, so that value stays as a sibling.
@@ -103,15 +103,14 @@ fn commands_that_wait_for_a_merge_supersede_only_values_their_callers_saw() {
     b.set("mine", "old");
     connect(&mut a, &mut b);
     until_merging(&mut a, &mut b);
-    let transact = |writes: Vec<Write>| Command::Transact(writes);
     let commands = [
-        transact(vec![put("key 00000003", "first")]),
-        transact(vec![put("key 00000003", "second")]),
-        transact(vec![put("key 00000004", "cleared")]),
+        Command::write([put("key 00000003", "first")]),
+        Command::write([put("key 00000003", "second")]),
+        Command::write([put("key 00000004", "cleared")]),
         Command::Clear,
-        transact(vec![put("key 00000004", "first")]),
-        transact(vec![put("key 00000004", "second")]),
-        transact(vec![put("mine", "new")]),
+        Command::write([put("key 00000004", "first")]),
+        Command::write([put("key 00000004", "second")]),
+        Command::write([put("mine", "new")]),
     ];
     for (id, command) in (1..).zip(commands) {
         b.turn(Input::Command {
@@ -127,4 +126,29 @@ fn commands_that_wait_for_a_merge_supersede_only_values_their_callers_saw() {
     assert_eq!(b.values("key 00000003"), [format!("{:050}", 3)]);
     assert_eq!(b.values("key 00000004"), [format!("{:050}", 4), "second".into()]);
     assert_eq!((b.replica.len(), b.values("mine")), (30_001, vec!["new".into()]));
+}
+
+#[test]
+fn a_write_that_waits_for_a_merge_supersedes_the_winner_that_its_caller_read() {
+    let write_both = |name: &str| [Operation::Key(put("key", name)), rows::set("row", "title", name)];
+    for cy_ahead_ms in [-1_000, 1_000] {
+        let [mut ada, mut ben, mut cy] = [slicing(1), Driver::new(2), Driver::new(3)];
+        cy.now.0 = cy.now.0.saturating_add_signed(cy_ahead_ms);
+        for (writer, name) in [(&mut ben, "Ben"), (&mut cy, "Cy")] {
+            rows::write(writer, [rows::insert("row", &rows::object([("title", "new".into())]))]);
+            rows::write(writer, write_both(name));
+        }
+        cy.transact((0..10_000).map(|n| put(&n.to_string(), "1")))
+            .expect("valid");
+        gossip(&mut ben, &mut ada);
+        connect(&mut cy, &mut ada);
+        until_merging(&mut cy, &mut ada);
+        assert_eq!(ada.values("key"), ["Ben"]);
+        ada.begin(Command::Write(WriteBatch::atomic(write_both("Ada")).into()));
+        assert!(ada.replica.is_executing(), "the write waits");
+        ada.run_until_idle();
+        assert_eq!(ada.values("key"), ["Ada", "Cy"]);
+        let row = rows::read(&ada, "row").expect("the row exists");
+        assert_eq!(rows::values_of(&row, "title"), ["Ada".into(), "Cy".into()]);
+    }
 }

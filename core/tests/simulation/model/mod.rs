@@ -23,7 +23,7 @@ use gossipstore_core::mutation::Mutation;
 use stateright::{Checker, Expectation, HasDiscoveries, Model};
 
 use self::{
-    rules::{LEAVES, LOSS, RETURN, SIBLINGS},
+    rules::{EMPTIED, LEAVES, LOSS, RETURN, SIBLINGS},
     step::Edit,
     world::{Scope, Worlds},
 };
@@ -35,6 +35,9 @@ const STEPS_MAX: usize = 40_000_000;
 const ONE_KEY: &[Edit] = &[Edit::Put("a"), Edit::Delete("a")];
 const TWO_KEYS: &[Edit] = &[Edit::Put("a"), Edit::Delete("a"), Edit::Put("b"), Edit::Delete("b")];
 const TRANSACTIONS: &[Edit] = &[Edit::Put("a"), Edit::Delete("a"), Edit::PutBoth("a", "b")];
+const ROWS: &[Edit] = &[Edit::InsertRow, Edit::UpdateRow, Edit::DeleteRow, Edit::Undo];
+const UNDO: &[Edit] = &[Edit::InsertRow, Edit::Undo];
+const EXPIRY: &[Edit] = &[Edit::PutExpiring("a"), Edit::Put("a")];
 
 /// A name, a scope, and the minimum number of states in it.
 type Exploration = (&'static str, Scope, usize);
@@ -62,11 +65,37 @@ const EXPLORATIONS: &[Exploration] = &[
         Scope::new(1, ONE_KEY).links(1).pauses(1).records(65_536).requiring(&[]),
         1_000,
     ),
+    ("rows and undo", Scope::new(3, ROWS).requiring(&[SIBLINGS]), 1_000),
+    (
+        "undo and a crash",
+        Scope::new(2, UNDO).crashes(1).requiring(&[EMPTIED, LOSS, RETURN]),
+        400,
+    ),
+    (
+        "expiry",
+        Scope::new(2, EXPIRY).pauses(2).requiring(&[SIBLINGS, EMPTIED]),
+        10_000,
+    ),
 ];
 
 /// The scopes that `npm run test:long` explores.
 const LONG_EXPLORATIONS: &[Exploration] = &[
     ("gossip", Scope::new(4, TWO_KEYS).requiring(&[SIBLINGS]), 250_000),
+    (
+        "rows, undo and a crash",
+        Scope::new(3, ROWS).crashes(1).requiring(&[SIBLINGS, LOSS, RETURN]),
+        5_000,
+    ),
+    (
+        "rows and undo in sessions",
+        Scope::new(2, ROWS).links(1).requiring(&[SIBLINGS]),
+        5_000,
+    ),
+    (
+        "expiry in sessions",
+        Scope::new(1, EXPIRY).links(1).pauses(2).requiring(&[EMPTIED]),
+        5_000,
+    ),
     (
         "sessions and two keys",
         Scope::new(2, TWO_KEYS).links(1).requiring(&[SIBLINGS, LEAVES]),

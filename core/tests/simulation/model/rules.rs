@@ -14,6 +14,7 @@ use super::{
 /// The situations that a scope may require.
 pub(crate) const SIBLINGS: &str = "a key has siblings";
 pub(crate) const LEAVES: &str = "LEAVES replace missing records";
+pub(crate) const EMPTIED: &str = "all entries of a replica are removed";
 pub(crate) const LOSS: &str = "a crash loses a write";
 pub(crate) const RETURN: &str = "a peer returns a lost write";
 
@@ -72,6 +73,12 @@ pub(crate) fn properties(required: &[&str]) -> Vec<Property<Worlds>> {
         Property::sometimes(SIBLINGS, |worlds: &Worlds, world: &World| {
             let replicas = worlds.snapshots(world);
             replicas.iter().any(|replica| replica.visible.has_siblings())
+        }),
+        Property::sometimes(EMPTIED, |worlds: &Worlds, world: &World| {
+            let replicas = worlds.snapshots(world);
+            replicas
+                .iter()
+                .any(|replica| replica.live.is_empty() && !replica.vector.is_empty())
         }),
         Property::sometimes(LEAVES, leaves_replace_records),
         Property::sometimes(LOSS, |_, world: &World| world.lost.is_some()),

@@ -38,9 +38,8 @@ pub(crate) struct VisibleState {
 
 impl Snapshot {
     pub(crate) fn new(replica: &Replica, digest: Digest, origin: Origin) -> Self {
-        let scan = Scan::default();
-        let items = replica.scan(&scan);
-        let items = items.map(|item| (item.key.clone(), item.value.clone(), item.siblings));
+        let items = replica.store().scan(&Scan::default());
+        let items = items.map(|(key, (_, value), siblings, _)| (key.clone(), value.clone(), siblings));
         Self {
             origin,
             author: replica.author(),

@@ -22,7 +22,7 @@ use std::{
 use gossipstore_core::{
     id::{AuthorId, Dot, Peer, StoreId},
     mutation::{Mutated, Mutation},
-    replica::{Command, CommandId, Config, Event, Input, Output, Replica},
+    replica::{Command, CommandId, Config, Event, Input, Output},
     sim::{Moment, Oracle},
     store::Batch,
     sync::SessionError,
@@ -34,7 +34,7 @@ use gossipstore_core::{
 use super::{
     rules::{Fault, Rule},
     snapshot::{Origin, Snapshot},
-    step::{Opening, Step, writes},
+    step::{Device, Edit, Opening, Step, batch},
     table::{Number, Table, fingerprint},
 };
 
@@ -136,8 +136,8 @@ impl TurnCache {
     /// Opens a replica from its disk.
     pub(crate) fn open(&self, opening: &Opening) -> Result<Number, Fault> {
         memoize(&self.openings, opening, || {
-            let replica = self.restore(opening)?;
-            Ok(self.intern(&replica, Origin::Opening(opening.clone())))
+            let device = self.restore(opening)?;
+            Ok(self.intern(&device, Origin::Opening(opening.clone())))
         })
     }
 
@@ -168,9 +168,9 @@ impl TurnCache {
     fn run(&self, from: Number, step: Step, pauses: u8) -> Turn {
         let mut turn = Turn::to(from);
         let ran = catch_unwind(AssertUnwindSafe(|| {
-            let mut replica = self.rebuild(from);
-            self.drive(&mut replica, step, pauses, |output| self.on_output(output, &mut turn));
-            self.intern(&replica, Origin::Step(from, step, pauses))
+            let mut device = self.rebuild(from);
+            self.drive(&mut device, step, pauses, |output| self.on_output(output, &mut turn));
+            self.intern(&device, Origin::Step(from, step, pauses))
         }));
         match ran {
             Ok(next) => turn.next = next,
@@ -189,9 +189,9 @@ impl TurnCache {
     }
 
     /// Restores the replica of a state by replaying all steps that lead to it.
-    fn rebuild(&self, number: Number) -> Replica {
+    fn rebuild(&self, number: Number) -> Device {
         let (mut steps, mut at) = (Vec::new(), number);
-        let mut replica = loop {
+        let mut device = loop {
             match &self.snapshot(at).origin {
                 Origin::Opening(opening) => {
                     break self.restore(opening).expect("the same opening has succeeded before");
@@ -203,9 +203,9 @@ impl TurnCache {
             }
         };
         for (step, pauses) in steps.into_iter().rev() {
-            self.drive(&mut replica, step, pauses, drop);
+            self.drive(&mut device, step, pauses, drop);
         }
-        replica
+        device
     }
 
     /// Opens a replica from its disk.
@@ -213,7 +213,7 @@ impl TurnCache {
     /// The author id is set here, and not drawn at the first write. A drawn id would depend on the
     /// number of earlier draws, and so would the order of the authors. The function checks that the
     /// replica itself resumes no author.
-    fn restore(&self, opening: &Opening) -> Result<Replica, Fault> {
+    fn restore(&self, opening: &Opening) -> Result<Device, Fault> {
         let config = Config {
             ring_records: self.ring_records,
             mutated: Mutated::new(self.mutation),
@@ -229,28 +229,41 @@ impl TurnCache {
         if replica.author().is_some() {
             return Err(Fault::new(Rule::Closed, "a replica is opened with an author"));
         }
+        // Otherwise an input without any effect would make another state, by telling the time.
+        replica.handle(Input::Expire, now(opening.pauses));
         let fresh = AuthorId([16 * opening.earlier + opening.replica as u8 + 1; 16]);
         replica.resume_author(Some(opening.resumes.unwrap_or(fresh)));
-        Ok(replica)
+        Ok(Device {
+            replica,
+            undo_record: None,
+        })
     }
 
     /// Feeds a step and continues while the replica has work left. Each batch is reported as
     /// durable at once. A crash may lose it nevertheless, like a disk that is restored from a
     /// backup.
-    fn drive(&self, replica: &mut Replica, step: Step, pauses: u8, mut on_output: impl FnMut(Output)) {
-        let mut input = if step == Step::Evict {
-            let dot = replica.live_dots().next();
-            dot.inspect(|dot| replica.drop_entry(dot));
-            Input::Tick
-        } else {
-            self.input(step, replica)
-        };
+    fn drive(&self, device: &mut Device, step: Step, pauses: u8, mut on_output: impl FnMut(Output)) {
+        let mut input = self.input(step, device);
+        let Device { replica, undo_record } = device;
+        match step {
+            Step::Evict => {
+                let dot = replica.live_dots().next();
+                dot.inspect(|dot| replica.drop_entry(dot));
+            }
+            // Without the time of a relay, a replica deletes no expired entry.
+            Step::Edit(Edit::PutExpiring(_)) => replica.handle(Input::RelayClock { ahead_ms: 0 }, now(pauses)),
+            _ => {}
+        }
         for _ in 0..TURNS_MAX {
             replica.handle(input, now(pauses));
             let mut stored = None;
             while let Some(output) = replica.poll_output() {
-                if let Output::Persist { id, .. } = output {
-                    stored = Some(id);
+                match &output {
+                    Output::Persist { id, .. } => stored = Some(*id),
+                    Output::Emit(Event::Executed { outcome, .. }) => {
+                        *undo_record = outcome.undo_record.clone().or(undo_record.take());
+                    }
+                    _ => {}
                 }
                 on_output(output);
             }
@@ -263,12 +276,12 @@ impl TurnCache {
         panic!("the replica's work does not end");
     }
 
-    fn input(&self, step: Step, replica: &Replica) -> Input {
+    fn input(&self, step: Step, device: &Device) -> Input {
         let bytes = |number| self.message(number).bytes.clone();
         match step {
             Step::Edit(edit) => Input::Command {
                 id: CommandId(0),
-                command: Command::Transact(writes(edit, replica)),
+                command: Command::Write(batch(edit, device).into()),
             },
             Step::Gossip { from, message } => Input::Gossiped {
                 peer: from,
@@ -303,12 +316,12 @@ impl TurnCache {
         }
     }
 
-    fn intern(&self, replica: &Replica, origin: Origin) -> Number {
+    fn intern(&self, device: &Device, origin: Origin) -> Number {
         // The replica computes its digest on demand and caches it. Computing it first makes the
         // `Debug` output independent of earlier calls.
-        let digest = replica.digest();
+        let digest = device.replica.digest();
         self.snapshots
-            .number_of(fingerprint(replica), || Snapshot::new(replica, digest, origin))
+            .number_of(fingerprint(device), || Snapshot::new(&device.replica, digest, origin))
     }
 }
 

@@ -68,7 +68,7 @@ impl Fixture {
             context: None,
         };
         let id = CommandId(0);
-        let command = Command::Transact(vec![write]);
+        let command = Command::write([write]);
         self.replica.handle(Input::Command { id, command }, now);
         self.plan(now);
     }

@@ -9,14 +9,18 @@ use std::{
     time::Duration,
 };
 
-use gossipstore_core::{cache::Limits, disk::Transaction};
+use gossipstore_core::{
+    cache::Limits,
+    disk::Transaction,
+    replica::{Operation, WriteBatch},
+};
 use gossipstore_net::{
     Options, StorageKind, StoreError, open_stored,
     storage::{MemoryStorage, Pending, Record, RedbStorage, Storage, StorageError, StorageReader},
 };
 use tokio::{sync::Notify, time::timeout};
 
-use super::support::TestStore;
+use super::support::{TestStore, put};
 
 #[tokio::test]
 async fn works_with_a_cache_smaller_than_the_data() {
@@ -56,6 +60,41 @@ async fn works_with_a_cache_smaller_than_the_data() {
     other.handle.import(file.clone()).await.expect("an undamaged file");
     assert_eq!(other.get("399").await, Some(value(399)));
     other.close().await;
+}
+
+#[tokio::test]
+async fn a_write_keeps_a_value_that_arrives_while_its_undo_record_is_read() {
+    let cache = Limits::new(Some(1), None).expect("the limit is valid");
+    let storage = MemoryStorage::default();
+    let open = || TestStore::with(Options::new("kept").cache(cache), storage.clone());
+    let store = open().await.expect("it opens");
+    for key in ["key", "other", "third"] {
+        store.set(key, &[1; 100_000]).await.expect("it is stored");
+    }
+    store.close().await;
+    let store = open().await.expect("it opens");
+    let other = TestStore::new(MemoryStorage::default()).await.expect("it opens");
+    other
+        .handle
+        .import(store.handle.export().await.expect("all values"))
+        .await
+        .expect("a valid file");
+    other.set("key", b"theirs").await.expect("it is stored");
+    store.get("third").await;
+
+    let mut batch = WriteBatch {
+        is_undoable: true,
+        ..WriteBatch::atomic([Operation::Key(put("key", b"mine"))])
+    };
+    let values = store.handle.load_for(&mut batch).expect("the value is evicted");
+    batch.values.extend(values.await.expect("the value can be read"));
+    store
+        .handle
+        .import(other.handle.export().await.expect("all values"))
+        .await
+        .expect("a valid file");
+    store.handle.submit(batch, None).1.await.expect("it is stored");
+    assert_eq!(store.handle.read(|replica| replica.siblings("key").values.len()), 2);
 }
 
 /// A storage where reading single records fails a number of times.

@@ -13,7 +13,7 @@ async fn executes_a_repeated_request_once_after_a_takeover() {
     let name = |n| RequestId { client: ClientId(1), n };
     let add = || {
         let (key, amount) = (Key::from("likes"), 1);
-        Command::Transact(vec![Write::Add { key, amount }])
+        Command::write([Write::Add { key, amount }])
     };
     let storage = MemoryStorage::default();
     let first = TestStore::new(storage.clone()).await.expect("it opens");

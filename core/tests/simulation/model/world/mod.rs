@@ -151,7 +151,8 @@ impl Worlds {
         if world.crashes_left > 0 {
             world.disks[at].extend(&turn.batches);
         }
-        if let (Step::Edit(_), [batch]) = (step, &turn.batches[..]) {
+        // Only an own transaction is gossiped: an edit, or the delete of an expired entry.
+        if let Some(batch) = turn.batches.last().filter(|_| !turn.gossip.is_empty()) {
             world.history = self.cache.record_txn(world.history, [before, turn.next], *batch)?;
         }
         let (history, after) = (self.cache.history(world.history), self.cache.snapshot(turn.next));

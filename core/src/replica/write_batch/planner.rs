@@ -1,0 +1,173 @@
+//! Applies a write batch to drafts, and turns these into a plan. It works in slices, between which
+//! the entries of the store must stay the same.
+
+use alloc::{collections::VecDeque, vec::Vec};
+
+use hashbrown::HashTable;
+
+use super::{
+    CommandError, Expected, Operation, WriteBatch,
+    draft::{Draft, Writer},
+    key_write,
+    plan::Plan,
+    rewrite, row_write, undo, undo_record,
+};
+use crate::{
+    budget::Budget,
+    causality::{Key, Value},
+    id::{AuthorId, Dot},
+    limits::{EXPIRY_MAX, TXN_EVENTS_MAX},
+    ordered::OrderedMap,
+    rows::{self, RowKey, RowVersion},
+    store::Store,
+    time::Timestamp,
+};
+
+/// Plans the transaction of a batch. It changes nothing, so a batch that fails has no effect.
+#[derive(Debug)]
+pub(in crate::replica) struct Planner {
+    batch: WriteBatch,
+    /// How many operations are applied to the drafts.
+    applied: usize,
+    drafts: Drafts,
+    plan: Plan,
+    undo_record: Vec<u8>,
+}
+
+/// The drafts of all rows and keys that a batch has touched.
+#[derive(Debug)]
+struct Drafts {
+    /// In the order of their first operations, which becomes that of events and reported changes.
+    list: VecDeque<Draft>,
+    /// The positions in `list`, by the hashes of the units.
+    positions: HashTable<u32>,
+    /// See [`WriteBatch::values`].
+    values: OrderedMap<Dot, Value>,
+    /// The time at which a time to live begins.
+    ttl_start: Timestamp,
+}
+
+impl Planner {
+    /// Compares the expected keys and rows with the store, and begins to plan.
+    pub(in crate::replica) fn new(
+        mut batch: WriteBatch,
+        store: &Store,
+        ttl_start: Timestamp,
+    ) -> Result<Self, CommandError> {
+        if let Some(Expected { key, .. }) = batch
+            .expected
+            .iter()
+            .find(|read| store.context(&read.key) != read.context)
+        {
+            return Err(CommandError::Changed { key: key.clone() });
+        }
+        if let Some((row, _)) = batch
+            .expected_rows
+            .iter()
+            .find(|(row, read)| version_of(store, row) != *read)
+        {
+            return Err(CommandError::Changed { key: row.id().into() });
+        }
+        let count = batch.operations.len();
+        Ok(Self {
+            drafts: Drafts {
+                list: VecDeque::with_capacity(count),
+                positions: HashTable::with_capacity(count),
+                values: core::mem::take(&mut batch.values),
+                ttl_start,
+            },
+            plan: Plan::new(count, batch.time),
+            applied: 0,
+            undo_record: Vec::new(),
+            batch,
+        })
+    }
+
+    /// Continues for up to `budget` operations and drafts. Returns the plan once it is complete.
+    pub(in crate::replica) fn advance(
+        &mut self,
+        store: &Store,
+        author: AuthorId,
+        budget: &mut Budget,
+    ) -> Result<Option<Plan>, CommandError> {
+        let writer = Writer::new(store, author, self.batch.view.as_ref());
+        while budget.spend(1) {
+            if let Some(operation) = self.batch.operations.get(self.applied) {
+                match self.drafts.apply(operation, writer) {
+                    // An undo that fails may have changed some of its drafts.
+                    Err(error) if self.batch.is_atomic || matches!(operation, Operation::Undo(_)) => return Err(error),
+                    Err(error) => self.plan.outcome.failures.push((self.applied, error)),
+                    Ok(()) => {}
+                }
+                self.applied += 1;
+            } else if let Some(draft) = self.drafts.list.pop_front() {
+                if self.batch.is_undoable {
+                    undo_record::write(&draft, &writer, &mut self.undo_record);
+                }
+                self.plan.add(draft);
+            } else {
+                return self.finish().map(Some);
+            }
+        }
+        Ok(None)
+    }
+
+    fn finish(&mut self) -> Result<Plan, CommandError> {
+        let mut plan = core::mem::take(&mut self.plan);
+        plan.flush_deletes();
+        plan.outcome.undo_record = (!self.undo_record.is_empty()).then(|| self.undo_record[..].into());
+        match plan.events.len() {
+            events if events > TXN_EVENTS_MAX => Err(CommandError::TransactionTooLarge { events }),
+            _ => Ok(plan),
+        }
+    }
+}
+
+impl Drafts {
+    fn apply(&mut self, operation: &Operation, writer: Writer<'_>) -> Result<(), CommandError> {
+        let store = writer.store;
+        match operation {
+            Operation::Expiring(ttl, operation) => {
+                let expires = Some((self.ttl_start + *ttl).min(EXPIRY_MAX));
+                self.apply(operation, Writer { expires, ..writer })
+            }
+            Operation::Rewrite(key, entries, seen) => rewrite::apply(self.get(key, store), key, entries, seen, &writer),
+            Operation::Key(write) => {
+                write.validate()?;
+                key_write::apply(self.get(write.key(), store), write, &writer)
+            }
+            Operation::Row(row, action) => row_write::apply(self.get(row.head(), store), row, action, &writer),
+            Operation::Undo(records) => {
+                let mut units = undo_record::units(records)?.into_iter();
+                units.try_for_each(|(key, unit)| undo::apply(self.get(&key, store), &key, &unit, &writer))
+            }
+        }
+    }
+
+    /// Returns the draft of a plain key, or of the row with this head.
+    fn get(&mut self, unit: &Key, store: &Store) -> &mut Draft {
+        let unit_at = |at: &u32| &self.list[*at as usize].unit;
+        let position = self
+            .positions
+            .entry(store.hash(unit), |at| unit_at(at) == unit, |at| store.hash(unit_at(at)));
+        let at = *position.or_insert(self.list.len() as u32).get() as usize;
+        if at == self.list.len() {
+            let mut draft = Draft::read(store, unit);
+            for entry in &mut draft.entries {
+                if let Some(value) = self.values.get(&entry.dot) {
+                    entry.value = Value::clone(value).into();
+                }
+            }
+            self.list.push_back(draft);
+        }
+        &mut self.list[at]
+    }
+}
+
+fn version_of(store: &Store, row: &RowKey) -> RowVersion {
+    let entries = rows::entries_of(store, row);
+    match row.exists(&entries, store.mutated()) {
+        true => RowVersion::of(&entries),
+        false => RowVersion::default(),
+    }
+}
