@@ -1,12 +1,11 @@
 //! Protects writes that were made offline, and records which own events have a copy elsewhere
-//! (PROTOCOL.md, "Unsent events").
+//! (PROTOCOL.md, "Offline writes").
 //!
 //! An event that a version vector covers and that is not live counts as removed. So a member could
 //! remove events in advance, by claiming that it has seen them. It cannot do that without their
-//! author id. So offline writes get an author id that nobody knows, and it stays secret until the
-//! events themselves are sent.
+//! author id. So offline writes get an author id that nobody knows yet.
 
-use alloc::{sync::Arc, vec::Vec};
+use alloc::vec::Vec;
 
 use super::{Origin, Replica, link::PeerKind};
 use crate::{causality::VersionVector, id::AuthorId, mutation::Mutation, store::Delivery};
@@ -30,15 +29,6 @@ impl Replica {
         }
     }
 
-    /// Returns the vector for a HELLO: without the authors that have never left this device.
-    pub(super) fn announced_vector(&self) -> Arc<VersionVector> {
-        let mut vector = self.snapshot();
-        for author in self.store.own_authors().unsent() {
-            Arc::make_mut(&mut vector).set(author, 0);
-        }
-        vector
-    }
-
     /// Returns the author's delivery after its transaction that begins with event `first`, or
     /// `None` if it stays the same.
     pub(super) fn delivery_after(&self, author: AuthorId, first: u64) -> Option<Delivery> {
@@ -51,7 +41,7 @@ impl Replica {
         (before != Some(after)).then_some(after)
     }
 
-    /// Records that a member is being sent all own events.
+    /// Records that a member is linked, and so learns all own author ids.
     pub(super) fn mark_sent(&mut self) {
         self.update_deliveries(|_, delivery| delivery.is_sent = true);
     }

@@ -103,8 +103,6 @@ pub(super) struct SessionRequest {
     pub(super) tag: Tag,
     pub(super) flags: HelloFlags,
     pub(super) content_digest: u64,
-    /// See [`Link::is_incomplete`].
-    pub(super) is_incomplete: bool,
     /// The tag of our HELLO, if this one replies to it.
     pub(super) reply_to: Option<Tag>,
     /// The peer's version vector. `None` if it is described relative to a base that is unknown
@@ -171,7 +169,6 @@ impl Link {
                 tag: hello.tag,
                 flags: hello.flags,
                 content_digest: hello.content_digest & !INCOMPLETE,
-                is_incomplete: hello.content_digest & INCOMPLETE != 0,
                 reply_to: match hello.base {
                     Base::Hello(tag) => Some(tag),
                     Base::Empty | Base::Digest(_) => None,

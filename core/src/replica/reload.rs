@@ -71,8 +71,8 @@ impl Replica {
         let mut own = self.store.own_authors().iter().map(|(author, _)| author);
         let lacks_own =
             own.any(|author| theirs.map_or(0, |theirs| theirs.get(&author)) < self.store.vector().get(&author));
-        // Events that have never left this device are not on their way.
-        let is_overdue = is_overdue || self.store.own_authors().unsent().next().is_some();
+        // Nobody takes events from a reader, so its unconfirmed ones are not on their way.
+        let is_overdue = is_overdue || lacks_own && self.unconfirmed() > 0;
         match self.upkeep.doubt {
             Doubt::Raised if !is_overdue => self.upkeep.doubt = Doubt::Waiting(doubted, now + GRACE_PERIOD),
             _ if !is_overdue => {}

@@ -1,9 +1,9 @@
 //! Writes by an isolated replica, while a hostile member makes false claims about them to the
 //! others.
 //!
-//! No write made in isolation may be lost. The engine guarantees this for events that never left
-//! their device. The other replicas therefore synchronise completely before the writer reconnects:
-//! every peer that it then meets has received the false claims.
+//! No write made in isolation may be lost. The engine guarantees this until the device links to a
+//! hostile writer. The other replicas synchronise completely before the writer reconnects, so every
+//! peer that it then meets has received the false claims.
 
 use alloc::{
     collections::{BTreeMap, BTreeSet},

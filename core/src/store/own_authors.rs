@@ -2,7 +2,7 @@
 //!
 //! A replica writes under a new author after each opening, so it may have had many. It needs all of
 //! them for two decisions: a plain write supersedes what the same replica wrote before, and an
-//! own event is safe only once it is stored elsewhere (PROTOCOL.md, "Unsent events").
+//! own event is safe only once it is stored elsewhere (PROTOCOL.md, "Offline writes").
 
 use crate::{causality::VersionVector, id::AuthorId, ordered::OrderedMap};
 
@@ -42,12 +42,6 @@ impl OwnAuthors {
     /// replica's.
     pub fn get(&self, author: &AuthorId) -> Option<Delivery> {
         self.deliveries.get(author).copied()
-    }
-
-    /// Iterates over the authors whose ids have never left this device.
-    pub fn unsent(&self) -> impl Iterator<Item = AuthorId> + '_ {
-        let unsent = self.iter().filter(|(_, delivery)| !delivery.is_sent);
-        unsent.map(|(author, _)| author)
     }
 
     /// Returns how many own events of a vector no member or mailbox has confirmed.

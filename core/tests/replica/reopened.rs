@@ -300,13 +300,16 @@ fn claim(member: &mut Member, stored: &mut StoredReplica, authors: impl Iterator
         hash: TxnHash([1; 16]),
     });
     let frontier = if are_tips { tips.collect() } else { Vec::new() };
-    let mut announced = stored.driver.replica.vector().clone();
-    for (author, delivery) in stored.driver.replica.store().own_authors().iter() {
-        match delivery.is_sent {
-            true => vector.push((author, 0)),
-            false => announced.set(author, 0),
-        }
-    }
+    let announced = stored.driver.replica.vector().clone();
+    vector.extend(
+        stored
+            .driver
+            .replica
+            .store()
+            .own_authors()
+            .iter()
+            .map(|(author, _)| (author, 0)),
+    );
     let end = End {
         judged: true,
         frontier,

@@ -1,7 +1,7 @@
-//! Tests of unsent events. No peer can remove a write that never left its device by claiming to
-//! have seen it (PROTOCOL.md, Unsent events). A hostile member tells one replica that another has
-//! made more events than it has, while that other replica is offline. A copy of a disk is no such
-//! claim, and an own event counts as safe only when it is stored elsewhere.
+//! Tests of offline writes. No peer can remove them by claiming in advance to have seen them
+//! (PROTOCOL.md, "Offline writes"). A hostile member tells one replica that another has made more
+//! events than it has, while that other replica is offline. A copy of a disk is no such claim, and
+//! an own event counts as safe only when it is stored elsewhere.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,9 +14,7 @@ use gossipstore_core::{
 };
 
 use crate::support::{
-    Driver, PEER, config, connect, deliver, disconnect, gossip,
-    hostile::{answer_falsely, answer_with},
-    put, settle, slicing,
+    Driver, PEER, config, connect, deliver, disconnect, gossip, hostile::answer_falsely, put, settle, slicing,
 };
 
 /// Claims to a replica that the author has made `count` events, and that all of them are removed.
@@ -132,18 +130,28 @@ fn entries_written_offline_survive_a_false_claim_when_a_mailbox_is_connected_fir
 }
 
 #[test]
-fn a_hello_does_not_name_the_author_of_offline_writes() {
-    let (mut ann, _) = disconnected();
-    ann.set("offline", "1");
-    let author = ann.replica.author().expect("it has written");
-    ann.feed(Input::writer_up(Peer(99)));
-    let names_author = |(_, frame): &(Peer, Vec<u8>)| frame.windows(8).any(|bytes| *bytes == author.0[..8]);
-    assert!(!ann.sent.is_empty() && !ann.sent.iter().any(names_author));
+fn an_author_that_a_hello_has_named_makes_no_further_offline_write() {
+    for is_handed_over in [false, true] {
+        let (mut ann, mut ben) = disconnected();
+        ann.set("offline", "1");
+        let last = ann.replica.last_event().expect("it has written");
+        ann.feed(Input::writer_up(PEER));
+        let names_author = |(_, frame): &(Peer, Vec<u8>)| frame.windows(16).any(|bytes| *bytes == last.author.0);
+        assert!(ann.sent.iter().any(names_author));
+        disconnect(&mut ann, &mut ben);
+        if is_handed_over {
+            ann = Driver::open(config(3), ann.now, ann.batches).expect("a valid disk");
+            assert!(ann.replica.resume_after(last));
+        }
+        claim(&mut ben, last.author, 1_000);
+        ann.set("later", "1");
+        sync(&mut ann, &mut ben);
+        assert_eq!(ben.get("later"), Some("1".into()));
+    }
 }
 
-/// The original goes on writing under an id that the copy hides until it has answered a HELLO.
 #[test]
-fn a_copy_of_a_disk_requests_no_deferred_value_of_a_hidden_author() {
+fn a_copy_of_a_disk_gets_the_deferred_values_of_its_original() {
     let mut ann = Driver::new(1);
     ann.set("before", "1");
     let deferring = Config {
@@ -184,9 +192,9 @@ fn a_write_after_the_end_of_a_link_is_unsent_while_an_answer_is_being_prepared()
     ann.turn(Input::PeerDown { peer: PEER });
     assert!(ann.replica.has_work(), "the answer is not complete yet");
     ann.set("offline", "1");
-    let unsent = Vec::from_iter(ann.replica.store().own_authors().unsent());
-    assert_eq!(unsent, Vec::from_iter(ann.replica.author()));
-    assert_eq!(ann.replica.vector().get(&unsent[0]), 1);
+    let last = ann.replica.last_event().expect("it has written");
+    let delivery = ann.replica.store().own_authors().get(&last.author);
+    assert_eq!((last.n, delivery.map(|delivery| delivery.is_sent)), (1, Some(false)));
 }
 
 #[test]
@@ -232,13 +240,17 @@ fn counters_written_offline_are_counted_once() {
 #[test]
 fn repeated_false_claims_cost_no_events() {
     let (mut ann, _) = disconnected();
+    let known = ann.replica.author().expect("it has written");
     (0..20).for_each(|n| ann.set(&format!("offline {n}"), "1"));
     for count in 1..=50 {
-        answer_with(&mut ann, |announced| End {
-            judged: true,
-            vector: announced.iter().map(|(author, _)| (author, count << 20)).collect(),
-            ..End::default()
-        });
+        answer_falsely(
+            &mut ann,
+            End {
+                judged: true,
+                vector: vec![(known, count << 20)],
+                ..End::default()
+            },
+        );
     }
     assert_eq!((ann.replica.len(), ann.replica.vector().len()), (21, 2));
 }

@@ -87,6 +87,9 @@ impl Replica {
         let is_trusted = kind == PeerKind::Reader && self.config.mutated.is(Mutation::ReaderIsSource);
         let kind = if is_trusted { PeerKind::Writer } else { kind };
         self.links.insert(peer, Link::new(kind, member, value_bytes_max, now));
+        if kind != PeerKind::Guest {
+            self.mark_sent();
+        }
         if kind == PeerKind::Reader {
             // No HELLO tells it this replica's state.
             self.send_digest(peer);

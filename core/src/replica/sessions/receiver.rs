@@ -20,18 +20,13 @@ use crate::{
 
 impl Replica {
     pub(super) fn open_session(&mut self, peer: Peer, now: Timestamp) {
-        let vector = self.announced_vector();
-        let is_whole = Arc::ptr_eq(&vector, &self.snapshot());
-        let digest = self.digest_of(&vector);
+        let vector = self.snapshot();
+        let digest = self.digest();
         let mut missing = self.next_deferred_values(now);
         let requested = missing.len();
         missing.extend(self.lost_values());
-        // A request for the value of a hidden event would name its author. And the answer would
-        // pass for the value only, so END would remove the event as one that was not described.
-        // Such a value can be deferred, too: a copy of a disk hides the authors of its original.
-        missing.retain(|dot| vector.covers(dot));
         let content_digest = self.content_digest();
-        let announced_digest = self.announced_content_digest() | if is_whole { 0 } else { INCOMPLETE };
+        let announced_digest = self.announced_content_digest();
         let sample_rate = self.sample_rate();
         let audit_state = self.links.get(&peer).and_then(|link| self.audit_state(link));
         let Some(link) = self.links.get_mut(&peer) else { return };
@@ -62,7 +57,7 @@ impl Replica {
         let flags = HelloFlags {
             full_keys: link.wants_full_keys,
             have: !staged.is_empty() || !missing.is_empty(),
-            nothing: matches!(base, Base::Hello(_)) && is_whole && !needs_answer && base_vector.dominates(&vector),
+            nothing: matches!(base, Base::Hello(_)) && !needs_answer && base_vector.dominates(&vector),
             audit: link.audit.on_session(audit_state),
         };
         // A vector that is named by its digest only needs no counts.

@@ -3,10 +3,7 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    super::{
-        ENCODED_PER_UNIT, Origin, Output, Replica,
-        link::{PeerKind, SessionRequest},
-    },
+    super::{ENCODED_PER_UNIT, Origin, Output, Replica, link::SessionRequest},
     QUEUED_HELLOS_MAX, send_outputs,
 };
 use crate::{
@@ -62,14 +59,6 @@ impl Replica {
         mut request: SessionRequest,
         now: Timestamp,
     ) -> Result<(), SessionError> {
-        if self
-            .inbox
-            .connected()
-            .get(&peer)
-            .is_some_and(|kind| *kind != PeerKind::Guest)
-        {
-            self.mark_sent();
-        }
         let ours = self.snapshot();
         let Some(link) = self.links.get_mut(&peer) else {
             return Ok(());
@@ -115,9 +104,8 @@ impl Replica {
         // already, or has failed and is retried later.
         link.wants_session |= is_behind && link.is_source() && link.incoming.is_none() && link.failures == 0;
         // Different content digests call for an audit. It compares fingerprints only now and then,
-        // because both sides have to hash values for them. The vector of an incomplete peer may
-        // leave out its unsent events, which explains the difference.
-        let audit = request.flags.audit || !is_same && !request.is_incomplete;
+        // because both sides have to hash values for them.
+        let audit = request.flags.audit || !is_same;
         let sends_fingerprints = audit && link.audit.try_fingerprint(now);
         let options = AnswerOptions {
             full_keys: request.flags.full_keys,
@@ -186,7 +174,7 @@ impl Replica {
     /// Sends the next frames of the answer to a peer, if the driver's queue for it is empty.
     pub(in crate::replica) fn send_answer(&mut self, peer: Peer) {
         // The end of a link waits in the queue of inputs. Until then nothing may be sent on it: the
-        // answer could name the new author of offline writes.
+        // peer may have been removed.
         if !self.inbox.connected().contains_key(&peer) {
             return;
         }

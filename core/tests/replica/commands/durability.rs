@@ -157,7 +157,8 @@ fn holds_back_gossip_and_sessions_until_a_request_is_durable() {
         (3, 1),
         "in order, up to the last durable batch"
     );
-    one.feed(Input::Persisted { id: BatchId(3) });
+    // Batch 3 records that the peer knows the author.
+    one.feed(Input::Persisted { id: BatchId(4) });
     assert_eq!(one.gossip.len(), 4);
     one.set_unawaited("last");
     assert_eq!(one.gossip.len(), 5);

@@ -8,7 +8,7 @@ use super::{
     value,
 };
 use crate::support::{
-    Driver, PEER, connect, deliver, disconnect,
+    Driver, connect, deliver, disconnect,
     stored::{SMALL, StoredReplica, delete, opened, put},
 };
 
@@ -95,20 +95,6 @@ fn a_value_lost_by_the_disk_stays_live_and_is_fetched_from_a_peer() {
     let cost = sync(&mut stored, &mut other);
     assert_eq!(cost.loaded, 0, "fetched values are not requested again");
     assert!(cost.bytes < 200, "{}", cost.bytes);
-}
-
-#[test]
-fn a_lost_value_does_not_reveal_the_author_of_offline_writes() {
-    let mut stored = filled(SMALL);
-    let page = page(&stored);
-    stored.records.remove(&page);
-    let lost = unreadable(&stored);
-    let values = lost.iter().map(|evicted| (evicted.dot, None)).collect();
-    stored.driver.feed(Input::Loaded { peer: None, values });
-    stored.driver.feed(Input::writer_up(PEER));
-    let author = &lost[0].dot.author.0[..8];
-    let mut frames = stored.driver.sent.iter().map(|(_, frame)| frame);
-    assert!(frames.len() > 0 && !frames.any(|frame| frame.windows(8).any(|bytes| bytes == author)));
 }
 
 #[test]
