@@ -8,10 +8,8 @@
 //! it.
 
 mod catalog;
-mod frame;
 mod reference;
 
 pub use catalog::{BUCKETS, CONFIRMATION_LIFETIME, Catalog, FileRecord, Update};
-pub use frame::FileFrame;
 pub use gossipstore_relay_protocol::mailbox::FileId;
 pub use reference::{CHUNK_BYTES, FILE_BYTES_MAX, FileKey, Reference};

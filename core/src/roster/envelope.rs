@@ -18,10 +18,9 @@ use crate::{
     wire::{
         Frame, Gossip, WireError,
         bytes::{Reader, Writer as _},
+        kind::ENVELOPE,
     },
 };
-
-const ENVELOPE: u8 = 35;
 
 /// The bytes before the signed part.
 const UNSIGNED_BYTES: usize = 2 + size_of::<Signature>();

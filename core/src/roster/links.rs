@@ -6,10 +6,7 @@
 
 use alloc::vec::Vec;
 
-use super::{
-    Roster, RosterOutput,
-    log_frame::{LogFrame, LogState, PartKind},
-};
+use super::{Roster, RosterOutput};
 use crate::{
     id::{MemberId, Peer},
     membership::{
@@ -18,7 +15,7 @@ use crate::{
     mutation::Mutation,
     replica::Input,
     time::Timestamp,
-    wire::{WireError, bytes::Reader},
+    wire::{FileFrame, LogFrame, LogState, Message, PartKind, WireError, bytes::Reader},
 };
 
 /// How often a peer is sent operations on request while the log stays the same. A correct one needs
@@ -47,7 +44,7 @@ pub(super) struct Link {
 impl Roster {
     /// Returns a frame that may open a link before the peer is known. That saves half a round trip.
     pub fn greeting(&self) -> Vec<u8> {
-        self.log_state().encode()
+        LogFrame::Log(self.log_state()).encode()
     }
 
     /// Handles a new link with a peer that has proved to have a key.
@@ -79,16 +76,28 @@ impl Roster {
         }
     }
 
-    /// Takes a frame. It goes on to the replica if it is not about the log, and its link is
-    /// admitted.
-    pub fn receive(&mut self, peer: Peer, frame: Vec<u8>, now: Timestamp) {
-        if LogFrame::kind_name(&frame).is_none() {
-            if self.peer_role(peer).is_some() {
+    /// Passes a frame on if its sender may send it. One about a file is returned to the driver.
+    pub fn receive<'a>(&mut self, peer: Peer, message: Message<'a>, now: Timestamp) -> Option<FileFrame<'a>> {
+        match (message, self.peer_role(peer)) {
+            // Any peer may send these. They name peer ids, which only the driver knows.
+            (Message::Identity(..) | Message::Members(_), _) => {}
+            (Message::Log(frame), _) => {
+                if self.on_log_frame(peer, frame, now).is_err() {
+                    self.outputs.push_back(RosterOutput::Violation(peer));
+                }
+            }
+            // No violation: the peer may not know yet that a role has changed.
+            (_, None) => {}
+            // Nobody relies on the copy of a reader.
+            (Message::File(FileFrame::Held(_)), Some(Role::Reader)) => {}
+            (Message::File(frame), Some(_)) => return Some(frame),
+            // Events count only in answer to a HELLO, which the replica sends to writers alone.
+            (Message::Sync(frame) | Message::Present(frame), Some(_)) => {
+                let frame = frame.to_vec();
                 self.feed(Input::Received { peer, frame });
             }
-        } else if self.on_log_frame(peer, &frame, now).is_err() {
-            self.outputs.push_back(RosterOutput::Violation(peer));
         }
+        None
     }
 
     /// Returns the role of a peer, if data may be exchanged with it.
@@ -139,11 +148,11 @@ impl Roster {
         }
     }
 
-    fn on_log_frame(&mut self, peer: Peer, frame: &[u8], now: Timestamp) -> Result<(), WireError> {
+    fn on_log_frame(&mut self, peer: Peer, frame: LogFrame<'_>, now: Timestamp) -> Result<(), WireError> {
         let Some(link) = self.links.get_mut(&peer) else {
             return Ok(());
         };
-        match LogFrame::parse(frame)? {
+        match frame {
             LogFrame::Log(state) => {
                 link.received = Some(state);
                 self.ask(peer);
@@ -241,7 +250,8 @@ impl Roster {
             self.outputs.push_back(RosterOutput::Feed(Input::PeerDown { peer }));
         }
         if link.sent.replace(state) != Some(state) {
-            self.outputs.push_back(RosterOutput::Send(peer, state.encode()));
+            self.outputs
+                .push_back(RosterOutput::Send(peer, LogFrame::Log(state).encode()));
         }
         if let Some([_, role]) = admitted.filter(|_| before != admitted) {
             let is_writer = role >= Role::Writer;

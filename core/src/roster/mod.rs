@@ -15,7 +15,6 @@ mod access;
 mod admin;
 mod envelope;
 mod links;
-mod log_frame;
 mod relay_log;
 mod renames;
 
@@ -25,7 +24,6 @@ pub use self::{
     access::Access,
     admin::MemberError,
     envelope::{Envelope, EnvelopeError},
-    log_frame::{LogFrame, LogState, PartKind},
     relay_log::RelayLog,
 };
 use self::{links::Link, renames::Renames};

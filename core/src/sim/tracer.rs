@@ -5,7 +5,7 @@ use alloc::{
     string::{String, ToString},
 };
 
-use crate::wire::{Frame, Gossip, kind_name};
+use crate::wire::{Frame, Gossip, kind};
 
 /// One line of the trace of a run.
 #[derive(Clone, Copy, Debug)]
@@ -25,10 +25,7 @@ pub type Tracer<'a> = &'a mut dyn FnMut(&Line<'_>);
 
 /// Returns the kind of a frame, by its name in PROTOCOL.md.
 pub(super) fn kind(frame: &[u8]) -> &'static str {
-    match Frame::parse(frame) {
-        Ok(_) => kind_name(frame),
-        Err(_) => "no frame",
-    }
+    Frame::parse(frame).ok().and(kind::name(frame)).unwrap_or("no frame")
 }
 
 /// Describes a frame by name and size.

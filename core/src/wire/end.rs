@@ -18,7 +18,8 @@ use alloc::vec::Vec;
 use super::{
     AuthorTable, FRAME_BYTES_MAX, Tag, WireError,
     bytes::{Reader, Writer},
-    frame::{END, HEAD_BYTES_MAX, ITEM_BYTES_MAX, VARINT_BYTES_MAX, flag, head},
+    frame::{HEAD_BYTES_MAX, ITEM_BYTES_MAX, VARINT_BYTES_MAX, flag, head},
+    kind::END,
 };
 use crate::{
     causality::{Equivocation, Evidence, Tip},

@@ -15,7 +15,9 @@ use alloc::vec::Vec;
 use super::{
     AuthorTable, EPOCH, EventReader, EventRecord, EventWriter, INLINE_VALUE_BYTES_MAX, Presence, VERSION, WireError,
     bytes::{Reader, Writer},
-    checked_dot, presence,
+    checked_dot,
+    kind::{ANNOUNCE, PRESENCE, TXN},
+    presence,
 };
 use crate::{
     causality::{Dots, Entry, Event, Op, StoredValue, Tip, Txn},
@@ -34,15 +36,6 @@ pub enum Gossip {
     Announce(Dot),
     /// Presences of open tabs.
     Present(Vec<Presence>),
-}
-
-pub(super) const TXN: u8 = 16;
-pub(super) const ANNOUNCE: u8 = 17;
-pub(super) const PRESENCE: u8 = 20;
-
-/// Returns whether the bytes are a gossip message and not a frame. Looks only at their kind.
-pub fn is_gossip(bytes: &[u8]) -> bool {
-    matches!(bytes.first(), Some(&(TXN | ANNOUNCE | PRESENCE)))
 }
 
 impl Gossip {

@@ -23,7 +23,8 @@ use alloc::vec::Vec;
 use super::{
     AuthorTable, FRAME_BYTES_MAX, Tag, VERSION, WireError,
     bytes::{Reader, Writer},
-    frame::{HELLO, ITEM_BYTES_MAX, flag, with_more_flag},
+    frame::{ITEM_BYTES_MAX, flag, with_more_flag},
+    kind::HELLO,
 };
 use crate::{
     id::{AuthorId, Digest, StoreId},

@@ -1,7 +1,7 @@
 //! The wire format: all bytes that peers exchange, and how to read them from a peer that may be
 //! hostile.
 //!
-//! A [`Frame`] is parsed on arrival into values that cannot be out of bounds. No other module
+//! A [`Message`] is parsed once, into values that cannot be out of bounds. No other module
 //! handles these bytes. All numbers are unsigned LEB128 varints unless said otherwise; fixed-width
 //! integers are little-endian. Every length is checked before memory is allocated for it.
 //! `PROTOCOL.md` specifies each frame byte by byte.
@@ -10,10 +10,14 @@ mod authors;
 mod end;
 mod error;
 mod events;
+mod file_frame;
 mod frame;
 mod gossip;
 mod hello;
+pub mod kind;
 mod leaves;
+mod log_frame;
+mod message;
 mod presence;
 mod trie;
 
@@ -22,11 +26,14 @@ pub use end::End;
 pub(crate) use end::{read_evidence, write_evidence};
 pub use error::WireError;
 pub use events::{EventReader, EventRecord, EventWriter};
-pub use frame::{Frame, SampleRate, Tag, choices, kind_name, with_more_flag, write_choice};
-pub use gossip::{Gossip, TxnWriter, is_gossip};
+pub use file_frame::FileFrame;
+pub use frame::{Frame, SampleRate, Tag, choices, with_more_flag, write_choice};
+pub use gossip::{Gossip, TxnWriter};
 pub use gossipstore_relay_protocol::bytes;
 pub use hello::{Base, EPOCH, Hello, HelloFlags, INCOMPLETE};
 pub use leaves::{Bits, LeafWriter, LiveBlock, LiveDots, bit_of, read_leaves};
+pub use log_frame::{LogFrame, LogState, PartKind};
+pub use message::Message;
 pub use presence::{PRESENCE_BYTES_MAX, Presence};
 pub use trie::{
     INNER_BYTES_MAX, Item, LIMIT_BYTES_MAX, LiveItem, Node, NodeReader, Prefix, RADIX, read_limits, write_inner,

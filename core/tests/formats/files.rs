@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use gossipstore_core::{
     disk::FileRecords,
-    files::{Catalog, FileFrame, FileKey, Reference, Update},
+    files::{Catalog, FileKey, Reference, Update},
     id::ContentHash,
     replica::{Input, Operation},
+    wire::{FileFrame, kind},
 };
 
 use crate::{
@@ -46,7 +47,7 @@ fn the_bytes_of_files_and_of_an_expiring_put_never_change() {
     ];
     let frames = frames
         .map(|frame| frame.encode())
-        .map(|frame| (FileFrame::kind_name(&frame).expect("a kind"), frame));
+        .map(|frame| (kind::name(&frame).expect("a kind"), frame));
     let others = [
         ("reference", file.encode("a.txt", "text/plain", driver.now.0)),
         ("sealed part", file.key.seal(0, b"bytes".into())),

@@ -9,8 +9,9 @@ use gossipstore_core::{
         Act, Body, Draft, Keys, LogError, Membership, Operation, OperationId, Role, Secret, Sender, Target, Terms,
         Ticket, read_operations,
     },
-    roster::{PartKind, RelayLog, Roster},
+    roster::{RelayLog, Roster},
     time::Timestamp,
+    wire::{LogFrame, Message, PartKind},
 };
 
 const NOW: Timestamp = Timestamp(1_000_000);
@@ -136,7 +137,11 @@ fn a_flood_of_names_changes_a_log_seldom_and_holds_up_no_visit() {
         let before = owner.log().digest(true);
         owner.receive(
             Peer(1),
-            PartKind::Push.frames(name(&owner, &reader, *counter).bytes()).remove(0),
+            Message::Log(LogFrame::Part(
+                PartKind::Push,
+                name(&owner, &reader, *counter).bytes(),
+                false,
+            )),
             NOW,
         );
         owner.log().digest(true) != before

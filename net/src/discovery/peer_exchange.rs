@@ -5,14 +5,8 @@
 //! The list is a frame of the link (core/PROTOCOL.md, section 6). It is sent when a direct link
 //! opens and whenever the list has changed, and replaces the previous one.
 
-use gossipstore_core::ordered::OrderedMap;
+use gossipstore_core::{ordered::OrderedMap, wire::Message};
 use libp2p::PeerId;
-
-/// The most members in a list. A store keeps at most twelve channels.
-const LISTED_MAX: usize = 32;
-
-/// The first byte of the frame. The replica's frames begin with other numbers.
-const INTRODUCTION_TAG: u8 = 24;
 
 /// The members that have reservations at this node.
 #[derive(Debug, Default)]
@@ -46,36 +40,33 @@ impl Introductions {
 
     /// Returns the list for one store as a frame. It must not name the members of other stores.
     pub(crate) fn frame(&self, is_in_store: &dyn Fn(&PeerId) -> bool) -> Vec<u8> {
-        let mut bytes = vec![INTRODUCTION_TAG];
-        for member in self.counts.keys().filter(|member| is_in_store(member)).take(LISTED_MAX) {
-            let member = member.to_bytes();
-            bytes.push(u8::try_from(member.len()).expect("a peer id has at most 42 bytes"));
-            bytes.extend(member);
-        }
-        bytes
+        let listed = self
+            .counts
+            .keys()
+            .filter(|member| is_in_store(member))
+            .take(Message::MEMBERS_MAX);
+        let ids = Vec::from_iter(listed.map(|member| member.to_bytes()));
+        Message::Members(ids.iter().map(Vec::as_slice).collect()).encode()
     }
 }
 
-/// Returns whether a frame contains such a list.
-pub(crate) fn is_introduction(frame: &[u8]) -> bool {
-    frame.first() == Some(&INTRODUCTION_TAG)
-}
-
-/// Reads the list in a frame. Returns `None` if it is invalid.
-pub(crate) fn decode_introduction(frame: &[u8]) -> Option<Vec<PeerId>> {
-    let mut bytes = frame.strip_prefix(&[INTRODUCTION_TAG])?;
-    let mut members = Vec::new();
-    while let Some((length, rest)) = bytes.split_first() {
-        let (member, rest) = rest.split_at_checked(usize::from(*length))?;
-        members.push(PeerId::from_bytes(member).ok()?);
-        bytes = rest;
-    }
-    (members.len() <= LISTED_MAX).then_some(members)
+/// Converts the ids of [`Message::Members`]. Returns `None` if one is invalid.
+pub(crate) fn peer_ids(ids: &[&[u8]]) -> Option<Vec<PeerId>> {
+    ids.iter().map(|id| PeerId::from_bytes(id).ok()).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use gossipstore_core::wire::kind::MEMBERS;
+
     use super::*;
+
+    fn decode_introduction(frame: &[u8]) -> Option<Vec<PeerId>> {
+        let Ok(Message::Members(ids)) = Message::parse(frame) else {
+            return None;
+        };
+        peer_ids(&ids)
+    }
 
     #[test]
     fn lists_members_as_long_as_they_have_a_reservation() {
@@ -103,11 +94,11 @@ mod tests {
     #[test]
     fn lists_no_more_members_than_can_be_linked() {
         let mut introductions = Introductions::default();
-        for _ in 0..LISTED_MAX + 3 {
+        for _ in 0..Message::MEMBERS_MAX + 3 {
             introductions.add(PeerId::random());
         }
         let mut frame = introductions.frame(&|_| true);
-        let listed = introductions.counts.keys().take(LISTED_MAX).copied();
+        let listed = introductions.counts.keys().take(Message::MEMBERS_MAX).copied();
         assert_eq!(decode_introduction(&frame), Some(listed.collect()));
         let one = PeerId::random().to_bytes();
         frame.push(one.len() as u8);
@@ -123,13 +114,7 @@ mod tests {
         for cut in 2..good.len() {
             assert_eq!(decode_introduction(&good[..cut]), None, "cut at {cut}");
         }
-        for bad in [
-            &[][..],
-            &[0],
-            &[INTRODUCTION_TAG, 0],
-            &[INTRODUCTION_TAG, 3, 1, 2, 3],
-            &[INTRODUCTION_TAG; 300],
-        ] {
+        for bad in [&[][..], &[0], &[MEMBERS, 0], &[MEMBERS, 3, 1, 2, 3], &[MEMBERS; 300]] {
             assert_eq!(decode_introduction(bad), None, "{bad:?}");
         }
     }

@@ -5,8 +5,9 @@ use std::{sync::Arc, time::Duration};
 use futures::future::{Either, select};
 use futures_timer::Delay;
 use gossipstore_core::{
-    files::{FileFrame, Reference, Update},
+    files::{Reference, Update},
     id::Peer,
+    wire::FileFrame,
 };
 
 use super::Files;

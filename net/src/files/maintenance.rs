@@ -10,8 +10,9 @@ use futures::{
 };
 use futures_timer::Delay;
 use gossipstore_core::{
-    files::{CONFIRMATION_LIFETIME, FileFrame, FileId, Update},
+    files::{CONFIRMATION_LIFETIME, FileId, Update},
     ordered::OrderedSet,
+    wire::FileFrame,
 };
 
 use super::Files;

@@ -3,14 +3,11 @@
 
 use gossipstore_core::{
     membership::Proof,
-    wire::bytes::{Reader, Writer as _},
+    wire::{
+        bytes::{Reader, Writer as _},
+        kind::{ACCEPT, CLOSE, OPEN, RECEIVED, RESUME},
+    },
 };
-
-const RECEIVED: u8 = 25;
-const RESUME: u8 = 26;
-const OPEN: u8 = 28;
-const ACCEPT: u8 = 29;
-const CLOSE: u8 = 30;
 
 /// The number of a channel within its link.
 pub(super) type ChannelId = u64;
@@ -112,9 +109,9 @@ mod tests {
             assert_eq!(Control::decode(&bytes[..9]), None);
         }
         for (control, kind, proof) in [
-            (ChannelControl::Open(129, [7; 32]), 28, &[7; 32][..]),
-            (ChannelControl::Accept(129, [7; 32]), 29, &[7; 32]),
-            (ChannelControl::Close(129), 30, &[]),
+            (ChannelControl::Open(129, [7; 32]), 36, &[7; 32][..]),
+            (ChannelControl::Accept(129, [7; 32]), 37, &[7; 32]),
+            (ChannelControl::Close(129), 38, &[]),
         ] {
             let bytes = [&[0, kind, 0x81, 1], proof].concat();
             assert_eq!(control.encode(), bytes);

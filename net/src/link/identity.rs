@@ -1,41 +1,28 @@
 //! The frame IDENTITY, by which a member signs its peer id (core/PROTOCOL.md, section 10). The
 //! connection has shown that the sender has the key of that peer id, which is new at each opening.
-//!
-//! ```text
-//! IDENTITY  27, identity (16), signing key (32), signature (64)
-//! ```
 
 use gossipstore_core::{
-    membership::{Credential, Identity, OperationId, PublicKey, Purpose, Signature},
+    membership::{Credential, Identity, Purpose, Signature},
     roster::Roster,
-    wire::bytes::Reader,
+    wire::Message,
 };
 use libp2p::PeerId;
 
-/// The first byte of the frame. The replica's frames begin with other numbers.
-const IDENTITY_TAG: u8 = 27;
-
 pub(crate) fn encode(roster: &Roster, local: &PeerId) -> Vec<u8> {
-    let Credential { identity, key } = roster.keys().credential();
-    let signature = roster
-        .keys()
-        .pair
-        .signing
-        .sign(Purpose::Link, roster.log().owner(), &message(&identity, local));
-    [&[IDENTITY_TAG][..], &identity.0, &key.0, &signature.0].concat()
+    let credential = roster.keys().credential();
+    let signature = roster.keys().pair.signing.sign(
+        Purpose::Link,
+        roster.log().owner(),
+        &message(&credential.identity, local),
+    );
+    Message::Identity(credential, signature).encode()
 }
 
-pub(crate) fn is_identity(frame: &[u8]) -> bool {
-    frame.first() == Some(&IDENTITY_TAG)
-}
-
-/// Returns `None` if the frame is malformed, or not signed for this peer.
-pub(crate) fn verify(frame: &[u8], store: Identity, remote: &PeerId) -> Option<Credential> {
-    let mut reader = Reader::new(frame.get(1..)?);
-    let (identity, key) = (OperationId(reader.array().ok()?), PublicKey(reader.array().ok()?));
-    let signature = Signature(reader.rest().try_into().ok()?);
-    key.verify(Purpose::Link, store, &message(&identity, remote), &signature)
-        .then_some(Credential { identity, key })
+/// Returns whether the signature was made for this peer and this store.
+pub(crate) fn is_valid(credential: &Credential, signature: &Signature, store: Identity, remote: &PeerId) -> bool {
+    credential
+        .key
+        .verify(Purpose::Link, store, &message(&credential.identity, remote), signature)
 }
 
 fn message(identity: &Identity, peer: &PeerId) -> Vec<u8> {
@@ -50,6 +37,13 @@ mod tests {
     };
 
     use super::*;
+
+    fn verify(frame: &[u8], store: Identity, remote: &PeerId) -> Option<Credential> {
+        let Ok(Message::Identity(credential, signature)) = Message::parse(frame) else {
+            return None;
+        };
+        is_valid(&credential, &signature, store, remote).then_some(credential)
+    }
 
     #[test]
     fn is_valid_for_one_peer_in_one_store() {

@@ -14,7 +14,8 @@ use gossipstore_core::{
     id::Peer,
     membership::Credential,
     replica::{CommandError, Input, StorageFailure},
-    roster::{Envelope, LogFrame},
+    roster::Envelope,
+    wire::Message,
 };
 use libp2p::PeerId;
 
@@ -181,9 +182,7 @@ impl LocalConnection {
         let pass = |from: usize| {
             let (source, target, peer) = (&stores[from], &stores[1 - from], peers[1 - from]);
             let frames = std::iter::from_fn(|| source.take_log_frame(peers[from]));
-            frames
-                .map(|frame| target.receive(peer, Input::Received { peer, frame }))
-                .count()
+            frames.map(|frame| target.receive_frame(peer, &frame)).count()
         };
         while pass(0) + pass(1) > 0 {}
 
@@ -210,7 +209,7 @@ impl LocalConnection {
         let mut yield_now = YieldNow::default();
         while let Some((frames, messages)) = poll_fn(|cx| source.poll_local(peer, cx)).await {
             for frame in frames {
-                target.receive(sender, Input::Received { peer: sender, frame });
+                target.receive_frame(sender, &frame);
             }
             for message in messages {
                 target.receive_gossip(sender, message);
@@ -294,7 +293,7 @@ impl SharedReplica {
     fn take_log_frame(&self, peer: Peer) -> Option<Vec<u8>> {
         let mut state = self.lock();
         let frames = &mut state.locals.get_mut(&peer)?.frames;
-        LogFrame::kind_name(frames.front()?).and_then(|_| frames.pop_front())
+        matches!(Message::parse(frames.front()?), Ok(Message::Log(_))).then(|| frames.pop_front())?
     }
 
     /// Takes the frames and messages for a replica in this process, as soon as there are some.
@@ -326,20 +325,25 @@ impl SharedReplica {
         Poll::Ready(Some((frames, messages)))
     }
 
-    /// Takes an input from a replica in this process, unless it was removed. The node then
-    /// continues the work.
-    pub(super) fn receive(&self, peer: Peer, input: Input) {
-        let bytes = match &input {
-            Input::Received { frame, .. } => frame.len(),
+    pub(super) fn receive_frame(&self, peer: Peer, frame: &[u8]) {
+        self.deliver(peer, frame.len(), |state| {
+            state.receive(peer, Message::parse(frame), frame)
+        });
+    }
 
-            _ => 0,
-        };
+    fn receive(&self, peer: Peer, input: Input) {
+        self.deliver(peer, 0, |state| state.feed(input));
+    }
+
+    /// Handles a message from a replica in this process, unless that was removed. The node then
+    /// continues the work.
+    fn deliver(&self, peer: Peer, bytes: usize, handle: impl FnOnce(&mut State)) {
         let mut state = self.lock();
         let Some(linked) = state.link_mut(peer) else {
             return;
         };
         linked.bytes_in += bytes as u64;
-        state.feed(input);
+        handle(&mut state);
         state.subscribers.notify(&NodeEvent::StatusChanged);
         drop(state);
         self.node.wake();

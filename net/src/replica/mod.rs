@@ -410,9 +410,8 @@ impl State {
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
             let traced = self.begin_trace(&input);
-            if !self.on_file_input(&input) {
-                self.replica.handle(input, now);
-            }
+            self.on_file_input(&input);
+            self.replica.handle(input, now);
             if let Some(traced) = traced {
                 self.end_trace(traced);
             }

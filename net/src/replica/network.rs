@@ -2,7 +2,12 @@
 
 use std::{sync::atomic::Ordering, task::Context, time::Duration};
 
-use gossipstore_core::{id::Peer, replica::Input, time::Timestamp};
+use gossipstore_core::{
+    id::Peer,
+    replica::Input,
+    time::Timestamp,
+    wire::{Message, WireError},
+};
 use libp2p::PeerId;
 use web_time::Instant;
 
@@ -149,13 +154,22 @@ impl SharedReplica {
     /// Gives the replica an input that comes from a peer. Returns the cost, which counts towards
     /// the peer's rate limit.
     pub(crate) fn feed_from(&self, peer: Peer, input: Input) -> Cost {
+        self.measure(peer, |state| state.feed(input))
+    }
+
+    /// Like [`Self::feed_from`], for a frame and the result of parsing it.
+    pub(crate) fn receive_from(&self, peer: Peer, message: Result<Message<'_>, WireError>, frame: &[u8]) -> Cost {
+        self.measure(peer, |state| state.receive(peer, message, frame))
+    }
+
+    fn measure(&self, peer: Peer, work: impl FnOnce(&mut State)) -> Cost {
         let mut state = self.lock();
         let (start, staged, was_busy) = (
             Instant::now(),
             state.replica.staged_bytes(peer),
             state.replica.has_work(),
         );
-        state.feed(input);
+        work(&mut state);
         if !was_busy {
             state.network.work_source = state.replica.has_work().then_some(peer);
         }

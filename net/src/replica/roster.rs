@@ -7,10 +7,10 @@ use futures::{FutureExt as _, channel::oneshot};
 use gossipstore_core::{
     id::Peer,
     membership::{Credential, Role},
-    replica::{CommandError, Input, Replica, Rights},
-    roster::{Envelope, EnvelopeError, LogFrame, Roster, RosterOutput},
+    replica::{CommandError, Event, Input, Replica, Rights},
+    roster::{Envelope, EnvelopeError, Roster, RosterOutput},
     time::Timestamp,
-    wire::Gossip,
+    wire::{Gossip, Message, WireError},
 };
 use libp2p::PeerId;
 
@@ -160,24 +160,29 @@ impl SharedReplica {
 }
 
 impl State {
-    /// Handles an input. Frames of links pass the roster first.
+    /// Handles an input. Frames of links go through [`Self::receive`] instead.
     pub(super) fn feed(&mut self, input: Input) {
-        match input {
-            Input::Received { peer, frame }
-                if self.peers.contains_key(&peer) || self.candidates.contains_key(&peer) =>
-            {
-                if LogFrame::kind_name(&frame).is_some() {
-                    self.trace(peer, MessageDirection::Received, &frame);
-                }
-                self.roster.receive(peer, frame, self.clock.now());
-            }
-            Input::RelayClock { ahead_ms } => {
-                self.roster.set_relay_clock(ahead_ms, self.clock.now());
-                self.feed_replica(input);
-            }
-            input => self.feed_replica(input),
+        if let Input::RelayClock { ahead_ms } = input {
+            self.roster.set_relay_clock(ahead_ms, self.clock.now());
         }
+        self.feed_replica(input);
         self.drain_roster();
+    }
+
+    /// Handles a frame of a link, given the result of parsing it.
+    pub(super) fn receive(&mut self, peer: Peer, message: Result<Message<'_>, WireError>, frame: &[u8]) {
+        // The frames of the replica are traced together with their effect.
+        if !matches!(message, Ok(Message::Sync(_) | Message::Present(_))) {
+            self.trace(peer, MessageDirection::Received, frame);
+        }
+        match message.map(|message| self.roster.receive(peer, message, self.clock.now())) {
+            Ok(Some(frame)) => self.on_file_frame(peer, frame),
+            Ok(None) => self.drain_roster(),
+            Err(error) => self.emit(Event::SessionFailed {
+                peer,
+                error: error.into(),
+            }),
+        }
     }
 
     pub(super) fn drain_roster(&mut self) {

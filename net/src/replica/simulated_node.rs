@@ -93,7 +93,7 @@ impl SimulatedNode {
     pub fn receive(&self, peer: Peer, bytes: Vec<u8>) {
         match Envelope::is_envelope(&bytes) {
             true => self.0.receive_gossip(peer, bytes),
-            false => self.0.receive(peer, Input::Received { peer, frame: bytes }),
+            false => self.0.receive_frame(peer, &bytes),
         }
     }
 }

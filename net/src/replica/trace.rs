@@ -6,8 +6,8 @@ use gossipstore_core::{
     causality::VersionVector,
     id::{AuthorId, Dot, Peer},
     replica::Input,
-    roster::{Envelope, LogFrame},
-    wire::{Gossip, kind_name},
+    roster::Envelope,
+    wire::{Gossip, kind},
 };
 use serde::Serialize;
 
@@ -180,7 +180,7 @@ impl State {
         let messages = Envelope::parse(bytes)
             .map(|envelope| envelope.messages)
             .unwrap_or_default();
-        let kind = LogFrame::kind_name(bytes).unwrap_or_else(|| kind_name(messages.first().unwrap_or(&bytes)));
+        let kind = kind::name(messages.first().unwrap_or(&bytes)).unwrap_or("unknown");
         let dots = match self.replica.announced_by(peer) {
             Some(announced) if kind == "END" && direction == MessageDirection::Sent => {
                 DotRange::between(announced, self.replica.vector())

@@ -12,8 +12,9 @@ use gossipstore_core::{
     id::{Dot, Peer, StoreId},
     membership::{Membership, Secret},
     replica::{Config, Context, Input, Key},
-    roster::{PartKind, Roster},
+    roster::Roster,
     testing::Driver,
+    wire::{Message, PartKind, kind},
 };
 use gossipstore_fuzz::{
     checks::{delete, key, put},
@@ -103,6 +104,22 @@ fn frames(seeds: &mut Seeds) {
     }
     for (at, bytes) in recorded().into_iter().enumerate() {
         seeds.insert(("frame", format!("recorded-{at}")), bytes);
+    }
+    // Zeros are valid contents of the frames that belong to no session.
+    for (kind, length) in [
+        (kind::MEMBERS, 2),
+        (kind::IDENTITY, 112),
+        (kind::FETCH, 17),
+        (kind::PIECE, 20),
+        (kind::MISSING, 17),
+        (kind::HELD, 16),
+        (kind::LOG, 35),
+        (kind::IDS, 2),
+        (kind::OPERATIONS, 2),
+    ] {
+        let frame = [vec![kind], vec![0; length]].concat();
+        Message::parse(&frame).expect("a valid frame");
+        seeds.insert(("frame", kind::name(&frame).expect("a kind").to_lowercase()), frame);
     }
     let dots = [Dot::new(Default::default(), 1), Dot::new(Default::default(), u64::MAX)];
     seeds.insert(("frame", "context".into()), Context::new(dots).encode());

@@ -1,5 +1,5 @@
-//! Decodes arbitrary bytes as each message that others hand in: a frame of a session or about a
-//! file, a gossip message, and the context of a write.
+//! Decodes arbitrary bytes as each message that others hand in: any frame of a channel, a
+//! gossip message, and the context of a write.
 //!
 //! Decoding must end without a panic. Decoded values are encoded again. Where a value has a single
 //! encoding, this must give the same bytes. Streams of events, vectors and leaves have several
@@ -7,20 +7,20 @@
 
 use gossipstore_core::{
     causality::{Context, Event, Key, Op, Txn},
-    files::{Catalog, FileFrame, Reference, Update},
+    files::{Catalog, Reference, Update},
     id::{Dot, StoreId},
     mailbox::Spooled,
     time::{Hlc, Timestamp},
     wire::{
         AuthorTable, Base, End, EventReader, EventRecord, EventWriter, Frame, Gossip, Hello, HelloFlags, Item,
-        LiveDots, LiveItem, Node, NodeReader, Prefix, Tag, WireError, choices, read_leaves, read_limits, write_choice,
-        write_inner,
+        LiveDots, LiveItem, LogFrame, Message, Node, NodeReader, Prefix, Tag, WireError, choices, read_leaves,
+        read_limits, write_choice, write_inner,
     },
 };
 
 /// Decodes the bytes in every way.
 pub fn run(bytes: &[u8]) {
-    session(bytes);
+    message(bytes);
     gossip(bytes);
     files(bytes);
     if let Some(context) = Context::decode(bytes) {
@@ -38,11 +38,21 @@ pub fn is_gossip(bytes: &[u8]) -> bool {
     Gossip::decode(bytes).is_ok()
 }
 
-/// Reads the bytes as a frame about a file, as a reference, and as the records that list files.
-fn files(bytes: &[u8]) {
-    if let Ok(frame) = FileFrame::parse(bytes) {
-        assert_eq!(frame.encode(), bytes);
+fn message(bytes: &[u8]) {
+    let message = Message::parse(bytes).inspect_err(check_message);
+    match &message {
+        Ok(Message::Sync(frame) | Message::Present(frame)) => return session(frame),
+        // Unknown roles are read as none.
+        Ok(log @ Message::Log(LogFrame::Log(_))) => assert_eq!(Message::parse(&log.encode()), message),
+        Ok(other) => assert_eq!(other.encode(), bytes),
+        Err(_) => {}
     }
+    // A pack hands any bytes to the replica.
+    check_message(&Frame::parse(bytes).expect_err("each frame of a session is a message"));
+}
+
+/// Reads the bytes as a reference, and as the records that list files.
+fn files(bytes: &[u8]) {
     if let Some(file) = Reference::from_fields(bytes) {
         assert_eq!(Reference::parse(&file.encode("", "", 0)), Some(file));
         assert!(file.sealed_len() > file.size && !file.verifies(0, bytes, bytes));

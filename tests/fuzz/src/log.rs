@@ -10,6 +10,7 @@ use gossipstore_core::{
     mutation::Mutated,
     roster::{Envelope, Roster},
     time::Timestamp,
+    wire::Message,
 };
 
 use crate::tape::Tape;
@@ -105,7 +106,9 @@ fn play_messages(input: &[u8]) {
     let mut tape = Tape::new(input);
     while !tape.is_empty() {
         let bytes = tape.bytes();
-        roster.receive(peer, bytes.into(), now);
+        if let Ok(message) = Message::parse(bytes) {
+            roster.receive(peer, message, now);
+        }
         if let Ok(envelope) = Envelope::parse(bytes) {
             let _ = roster.open_envelope(peer, &envelope, false);
         }

@@ -2,13 +2,10 @@
 
 use alloc::vec::Vec;
 
-use super::{
-    ACK, ASK, BODY, CHOOSE, DIGEST, END, ENOUGH, EQUAL, EVENTS, EXPAND, Frame, HAVE, JUDGE, LEAVES, LOST, MORE, NODES,
-    NOTHING, PRESENT, Tag, VARINT_BYTES_MAX, VECTOR, WANT, flag, head, start,
-};
+use super::{Frame, LOST, MORE, Tag, VARINT_BYTES_MAX, flag, head, start};
 use crate::{
     id::{Digest, PresenceHost, StoreId},
-    wire::bytes::Writer,
+    wire::{bytes::Writer, kind::*},
 };
 
 const SALT_BYTES: usize = size_of::<u64>();

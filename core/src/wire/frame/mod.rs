@@ -31,9 +31,9 @@ use alloc::vec::Vec;
 use super::{
     AUTHOR_BYTES, FRAME_BYTES_MAX, Hello, Presence, WireError,
     bytes::{Reader, Writer},
-    gossip, presence,
+    kind::END,
+    presence,
 };
-use crate::files::FileFrame;
 use crate::id::{Digest, PresenceHost, StoreId};
 
 /// Identifies the HELLO that a frame belongs to, so that a late frame of an earlier session is not
@@ -201,28 +201,6 @@ pub enum Frame<'a> {
     },
 }
 
-pub(super) const HELLO: u8 = 1;
-const EVENTS: u8 = 2;
-const BODY: u8 = 3;
-const LEAVES: u8 = 4;
-pub(super) const END: u8 = 5;
-const DIGEST: u8 = 6;
-const ACK: u8 = 7;
-const WANT: u8 = 8;
-const HAVE: u8 = 9;
-const ASK: u8 = 10;
-const VECTOR: u8 = 11;
-const NODES: u8 = 12;
-const EXPAND: u8 = 13;
-const JUDGE: u8 = 14;
-const CHOOSE: u8 = 15;
-// 16 and 17 are gossip messages.
-const NOTHING: u8 = 18;
-const EQUAL: u8 = 19;
-// 20 is a gossip message.
-const PRESENT: u8 = 21;
-const ENOUGH: u8 = 22;
-
 const MORE: u8 = 1;
 const LOST: u8 = 2;
 
@@ -232,35 +210,6 @@ pub(super) const VARINT_BYTES_MAX: usize = 10;
 pub(super) const HEAD_BYTES_MAX: usize = 1 + size_of::<Tag>() + VARINT_BYTES_MAX;
 /// The longest pair of author reference and number, in bytes.
 pub(super) const ITEM_BYTES_MAX: usize = 1 + AUTHOR_BYTES + VARINT_BYTES_MAX;
-
-/// Returns the name that PROTOCOL.md gives a frame or a gossip message. Looks only at its kind.
-pub fn kind_name(bytes: &[u8]) -> &'static str {
-    match bytes.first().copied().unwrap_or_default() {
-        HELLO => "HELLO",
-        EVENTS => "EVENTS",
-        BODY => "BODY",
-        LEAVES => "LEAVES",
-        END => "END",
-        DIGEST => "DIGEST",
-        ACK => "ACK",
-        WANT => "WANT",
-        HAVE => "HAVE",
-        ASK => "ASK",
-        VECTOR => "VECTOR",
-        NODES => "NODES",
-        EXPAND => "EXPAND",
-        JUDGE => "JUDGE",
-        CHOOSE => "CHOOSE",
-        NOTHING => "NOTHING",
-        EQUAL => "EQUAL",
-        PRESENT => "PRESENT",
-        ENOUGH => "ENOUGH",
-        gossip::TXN => "TXN",
-        gossip::ANNOUNCE => "ANNOUNCE",
-        gossip::PRESENCE => "PRESENCE",
-        _ => FileFrame::kind_name(bytes).unwrap_or("unknown"),
-    }
-}
 
 impl Frame<'_> {
     /// The most bytes of events, leaves, nodes or choices that fit one frame.
@@ -288,11 +237,6 @@ impl Frame<'_> {
             | Self::Enough(tag)
             | Self::Ack(tag) => Some(*tag),
         }
-    }
-
-    /// Whether the frame contains presences. Looks only at its kind.
-    pub fn is_presence(frame: &[u8]) -> bool {
-        frame.first() == Some(&PRESENT)
     }
 
     /// Whether the frame is an END. Looks only at its kind.

@@ -1,12 +1,9 @@
 //! The parser of frames. Its input comes from a peer, which may be hostile.
 
-use super::{
-    ACK, ASK, BODY, CHOICE_BYTES, CHOOSE, DIGEST, END, ENOUGH, EQUAL, EVENTS, EXPAND, Frame, HAVE, HELLO, JUDGE,
-    LEAVES, LOST, MORE, NODES, NOTHING, PRESENT, SampleRate, Tag, VECTOR, WANT,
-};
+use super::{CHOICE_BYTES, Frame, LOST, MORE, SampleRate, Tag};
 use crate::{
     id::{Digest, PresenceHost, StoreId},
-    wire::{FRAME_BYTES_MAX, Hello, WireError, bytes::Reader},
+    wire::{FRAME_BYTES_MAX, Hello, WireError, bytes::Reader, kind::*},
 };
 
 impl<'a> Frame<'a> {

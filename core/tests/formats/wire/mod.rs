@@ -14,7 +14,7 @@ use gossipstore_core::{
     time::Hlc,
     wire::{
         AuthorTable, Base, End, EventReader, FRAME_BYTES_MAX, Frame, Gossip, Hello, HelloFlags, LiveDots, LiveItem,
-        Node, NodeReader, PRESENCE_BYTES_MAX, Prefix, Presence, SampleRate, Tag, WireError, choices, read_leaves,
+        Node, NodeReader, PRESENCE_BYTES_MAX, Prefix, Presence, SampleRate, Tag, WireError, choices, kind, read_leaves,
         read_limits,
     },
 };
@@ -301,4 +301,17 @@ fn refuses_other_versions_other_epochs_and_unknown_frames() {
     assert_eq!(Frame::parse(&[99]), Err(WireError::UnknownFrame(99)));
     assert_eq!(Gossip::decode(&[1]), Err(WireError::UnknownFrame(1)));
     assert_eq!(Frame::parse(&[]), Err(WireError::Truncated));
+}
+
+#[test]
+fn the_specification_lists_every_kind_of_message() {
+    let (_, table) = include_str!("../../../PROTOCOL.md")
+        .split_once(". Kinds of messages\n")
+        .expect("the section");
+    let listed = table.lines().filter_map(|line| {
+        let mut cells = line.split('|').skip(1).map(str::trim);
+        Some((cells.next()?.parse().ok()?, cells.next()?))
+    });
+    let defined = (0..=u8::MAX).filter_map(|number| Some((number, kind::name(&[number])?)));
+    assert_eq!(Vec::from_iter(listed), Vec::from_iter(defined));
 }

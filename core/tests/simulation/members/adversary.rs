@@ -13,10 +13,10 @@ use gossipstore_core::{
     },
     mutation::Mutated,
     replica::{Config, Input},
-    roster::{Envelope, LogFrame, PartKind},
+    roster::Envelope,
     testing::{Driver, Subscriber},
     time::Hlc,
-    wire::{AuthorTable, Base, Gossip, Hello, HelloFlags, Tag, bytes::Reader},
+    wire::{AuthorTable, Base, Gossip, Hello, HelloFlags, LogFrame, Message, PartKind, Tag, bytes::Reader},
 };
 
 use super::{
@@ -82,16 +82,16 @@ impl Adversary {
     /// Returns its answers to a frame. It agrees to whatever the device says about logs and roles.
     pub(super) fn receive(&mut self, intruder: Peer, peer: Peer, mut frame: Vec<u8>) -> Vec<Vec<u8>> {
         let (driver, mut answers) = (self.driver(intruder), Vec::new());
-        match LogFrame::kind_name(&frame) {
-            Some("LOG") => {
+        match Message::parse(&frame).unwrap() {
+            Message::Log(LogFrame::Log(_)) => {
                 frame[34..].reverse();
                 driver.feed(Input::PeerDown { peer });
                 driver.feed(Input::writer_up(peer));
                 answers.push(frame);
             }
-            Some("IDS") => answers = PartKind::Answer.frames(&[]),
-            Some(_) => {}
-            None => driver.feed(Input::Received { peer, frame }),
+            Message::Log(LogFrame::Part(PartKind::Ids, ..)) => answers = PartKind::Answer.frames(&[]),
+            Message::Log(_) => {}
+            _ => driver.feed(Input::Received { peer, frame }),
         }
         driver.feed(Input::Drained { peer });
         answers.extend(
@@ -346,10 +346,9 @@ impl World {
             self.connect_intruder(by, at)?;
             let roster = &mut self.devices[at].roster;
             let before = Log::clone(roster.log());
-            PartKind::Push
-                .frames(&bytes)
-                .into_iter()
-                .for_each(|frame| roster.receive(peer, frame, self.now));
+            for frame in PartKind::Push.frames(&bytes) {
+                roster.receive(peer, Message::parse(&frame).unwrap(), self.now);
+            }
             let after = Log::clone(roster.log());
             check(
                 forged.as_ref().is_none_or(|forged| !after.contains(&forged.id)),
@@ -483,7 +482,7 @@ impl World {
             AuthorTable::default(),
             [(author, 1_000)],
         ) {
-            device.roster.receive(peer, frame, self.now);
+            device.roster.receive(peer, Message::parse(&frame).unwrap(), self.now);
         }
         self.pump(at)?;
         check(

@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use gossipstore_core::{
     id::{Dot, Peer},
     replica::Input,
-    roster::{Envelope, EnvelopeError, LogFrame},
-    wire::{Frame, Gossip},
+    roster::{Envelope, EnvelopeError},
+    wire::{Frame, Gossip, Message},
 };
 
 use super::{Checked, World, check};
@@ -109,8 +109,7 @@ impl World {
         let Some(wire) = self.wires.get_mut(&(device.peer, to)) else {
             return Ok(());
         };
-        let has_data =
-            LogFrame::kind_name(&frame).is_none() && matches!(Frame::parse(&frame), Ok(Frame::Events { .. }));
+        let has_data = matches!(Frame::parse(&frame), Ok(Frame::Events { .. }));
         wire.frames.push_back(frame);
         if has_data && self.device_of(to).is_none() {
             let vector = device.driver.replica.vector().clone();
@@ -206,7 +205,9 @@ impl World {
         match self.device_of(to) {
             Some(at) if is_gossip => self.receive_gossip(at, from, bytes),
             Some(at) => {
-                self.devices[at].roster.receive(from, bytes, self.now);
+                self.devices[at]
+                    .roster
+                    .receive(from, Message::parse(&bytes).unwrap(), self.now);
                 self.pump(at)
             }
             None => {

@@ -5,14 +5,14 @@ use gossipstore_core::{
     replica::Input,
     roster::{Envelope, EnvelopeError},
     time::Timestamp,
-    wire::{Frame, WireError},
+    wire::{Message, WireError},
 };
 use libp2p::PeerId;
 use web_time::Instant;
 
 use super::Driver;
 use crate::{
-    discovery::peer_exchange::{decode_introduction, is_introduction},
+    discovery::peer_exchange::peer_ids,
     endpoint::connections::Connections,
     gossip::payload_of,
     link::{channels::ChannelEvent, framing::ReadError, handler::LinkError, identity, rate_limit::Cost},
@@ -106,29 +106,24 @@ impl Driver {
         self.replica
             .update_peer(peer, |linked| linked.bytes_in += frame.len() as u64);
         let mut cost = Cost::default();
-        if is_introduction(&frame) {
-            self.on_introduction(peer, &frame, connections, now);
-        } else if identity::is_identity(&frame) {
-            self.on_identity(peer, &frame, connections, now);
-        } else if Frame::is_presence(&frame) && !self.peers.try_charge_presence(peer, frame.len(), now) {
-            self.replica.count_refusals(|refused| refused.rate_limited += 1);
-        } else {
-            cost = self.replica.feed_from(peer, Input::Received { peer, frame });
+        match Message::parse(&frame) {
+            Ok(Message::Members(ids)) => self.on_introduction(peer, &ids, connections, now),
+            Ok(Message::Identity(credential, signature)) => {
+                let store = self.replica.read_roster(|roster, _| roster.log().owner());
+                if !identity::is_valid(&credential, &signature, store, &member)
+                    || !self.replica.identify(peer, credential)
+                {
+                    self.replica.count_refusals(|refused| refused.unauthenticated += 1);
+                    self.record_violation(peer, connections, now);
+                }
+            }
+            Ok(Message::Present(_)) if !self.peers.try_charge_presence(peer, frame.len(), now) => {
+                self.replica.count_refusals(|refused| refused.rate_limited += 1);
+            }
+            message => cost = self.replica.receive_from(peer, message, &frame),
         }
         cost.bytes = cost.bytes.max(bytes);
         connections.charge_frame(member, cost, now);
-    }
-
-    fn on_identity(&mut self, peer: Peer, frame: &[u8], connections: &mut Connections, now: Timestamp) {
-        let store = self.replica.read_roster(|roster, _| roster.log().owner());
-        let credential = self
-            .peers
-            .member(peer)
-            .and_then(|member| identity::verify(frame, store, &member));
-        if !credential.is_some_and(|credential| self.replica.identify(peer, credential)) {
-            self.replica.count_refusals(|refused| refused.unauthenticated += 1);
-            self.record_violation(peer, connections, now);
-        }
     }
 
     /// Handles an envelope, and forwards it if it is new and valid.
@@ -224,8 +219,8 @@ impl Driver {
     }
 
     /// Handles a list of members that can be reached through the sender.
-    fn on_introduction(&mut self, from: Peer, frame: &[u8], connections: &mut Connections, now: Timestamp) {
-        if let (Some(by), Some(members)) = (self.peers.member(from), decode_introduction(frame)) {
+    fn on_introduction(&mut self, from: Peer, ids: &[&[u8]], connections: &mut Connections, now: Timestamp) {
+        if let (Some(by), Some(members)) = (self.peers.member(from), peer_ids(ids)) {
             self.discover_at = Some(now);
             self.members.on_introduced(&by, members, now);
         } else {

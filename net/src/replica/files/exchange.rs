@@ -4,9 +4,10 @@ use std::collections::VecDeque;
 
 use futures::channel::oneshot;
 use gossipstore_core::{
-    files::{FileFrame, FileId, Reference},
+    files::{FileId, Reference},
     id::Peer,
     ordered::OrderedMap,
+    wire::FileFrame,
 };
 
 /// How many requests of a member wait at most. Further ones are answered with MISSING.

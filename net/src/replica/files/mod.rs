@@ -7,12 +7,13 @@ use std::{fmt, sync::Arc};
 use futures::{FutureExt as _, channel::oneshot};
 use gossipstore_core::{
     disk::{FileRecords, Transaction},
-    files::{Catalog, FileFrame, FileId, Reference, Update},
+    files::{Catalog, FileId, Reference, Update},
     id::Peer,
     ordered::OrderedMap,
     replica::{CommandError, Input, StorageFailure},
     store::Store,
     time::Timestamp,
+    wire::FileFrame,
 };
 
 use self::exchange::Exchange;
@@ -272,15 +273,9 @@ impl SharedReplica {
 }
 
 impl State {
-    /// Handles the part of an input that concerns files. Returns whether that was all of it.
-    pub(super) fn on_file_input(&mut self, input: &Input) -> bool {
+    /// Handles the part of an input that concerns files.
+    pub(super) fn on_file_input(&mut self, input: &Input) {
         match input {
-            Input::Received { peer, frame }
-                if FileFrame::kind_name(frame).is_some() && self.peers.contains_key(peer) =>
-            {
-                self.on_file_frame(*peer, frame);
-                return true;
-            }
             Input::Drained { peer } if self.files.exchange.on_drained(*peer) => self.files.notify(),
             Input::PeerDown { peer } | Input::PeerLeft { peer } => self.files.exchange.remove(*peer),
             Input::PeerUp { .. } => self.files.notify(),
@@ -290,14 +285,12 @@ impl State {
             }
             _ => {}
         }
-        false
     }
 
-    fn on_file_frame(&mut self, peer: Peer, frame: &[u8]) {
-        let is_copy = self.mailboxes.is_empty() && self.is_writer(peer);
+    pub(super) fn on_file_frame(&mut self, peer: Peer, frame: FileFrame<'_>) {
         let files = &mut self.files;
-        match FileFrame::parse(frame) {
-            Ok(FileFrame::Fetch(id, part)) => {
+        match frame {
+            FileFrame::Fetch(id, part) => {
                 let has_part = files.catalog.get(&id).is_some_and(|record| record.has_part(part));
                 match files.exchange.on_fetch(peer, id, part, has_part) {
                     Some(true) => files.notify(),
@@ -305,15 +298,14 @@ impl State {
                     None => self.violations.push(peer),
                 }
             }
-            Ok(FileFrame::Piece(id, part, offset, bytes)) => files.exchange.on_piece(peer, (id, part), offset, bytes),
-            Ok(FileFrame::Missing(id, part)) => files.exchange.on_missing(peer, (id, part)),
-            Ok(FileFrame::Held(id)) if is_copy => {
+            FileFrame::Piece(id, part, offset, bytes) => files.exchange.on_piece(peer, (id, part), offset, bytes),
+            FileFrame::Missing(id, part) => files.exchange.on_missing(peer, (id, part)),
+            FileFrame::Held(id) if self.mailboxes.is_empty() => {
                 files.catalog.on_held(id, self.clock.now());
                 files.notify();
                 self.subscribers.notify(&NodeEvent::StatusChanged);
             }
-            Ok(FileFrame::Held(_)) => {}
-            Err(_) => self.violations.push(peer),
+            FileFrame::Held(_) => {}
         }
     }
 

@@ -28,9 +28,9 @@ const GOSSIP: StreamProtocol = StreamProtocol::new("/gossipstore/gossip/1");
 
 /// The channel of the attacked store.
 const CHANNEL: u8 = 1;
-const OPEN: u8 = 28;
-pub(crate) const ACCEPT: u8 = 29;
-pub(crate) const CLOSE: u8 = 30;
+const OPEN: u8 = 36;
+pub(crate) const ACCEPT: u8 = 37;
+pub(crate) const CLOSE: u8 = 38;
 
 #[derive(NetworkBehaviour)]
 struct Behaviour {

@@ -9,14 +9,13 @@
 
 use alloc::vec::Vec;
 
-use crate::{
-    membership::{LogDigest, Role},
-    wire::{Frame, WireError, bytes::Reader},
-};
+use gossipstore_relay_protocol::members::{LogDigest, Role};
 
-const LOG: u8 = 32;
-const IDS: u8 = 33;
-const OPERATIONS: u8 = 34;
+use super::{
+    Frame, WireError,
+    bytes::Reader,
+    kind::{IDS, LOG, OPERATIONS},
+};
 
 /// A frame about the membership log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -30,11 +29,11 @@ pub enum LogFrame<'a> {
 /// The contents of a LOG frame.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LogState {
-    pub(super) version: u8,
+    pub(crate) version: u8,
     /// The digests without and with names.
-    pub(super) digests: [LogDigest; 2],
+    pub(crate) digests: [LogDigest; 2],
     /// The roles of the sender and the receiver, if the sender is ready to exchange data.
-    pub(super) roles: Option<[Role; 2]>,
+    pub(crate) roles: Option<[Role; 2]>,
 }
 
 /// The kind of a message that may take several frames.
@@ -49,19 +48,8 @@ pub enum PartKind {
 }
 
 impl<'a> LogFrame<'a> {
-    /// Returns the name that PROTOCOL.md gives such a frame. `None` for any other frame.
-    pub fn kind_name(frame: &[u8]) -> Option<&'static str> {
-        match *frame.first()? {
-            LOG => Some("LOG"),
-            IDS => Some("IDS"),
-            OPERATIONS => Some("OPERATIONS"),
-            _ => None,
-        }
-    }
-
-    pub(super) fn parse(frame: &'a [u8]) -> Result<Self, WireError> {
-        let mut reader = Reader::new(frame);
-        let [kind, second] = reader.array()?;
+    pub(super) fn read(kind: u8, mut reader: Reader<'a>) -> Result<Self, WireError> {
+        let second = reader.byte()?;
         let part = match (kind, second & !1) {
             (LOG, _) => {
                 let digests = [LogDigest(reader.array()?), LogDigest(reader.array()?)];
@@ -80,12 +68,22 @@ impl<'a> LogFrame<'a> {
         };
         Ok(Self::Part(part, reader.rest(), second & 1 != 0))
     }
-}
 
-impl LogState {
-    pub(super) fn encode(&self) -> Vec<u8> {
-        let roles = self.roles.map_or([0; 2], |roles| roles.map(|role| role as u8));
-        [&[LOG, self.version][..], &self.digests[0].0, &self.digests[1].0, &roles].concat()
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        match *self {
+            Self::Log(LogState {
+                version,
+                digests,
+                roles,
+            }) => {
+                let roles = roles.map_or([0; 2], |roles| roles.map(|role| role as u8));
+                [&[LOG, version][..], &digests[0].0, &digests[1].0, &roles].concat()
+            }
+            Self::Part(kind, bytes, has_more) => {
+                let flags = u8::from(has_more) | u8::from(kind == PartKind::Answer) << 1;
+                [&[if kind == PartKind::Ids { IDS } else { OPERATIONS }, flags], bytes].concat()
+            }
+        }
     }
 }
 
@@ -95,8 +93,7 @@ impl PartKind {
         let mut frames = Vec::new();
         loop {
             let (part, rest) = message.split_at(message.len().min(Frame::PAYLOAD_BYTES_MAX));
-            let flags = u8::from(!rest.is_empty()) | u8::from(self == Self::Answer) << 1;
-            frames.push([&[if self == Self::Ids { IDS } else { OPERATIONS }, flags], part].concat());
+            frames.push(LogFrame::Part(self, part, !rest.is_empty()).encode());
             if rest.is_empty() {
                 return frames;
             }

@@ -2,14 +2,13 @@
 
 use alloc::vec::Vec;
 
-use gossipstore_relay_protocol::bytes::{DecodeError, Reader, Writer as _};
+use gossipstore_relay_protocol::mailbox::FileId;
 
-use super::FileId;
-
-const FETCH: u8 = 28;
-const PIECE: u8 = 29;
-const MISSING: u8 = 30;
-const HELD: u8 = 31;
+use super::{
+    WireError,
+    bytes::{Reader, Writer as _},
+    kind::{FETCH, HELD, MISSING, PIECE},
+};
 
 /// A frame about a file. Parts are named by their file and their number.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -27,13 +26,6 @@ pub enum FileFrame<'a> {
 impl<'a> FileFrame<'a> {
     /// The length of each piece of a part but the last, in bytes.
     pub const PIECE_BYTES: usize = 60 * 1024;
-
-    /// Returns the name of a frame's kind, or `None` if it is not about a file.
-    pub fn kind_name(frame: &[u8]) -> Option<&'static str> {
-        ["FETCH", "PIECE", "MISSING", "HELD"]
-            .get(usize::from(frame.first()?.checked_sub(FETCH)?))
-            .copied()
-    }
 
     /// Returns the frames that carry a part: at least one.
     pub fn pieces(id: FileId, part: u32, bytes: &'a [u8]) -> impl Iterator<Item = Self> {
@@ -61,21 +53,17 @@ impl<'a> FileFrame<'a> {
         frame
     }
 
-    /// Decodes a frame.
-    ///
-    /// # Errors
-    /// If it is malformed, or of another kind.
-    pub fn parse(frame: &'a [u8]) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new(frame);
-        let (kind, id) = (reader.byte()?, FileId(reader.array()?));
+    pub(super) fn read(kind: u8, mut reader: Reader<'a>) -> Result<Self, WireError> {
+        let id = FileId(reader.array()?);
         let mut number = || reader.length("number", i32::MAX as usize);
         let frame = match kind {
             FETCH => Self::Fetch(id, number()? as u32),
             PIECE => return Ok(Self::Piece(id, number()? as u32, number()?, reader.rest())),
             MISSING => Self::Missing(id, number()? as u32),
             HELD => Self::Held(id),
-            _ => return Err(DecodeError::OutOfRange("kind of a frame")),
+            _ => return Err(WireError::UnknownFrame(kind)),
         };
-        reader.finish().map(|()| frame)
+        reader.finish()?;
+        Ok(frame)
     }
 }
