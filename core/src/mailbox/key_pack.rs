@@ -16,7 +16,7 @@ use zeroize::Zeroizing;
 
 use super::{PACKS_MAX, PackId, cipher::PackCipher};
 use crate::{
-    membership::{EncryptionKey, KeyPair, Log, Operation, read_operations, secret::derive},
+    membership::{EncryptionKey, KeyPair, Log, Names, Operation, read_operations, secret::derive},
     wire::bytes::{DecodeError, Reader, Writer as _},
 };
 
@@ -85,7 +85,7 @@ impl KeyPackWriter {
         let mut contents = Zeroizing::new(Vec::new());
         contents.varint(older.len() as u64);
         older.iter().for_each(|key| contents.put(&*key.0));
-        contents.put(&log.encode(&[], false));
+        contents.put(&log.encode(&[], Names::Omitted));
         Self {
             contents: PackCipher::new(&key.0, id, None).seal_summary(&contents),
             id,

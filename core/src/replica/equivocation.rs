@@ -25,7 +25,7 @@ impl Replica {
     /// Returns the hash of an applied transaction, if it is still known.
     fn hash_of(&self, dot: &Dot) -> Option<TxnHash> {
         let frontier = self.store.frontier();
-        frontier.hash_of(dot).or_else(|| self.admission.recent_hashes.get(dot))
+        frontier.hash_of(dot).or_else(|| self.acceptance.recent_hashes.get(dot))
     }
 
     /// Returns the evidence if another transaction is known under the dot of this tip.

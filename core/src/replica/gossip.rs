@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::{
-    Event, Origin, Output, PENDING_TXNS_PER_UNIT, Replica, admission::Arrival, merge::Merge, pending_txns::is_ready,
+    Event, Origin, Output, PENDING_TXNS_PER_UNIT, Replica, acceptance::Arrival, merge::Merge, pending_txns::is_ready,
 };
 use crate::{
     budget::Budget,
@@ -86,14 +86,14 @@ impl Replica {
     }
 
     fn apply(&mut self, txn: Txn, now: Timestamp) -> Result<(), SessionError> {
-        self.admit(Arrival::Gossip(&txn), now)?;
+        self.accept(Arrival::Gossip(&txn), now)?;
         if txn.events.iter().any(|event| matches!(event.op, Op::Put { .. })) {
             self.clock.observe(txn.hlc, now);
         }
         let forks: Vec<Equivocation> = txn.deps.iter().filter_map(|dep| self.fork_of(dep)).collect();
         self.record_forks(&forks, now);
         let (dot, hash) = (txn.last(), TxnHasher::of(&txn));
-        self.admission.recent_hashes.insert(Tip { dot, hash });
+        self.acceptance.recent_hashes.insert(Tip { dot, hash });
         if txn.events.len() > IMMEDIATE_EVENTS_MAX.min(self.config.slice_events) {
             self.merge = Some(Merge::of_txn(txn, hash, &self.store, now));
             return Ok(());

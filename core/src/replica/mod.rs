@@ -15,7 +15,7 @@
 //! Commands, gossip and sessions all end in `commit`, which produces one batch for storage, one
 //! event for callers and one digest for the peers.
 
-mod admission;
+mod acceptance;
 mod agreement;
 mod audit;
 mod author;
@@ -60,7 +60,7 @@ use alloc::collections::VecDeque;
 use core::cell::RefCell;
 
 use self::{
-    admission::Admission,
+    acceptance::Acceptance,
     commands::Commands,
     crowded_keys::CrowdedKeys,
     digests::Digests,
@@ -71,7 +71,7 @@ use self::{
     merge::Merge,
     pending_txns::PendingTxns,
     random::Random,
-    reload::Doubt,
+    reload::ReloadState,
     sessions::{Sessions, next_anti_entropy},
     value_fetcher::ValueFetcher,
 };
@@ -135,7 +135,7 @@ pub struct Replica {
     outputs: VecDeque<Output>,
     durability: Durability,
     commands: Commands,
-    admission: Admission,
+    acceptance: Acceptance,
     pending_txns: PendingTxns,
     links: OrderedMap<Peer, Link>,
     sessions: Sessions,
@@ -154,7 +154,7 @@ struct Upkeep {
     expiry: Expiry,
     /// When to write a join event, if the frontier has too many tips.
     join_at: Option<Timestamp>,
-    doubt: Doubt,
+    reload: ReloadState,
 }
 
 impl Replica {
@@ -171,7 +171,7 @@ impl Replica {
             outputs: VecDeque::new(),
             durability: Durability::default(),
             commands: Commands::default(),
-            admission: Admission::default(),
+            acceptance: Acceptance::default(),
             pending_txns: PendingTxns::new(config.buffered_transactions_max),
             links: OrderedMap::new(),
             sessions: Sessions::new(Tag(random.next_u64() as u16), anti_entropy_at, now),
@@ -326,7 +326,7 @@ impl Replica {
         if self.has_work() {
             return Some(Timestamp::default());
         }
-        if self.upkeep.doubt.is_due() || self.was_lied_to() {
+        if self.upkeep.reload.is_due() || self.has_diverged() {
             return Some(Timestamp::default());
         }
         if self.links.is_empty() {
@@ -355,7 +355,7 @@ impl Replica {
                 self.expiry_timeout(),
                 self.fetcher.lost.retry_at,
                 self.fetcher.retry_at,
-                self.upkeep.doubt.poll_timeout(),
+                self.upkeep.reload.poll_timeout(),
                 self.presences.poll_timeout(true),
                 Some(self.sessions.poll_timeout()),
             ])

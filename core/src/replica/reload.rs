@@ -18,22 +18,22 @@ const GRACE_PERIOD: Duration = Duration::from_secs(30);
 
 /// Whether a reader may hold events that no writer has.
 #[derive(Debug, Default)]
-pub(super) enum Doubt {
+pub(super) enum ReloadState {
     #[default]
-    None,
+    Idle,
     /// A writer was removed, and there was no comparison since.
-    Raised,
+    Unchecked,
     /// A writer lacked some of these events. It is asked again at a time.
     Waiting(Arc<VersionVector>, Timestamp),
     /// That time is over, so the next comparison decides.
     Overdue(Arc<VersionVector>),
     /// The next tick reloads.
-    Confirmed,
+    Due,
 }
 
-impl Doubt {
+impl ReloadState {
     pub(super) fn is_due(&self) -> bool {
-        matches!(self, Self::Confirmed)
+        matches!(self, Self::Due)
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Timestamp> {
@@ -48,7 +48,7 @@ impl Replica {
     /// Handles [`Input::WriterRemoved`](super::Input::WriterRemoved).
     pub(super) fn on_writer_removed(&mut self, now: Timestamp) {
         if self.commands.rights != Rights::Write && !self.config.mutated.is(Mutation::ReaderNeverReloads) {
-            self.upkeep.doubt = Doubt::Raised;
+            self.upkeep.reload = ReloadState::Unchecked;
         }
         if !self.config.mutated.is(Mutation::StageSurvivesRemoval) {
             self.restart_sessions(now);
@@ -58,14 +58,14 @@ impl Replica {
     /// Handles the end of a complete sync with a writer or a mailbox. `theirs` is `None` if it is
     /// only known to be behind.
     pub(super) fn compare_with_writer(&mut self, theirs: Option<&VersionVector>, now: Timestamp) {
-        let (doubted, is_overdue) = match &self.upkeep.doubt {
-            Doubt::None | Doubt::Confirmed => return,
-            Doubt::Raised => (self.snapshot(), false),
-            Doubt::Waiting(doubted, until) => (Arc::clone(doubted), *until <= now),
-            Doubt::Overdue(doubted) => (Arc::clone(doubted), true),
+        let (unchecked, is_overdue) = match &self.upkeep.reload {
+            ReloadState::Idle | ReloadState::Due => return,
+            ReloadState::Unchecked => (self.snapshot(), false),
+            ReloadState::Waiting(unchecked, until) => (Arc::clone(unchecked), *until <= now),
+            ReloadState::Overdue(unchecked) => (Arc::clone(unchecked), true),
         };
-        if self.commands.rights == Rights::Write || theirs.is_some_and(|theirs| theirs.dominates(&doubted)) {
-            self.upkeep.doubt = Doubt::None;
+        if self.commands.rights == Rights::Write || theirs.is_some_and(|theirs| theirs.dominates(&unchecked)) {
+            self.upkeep.reload = ReloadState::Idle;
             return self.outputs.push_back(Output::Emit(Event::Agreed));
         }
         let mut own = self.store.own_authors().iter().map(|(author, _)| author);
@@ -73,13 +73,15 @@ impl Replica {
             own.any(|author| theirs.map_or(0, |theirs| theirs.get(&author)) < self.store.vector().get(&author));
         // Nobody takes events from a reader, so its unconfirmed ones are not on their way.
         let is_overdue = is_overdue || lacks_own && self.unconfirmed() > 0;
-        match self.upkeep.doubt {
-            Doubt::Raised if !is_overdue => self.upkeep.doubt = Doubt::Waiting(doubted, now + GRACE_PERIOD),
+        match self.upkeep.reload {
+            ReloadState::Unchecked if !is_overdue => {
+                self.upkeep.reload = ReloadState::Waiting(unchecked, now + GRACE_PERIOD)
+            }
             _ if !is_overdue => {}
-            _ if !lacks_own => self.upkeep.doubt = Doubt::Confirmed,
-            // Own writes are never deleted. The next opening has the same doubt.
+            _ if !lacks_own => self.upkeep.reload = ReloadState::Due,
+            // Own writes are never deleted. The next opening compares again.
             _ if theirs.is_some() || self.unconfirmed() > 0 => {
-                self.upkeep.doubt = Doubt::None;
+                self.upkeep.reload = ReloadState::Idle;
                 self.outputs.push_back(Output::Emit(Event::WritesRejected));
             }
             _ => {}
@@ -87,28 +89,28 @@ impl Replica {
     }
 
     /// Asks a writer again, or reloads, if that is due.
-    pub(super) fn review_doubt(&mut self, now: Timestamp) {
-        if let Doubt::Waiting(doubted, until) = &self.upkeep.doubt
+    pub(super) fn reload_if_due(&mut self, now: Timestamp) {
+        if let ReloadState::Waiting(unchecked, until) = &self.upkeep.reload
             && *until <= now
         {
-            self.upkeep.doubt = Doubt::Overdue(Arc::clone(doubted));
+            self.upkeep.reload = ReloadState::Overdue(Arc::clone(unchecked));
             self.request_session(None, now);
         }
-        if self.commands.rights == Rights::Read && (self.upkeep.doubt.is_due() || self.was_lied_to()) {
+        if self.commands.rights == Rights::Read && (self.upkeep.reload.is_due() || self.has_diverged()) {
             self.reload(now);
-        } else if self.upkeep.doubt.is_due() {
-            self.upkeep.doubt = Doubt::None;
+        } else if self.upkeep.reload.is_due() {
+            self.upkeep.reload = ReloadState::Idle;
         }
     }
 
     /// Returns whether this reader lacks entries of a writer with the same vector. An audit removes
     /// entries, but cannot bring any back.
-    pub(super) fn was_lied_to(&self) -> bool {
-        let has_diverged = |link: &Link| {
+    pub(super) fn has_diverged(&self) -> bool {
+        let differs = |link: &Link| {
             link.kind == PeerKind::Writer && self.audit_state(link).is_some_and(|state| link.audit.has_failed(state))
         };
         self.commands.rights == Rights::Read
-            && self.links.values().any(has_diverged)
+            && self.links.values().any(differs)
             && !self.config.mutated.is(Mutation::ReaderKeepsLies)
     }
 
@@ -121,9 +123,9 @@ impl Replica {
         self.store = empty_store(&self.config, &mut self.random);
         self.indexes.take();
         self.fetcher = Default::default();
-        self.admission = Default::default();
+        self.acceptance = Default::default();
         self.commands.author = None;
-        self.upkeep.doubt = Doubt::None;
+        self.upkeep.reload = ReloadState::Idle;
         for link in self.links.values_mut() {
             link.audit = Default::default();
             link.wants_session = true;

@@ -273,7 +273,7 @@ impl Replica {
             dot: txn.last,
             hash: self.commands.txn_hasher.finish(),
         };
-        self.admission.recent_hashes.insert(tip);
+        self.acceptance.recent_hashes.insert(tip);
         let delivery = self.delivery_after(job.author, txn.first);
         let mut edit = self.store.edit();
         edit.finish_local_txn(tip);

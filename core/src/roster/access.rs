@@ -143,14 +143,14 @@ impl Roster {
         }
         let rights = self.rights();
         // A newcomer may write, and then become a reader.
-        self.flags.is_in_doubt = !self.is_writer() && (self.flags.is_in_doubt || rights == Rights::Write);
+        self.flags.may_need_reload = !self.is_writer() && (self.flags.may_need_reload || rights == Rights::Write);
         let before = self.fed_rights.replace(rights);
         if before != Some(rights) {
             self.feed(Input::SetRights(rights));
             if rights == Rights::Removed && before.is_some() {
                 self.feed(Input::CopiesLost);
             }
-            if self.flags.is_in_doubt {
+            if self.flags.may_need_reload {
                 self.feed(Input::WriterRemoved);
             }
         }

@@ -80,7 +80,7 @@ impl<'a> Envelope<'a> {
     }
 
     /// Signs messages as this member.
-    pub fn seal<'m>(
+    pub fn sign<'m>(
         messages: impl IntoIterator<Item = &'m [u8]>,
         member: MemberId,
         key: &SigningKey,
@@ -113,7 +113,7 @@ impl<'a> Envelope<'a> {
 impl Roster {
     /// Signs the first of the replica's messages, as many as fit one envelope. Presences get their
     /// own, because they have their own rate limit. Returns `None` if there are none.
-    pub fn seal(&self, waiting: &mut VecDeque<Vec<u8>>) -> Option<Vec<u8>> {
+    pub fn sign_gossip(&self, waiting: &mut VecDeque<Vec<u8>>) -> Option<Vec<u8>> {
         let is_presence = Gossip::is_presence(waiting.front()?);
         let mut bytes = UNSIGNED_BYTES;
         let fitting = waiting.iter().take_while(|message| {
@@ -122,7 +122,7 @@ impl Roster {
         });
         let messages: Vec<_> = waiting.drain(..fitting.count().max(1)).collect();
         let messages = messages.iter().map(Vec::as_slice);
-        let mut envelope = Envelope::seal(messages, self.me(), &self.keys.pair.signing, self.log.owner());
+        let mut envelope = Envelope::sign(messages, self.me(), &self.keys.pair.signing, self.log.owner());
         self.stamp(&mut envelope);
         Some(envelope)
     }
@@ -137,7 +137,7 @@ impl Roster {
     /// Returns whether an envelope of a peer may be looked at. If not, another peer or a session
     /// brings its events.
     pub fn is_in_turn(&self, peer: Peer, envelope: &Envelope<'_>) -> bool {
-        let link = self.links.get(&peer).filter(|link| link.admitted.is_some());
+        let link = self.links.get(&peer).filter(|link| link.authorized.is_some());
         link.and_then(|link| link.received).is_some_and(|last| {
             last.version.wrapping_sub(envelope.version) < 128 || self.mutated.is(Mutation::GossipOvertakesLog)
         })
@@ -163,7 +163,7 @@ impl Roster {
         let is_direct = self
             .links
             .get(&peer)
-            .is_some_and(|link| link.admitted.is_some() && link.credential.identity == signer.identity);
+            .is_some_and(|link| link.authorized.is_some() && link.credential.identity == signer.identity);
         let invalid = |field| EnvelopeError::Invalid(WireError::OutOfRange(field));
         if (is_forwarded || !is_direct)
             && !self.mutated.is(Mutation::GossipUnverified)

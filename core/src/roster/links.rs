@@ -1,6 +1,6 @@
-//! Links: merges logs with peers, and admits those that are members to the replica.
+//! Links: merges logs with peers, and authorizes the links to members.
 //!
-//! Each end reports the two roles as it sees them. A link is *admitted* while both reports are
+//! Each end reports the two roles as it sees them. A link is *authorized* while both reports are
 //! equal. Frames arrive in order, so neither end gets data before it is ready, and both begin anew
 //! when a role changes.
 
@@ -10,7 +10,8 @@ use super::{Roster, RosterOutput};
 use crate::{
     id::{MemberId, Peer},
     membership::{
-        Credential, LOG_BYTES_MAX, Log, LogDigest, LogError, OperationId, Role, Sender, read_ids, read_operations,
+        Credential, LOG_BYTES_MAX, Log, LogDigest, LogError, Names, OperationId, Role, Sender, read_ids,
+        read_operations,
     },
     mutation::Mutation,
     replica::Input,
@@ -37,8 +38,8 @@ pub(super) struct Link {
     answers: u8,
     /// The first parts of a message.
     buffer: Vec<u8>,
-    /// The own role and the peer's, while the link is admitted.
-    pub(super) admitted: Option<[Role; 2]>,
+    /// The own role and the peer's, while the link is authorized.
+    pub(super) authorized: Option<[Role; 2]>,
 }
 
 impl Roster {
@@ -58,7 +59,7 @@ impl Roster {
             is_asking: false,
             answers: 0,
             buffer: Vec::new(),
-            admitted: None,
+            authorized: None,
         };
         self.links.insert(peer, link);
         self.offer_application(peer);
@@ -67,7 +68,7 @@ impl Roster {
 
     /// Handles the end of a link. `has_left` says whether the peer has closed it.
     pub fn disconnect(&mut self, peer: Peer, has_left: bool) {
-        if self.links.remove(&peer).is_some_and(|link| link.admitted.is_some()) {
+        if self.links.remove(&peer).is_some_and(|link| link.authorized.is_some()) {
             self.feed(if has_left {
                 Input::PeerLeft { peer }
             } else {
@@ -102,7 +103,7 @@ impl Roster {
 
     /// Returns the role of a peer, if data may be exchanged with it.
     pub fn peer_role(&self, peer: Peer) -> Option<Role> {
-        self.links.get(&peer)?.admitted.map(|[_, role]| role)
+        self.links.get(&peer)?.authorized.map(|[_, role]| role)
     }
 
     /// Returns the member that a peer has proved to be.
@@ -113,10 +114,10 @@ impl Roster {
     /// Returns whether a writer is linked, and has the same log.
     pub fn is_level_with_writer(&self) -> bool {
         self.links.values().any(|link| {
-            link.admitted.is_some_and(|[_, role]| role >= Role::Writer)
+            link.authorized.is_some_and(|[_, role]| role >= Role::Writer)
                 && link
                     .received
-                    .is_some_and(|state| state.digests[0] == self.log.digest(false))
+                    .is_some_and(|state| state.digests[0] == self.log.digest(Names::Omitted))
         })
     }
 
@@ -130,7 +131,7 @@ impl Roster {
     /// Sends all peers the operations that an earlier log lacked. They precede all later data, so
     /// whoever gets a write knows the removals that its writer knew.
     pub(super) fn announce(&mut self, before: &Log, source: Option<Peer>, now: Timestamp) {
-        let known = before.ids(true);
+        let known = before.ids(Names::Included);
         for peer in self.peers() {
             let Some(link) = self.links.get_mut(&peer) else {
                 continue;
@@ -138,8 +139,10 @@ impl Roster {
             link.answers = 0;
             let is_level = link
                 .received
-                .is_some_and(|state| state.digests[1] == self.log.digest(true));
-            let new = self.log.encode(&known, self.log.role_of(&link.credential).is_some());
+                .is_some_and(|state| state.digests[1] == self.log.digest(Names::Included));
+            let new = self
+                .log
+                .encode(&known, Names::visible_to(self.log.role_of(&link.credential).is_some()));
             if source != Some(peer) && !is_level && !new.is_empty() {
                 self.send_parts(peer, PartKind::Push, &new);
             }
@@ -183,10 +186,14 @@ impl Roster {
             return;
         };
         let Some(theirs) = link.received else { return };
-        let pair = [self.log.digest(true), theirs.digests[1]];
+        let pair = [self.log.digest(Names::Included), theirs.digests[1]];
         if pair[0] != pair[1] && link.asked.replace(pair) != Some(pair) {
             link.is_asking = true;
-            let (ids, mut message) = (self.log.ids(self.log.role_of(&link.credential).is_some()), Vec::new());
+            let (ids, mut message) = (
+                self.log
+                    .ids(Names::visible_to(self.log.role_of(&link.credential).is_some())),
+                Vec::new(),
+            );
             OperationId::write_all(&ids, &mut message);
             self.send_parts(peer, PartKind::Ids, &message);
         }
@@ -194,7 +201,9 @@ impl Roster {
 
     fn answer(&mut self, peer: Peer, known: &[OperationId]) {
         let Some(link) = self.links.get_mut(&peer) else { return };
-        let missing = self.log.encode(known, self.log.role_of(&link.credential).is_some());
+        let missing = self
+            .log
+            .encode(known, Names::visible_to(self.log.role_of(&link.credential).is_some()));
         link.answers = link.answers.saturating_add((!missing.is_empty()).into());
         let is_allowed = link.answers <= ANSWERS_MAX;
         self.send_parts(peer, PartKind::Answer, if is_allowed { &missing } else { &[] });
@@ -225,15 +234,17 @@ impl Roster {
         }
     }
 
-    /// Sends a LOG if its contents have changed, and admits the link or ends that.
+    /// Sends a LOG if its contents have changed, and authorizes the link or ends that.
     fn advance(&mut self, peer: Peer, now: Timestamp) {
         let (own, state) = (self.role(), self.log_state());
         let Some(link) = self.links.get_mut(&peer) else { return };
         link.is_merged |= link
             .received
-            .is_some_and(|state| state.digests[0] == self.log.digest(false));
+            .is_some_and(|state| state.digests[0] == self.log.digest(Names::Omitted));
         let is_waiting = !link.is_merged || self.is_awaiting_relay && link.sent.is_none_or(|sent| sent.roles.is_none());
-        let stays = link.admitted.filter(|_| self.mutated.is(Mutation::RemovedStaysLinked));
+        let stays = link
+            .authorized
+            .filter(|_| self.mutated.is(Mutation::RemovedStaysLinked));
         let roles = own.zip(self.log.role_of(&link.credential)).map(<[Role; 2]>::from);
         let state = LogState {
             roles: roles.filter(|_| !is_waiting).or(stays),
@@ -243,17 +254,17 @@ impl Roster {
             .received
             .and_then(|state| state.roles)
             .map(|[theirs, own]| [own, theirs]);
-        let admitted = state.roles.filter(|roles| theirs == Some(*roles));
-        let before = core::mem::replace(&mut link.admitted, admitted);
+        let authorized = state.roles.filter(|roles| theirs == Some(*roles));
+        let before = core::mem::replace(&mut link.authorized, authorized);
         let member = MemberId::of(&link.credential.identity);
-        if before.is_some() && before != admitted {
+        if before.is_some() && before != authorized {
             self.outputs.push_back(RosterOutput::Feed(Input::PeerDown { peer }));
         }
         if link.sent.replace(state) != Some(state) {
             self.outputs
                 .push_back(RosterOutput::Send(peer, LogFrame::Log(state).encode()));
         }
-        if let Some([_, role]) = admitted.filter(|_| before != admitted) {
+        if let Some([_, role]) = authorized.filter(|_| before != authorized) {
             let is_writer = role >= Role::Writer;
             self.feed(Input::PeerUp {
                 peer,
@@ -269,7 +280,7 @@ impl Roster {
     fn log_state(&self) -> LogState {
         LogState {
             version: self.version,
-            digests: [false, true].map(|with_names| self.log.digest(with_names)),
+            digests: [Names::Omitted, Names::Included].map(|names| self.log.digest(names)),
             roles: None,
         }
     }

@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! connect, receive, disconnect   links: both ends merge logs and agree on their roles
-//! seal, open                     signed envelopes of gossip
+//! sign_gossip, open_envelope     signed envelopes of gossip
 //! merge                          the log of a relay
 //! invite, set_role, revoke …     own operations
 //! ```
@@ -30,7 +30,8 @@ use self::{links::Link, renames::Renames};
 use crate::{
     id::{MemberId, Peer},
     membership::{
-        Body, Identity, KeyPair, Keys, Log, LogError, Member, Membership, Operation, Refusal, Role, Sender, Ticket,
+        Body, Identity, KeyPair, Keys, Log, LogError, Member, Membership, Names, Operation, Refusal, Role, Sender,
+        Ticket,
     },
     mutation::Mutated,
     ordered::OrderedMap,
@@ -91,7 +92,7 @@ pub struct Roster {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 struct Flags {
     /// Whether this device may hold events that no writer has, until it has agreed with one.
-    is_in_doubt: bool,
+    may_need_reload: bool,
     /// Whether an own change of a role or an invitation has no copy elsewhere.
     has_unsent_change: bool,
     /// A ticket that the member did not need, or has used. It must not bring it back later.
@@ -227,7 +228,7 @@ impl Roster {
     /// Handles [`Event::Agreed`](crate::replica::Event::Agreed).
     pub fn on_agreed(&mut self) {
         self.set_flags(Flags {
-            is_in_doubt: false,
+            may_need_reload: false,
             ..self.flags
         });
     }
@@ -282,7 +283,7 @@ impl Roster {
         self.revocations += u64::from(is_revoked);
         self.version = self.version.wrapping_add(1);
         self.update_access(now);
-        self.flags.is_in_doubt |= is_writer_removed && self.rights() != Rights::Write;
+        self.flags.may_need_reload |= is_writer_removed && self.rights() != Rights::Write;
         self.store();
         self.announce(&before, source, now);
         if is_writer_removed {
@@ -302,10 +303,10 @@ impl Roster {
     }
 
     fn store(&mut self) {
-        let bits = u8::from(self.flags.is_in_doubt) | u8::from(self.flags.has_unsent_change) << 1;
+        let bits = u8::from(self.flags.may_need_reload) | u8::from(self.flags.has_unsent_change) << 1;
         let mut record = [&[bits][..], &self.flags.spent_ticket].concat();
         Ticket::write(self.membership.ticket.as_ref(), &mut record);
-        record.extend(self.log.encode(&[], true));
+        record.extend(self.log.encode(&[], Names::Included));
         self.feed(Input::StoreRoster(record));
     }
 
@@ -318,7 +319,7 @@ impl Flags {
     fn read(reader: &mut Reader<'_>) -> Result<Self, WireError> {
         let bits = reader.byte()?;
         Ok(Self {
-            is_in_doubt: bits & 1 != 0,
+            may_need_reload: bits & 1 != 0,
             has_unsent_change: bits & 2 != 0,
             spent_ticket: reader.array()?,
         })

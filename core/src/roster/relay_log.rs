@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use super::Roster;
 use crate::{
     mailbox::{ListHead, LogOffer},
-    membership::{LogDigest, LogError, OperationId, read_operations},
+    membership::{LogDigest, LogError, Names, OperationId, read_operations},
     time::Timestamp,
 };
 
@@ -29,7 +29,7 @@ pub struct RelayLog {
 impl RelayLog {
     /// Returns whether the relay had the same log at its last answer.
     pub fn is_level(&self, roster: &Roster) -> bool {
-        self.digest == Some(roster.log().digest(true))
+        self.digest == Some(roster.log().digest(Names::Included))
     }
 
     /// Returns whether the next request has to make an offer.
@@ -56,12 +56,14 @@ impl RelayLog {
             .or((log.bytes() <= UNASKED_BYTES_MAX).then_some(&[]));
         self.offered = known.map(|_| self.state(roster));
         self.needs_exchange(roster).then(|| {
-            let mut operations = known.map(|known| log.encode(known, true)).unwrap_or_default();
+            let mut operations = known
+                .map(|known| log.encode(known, Names::Included))
+                .unwrap_or_default();
             roster
                 .application()
                 .iter()
                 .for_each(|operation| operations.extend_from_slice(operation.bytes()));
-            (log.ids(true), operations)
+            (log.ids(Names::Included), operations)
         })
     }
 
@@ -77,7 +79,9 @@ impl RelayLog {
         }
         if let Some(LogOffer { ids, operations }) = &head.offer {
             self.ids = Some(ids.clone());
-            let has_offered_all = self.offered.is_some_and(|(own, ..)| own == roster.log().digest(true));
+            let has_offered_all = self
+                .offered
+                .is_some_and(|(own, ..)| own == roster.log().digest(Names::Included));
             roster.merge(&read_operations(operations).map_err(|_| LogError::Signature)?, now)?;
             // Names may change all the time, and the packs must not wait for them.
             let lacks_only_names = || {
@@ -95,6 +99,10 @@ impl RelayLog {
     }
 
     fn state(&self, roster: &Roster) -> (LogDigest, Option<LogDigest>, usize) {
-        (roster.log().digest(true), self.digest, roster.application().len())
+        (
+            roster.log().digest(Names::Included),
+            self.digest,
+            roster.application().len(),
+        )
     }
 }

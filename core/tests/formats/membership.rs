@@ -64,7 +64,10 @@ fn derived_values() -> Vectors {
         ("invitation", invitation.encode().unwrap()),
         ("membership as text", membership.to_text()),
         ("LOG", hex(&ann.greeting())),
-        ("envelope", hex(&ann.seal(&mut [b"message".into()].into()).unwrap())),
+        (
+            "envelope",
+            hex(&ann.sign_gossip(&mut [b"message".into()].into()).unwrap()),
+        ),
         ("request", hex(&request.encode(&ann.keys().pair.signing))),
         ("key pack", hex(&key_pack)),
         ("header of the key pack", hex(&header)),

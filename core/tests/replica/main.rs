@@ -13,6 +13,7 @@ mod gossip;
 mod hostile;
 mod mailbox;
 mod members;
+mod offline_writes;
 mod opening;
 mod plain_writes;
 mod presence;
@@ -24,4 +25,3 @@ mod sessions;
 mod steps;
 #[path = "../support/mod.rs"]
 mod support;
-mod unsent;

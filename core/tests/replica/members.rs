@@ -6,8 +6,8 @@ use gossipstore_core::{
     id::Peer,
     mailbox::{ListHead, LogOffer},
     membership::{
-        Act, Body, Draft, Keys, LogError, Membership, Operation, OperationId, Role, Secret, Sender, Target, Terms,
-        Ticket, read_operations,
+        Act, Body, Draft, Keys, LogError, Membership, Names, Operation, OperationId, Role, Secret, Sender, Target,
+        Terms, Ticket, read_operations,
     },
     roster::{RelayLog, Roster},
     time::Timestamp,
@@ -134,7 +134,7 @@ fn a_flood_of_names_changes_a_log_seldom_and_holds_up_no_visit() {
     owner.merge(&application(&owner, &reader, &invitation), NOW).unwrap();
     owner.connect(Peer(1), reader.credential(), NOW);
     let changes_log = |counter: &u64| {
-        let before = owner.log().digest(true);
+        let before = owner.log().digest(Names::Included);
         owner.receive(
             Peer(1),
             Message::Log(LogFrame::Part(
@@ -144,7 +144,7 @@ fn a_flood_of_names_changes_a_log_seldom_and_holds_up_no_visit() {
             )),
             NOW,
         );
-        owner.log().digest(true) != before
+        owner.log().digest(Names::Included) != before
     };
     assert_eq!((0..100).filter(changes_log).count(), 20);
 
@@ -154,16 +154,16 @@ fn a_flood_of_names_changes_a_log_seldom_and_holds_up_no_visit() {
         owner.log().merge(&[name(&owner, &reader, 200)], Sender::Unknown, 0),
     );
     let (relay, (ids, _)) = (relay.unwrap().unwrap(), known.offer(&owner).unwrap());
-    let operations = &relay.encode(&ids, true);
+    let operations = &relay.encode(&ids, Names::Included);
     let offer = Some(LogOffer {
-        ids: relay.ids(true),
+        ids: relay.ids(Names::Included),
         operations,
     });
     let head = ListHead {
         is_unchanged: false,
         has_files: false,
         time: 0,
-        log: relay.digest(true),
+        log: relay.digest(Names::Included),
         denied_by: None,
         offer,
     };

@@ -8,7 +8,7 @@ use std::{
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use gossipstore_core::{
     id::Dot,
-    membership::{LogDigest, Role, Ticket},
+    membership::{LogDigest, Names, Role, Ticket},
     replica::Input,
     roster::Access,
     time::Timestamp,
@@ -86,7 +86,7 @@ struct Progress(Option<Dot>, LogDigest);
 
 impl Progress {
     fn of(store: &SharedReplica) -> Self {
-        store.read_with_roster(|replica, roster, _| Self(replica.last_event(), roster.log().digest(false)))
+        store.read_with_roster(|replica, roster, _| Self(replica.last_event(), roster.log().digest(Names::Omitted)))
     }
 }
 
@@ -298,9 +298,13 @@ impl MailboxSync {
 
     /// Tells each copy about changes of the log, of the own role and of the token.
     fn follow_roster(&mut self, now: Timestamp) {
-        let (log, revocations, access) = self
-            .store
-            .read_roster(|roster, _| (roster.log().digest(true), roster.revocations(), roster.access()));
+        let (log, revocations, access) = self.store.read_roster(|roster, _| {
+            (
+                roster.log().digest(Names::Included),
+                roster.revocations(),
+                roster.access(),
+            )
+        });
         let is_writer = matches!(access, Access::Granted(role) if role >= Role::Writer);
         let has_revocation = std::mem::replace(&mut self.revocations, revocations) != revocations;
         let is_new_writer = !std::mem::replace(&mut self.is_writer, is_writer) && is_writer;

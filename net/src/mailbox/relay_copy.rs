@@ -11,7 +11,7 @@ use gossipstore_core::{
     causality::VersionVector,
     id::Digest,
     mailbox::{Defect, Packs},
-    membership::LogDigest,
+    membership::{LogDigest, Names},
     replica::Input,
     time::Timestamp,
 };
@@ -253,7 +253,7 @@ impl RelayCopy {
             self.client
                 .as_ref()?
                 .store
-                .read_roster(|roster, _| roster.log().digest(true)),
+                .read_roster(|roster, _| roster.log().digest(Names::Included)),
         )
     }
 

@@ -201,7 +201,7 @@ impl Node {
         let now = self.replica.now();
         self.persist(now);
         self.loads.start(self.replica.take_loads());
-        self.replica.seal_due(now);
+        self.replica.sign_due(now);
         self.replica.hand_over();
     }
 

@@ -301,8 +301,8 @@ impl SharedReplica {
     fn poll_local(&self, peer: Peer, cx: &mut Context<'_>) -> Poll<Option<FramesAndMessages>> {
         let mut state = self.lock();
         let phase = state.phase;
-        if state.outgoing.has_unsealed() {
-            state.seal();
+        if state.outgoing.has_unsigned() {
+            state.sign_gossip();
             self.node.wake();
         }
         // A store that is being closed still sends its last writes.

@@ -6,7 +6,7 @@ use gossipstore_core::{
     causality::VersionVector,
     files::Reference,
     id::AuthorId,
-    membership::{LogDigest, PackHash},
+    membership::{LogDigest, Names, PackHash},
 };
 
 use super::{Phase, SharedReplica, State, events::NodeEvent};
@@ -120,7 +120,7 @@ impl State {
         let is_complete = |stored: &VersionVector| {
             !self.roster.is_writer() || self.replica.pending() == 0 && stored.dominates(self.replica.vector())
         };
-        let log = Some(self.roster.log().digest(true));
+        let log = Some(self.roster.log().digest(Names::Included));
         let status = |mailbox: &MailboxReport| MailboxStatus {
             relay: mailbox.relay.clone(),
             state: match &mailbox.stored {

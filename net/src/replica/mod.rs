@@ -134,12 +134,12 @@ struct State {
     subscribers: Subscribers,
     /// How often visible data has changed.
     revision: u64,
-    /// The links that the roster has admitted.
+    /// The links that the roster has authorized.
     peers: OrderedMap<Peer, LinkedPeer>,
     /// The other links, and when they are closed.
     candidates: OrderedMap<Peer, (LinkedPeer, Timestamp)>,
     /// When gossip was last signed.
-    sealed_at: Timestamp,
+    signed_at: Timestamp,
     /// The task that closes finished invitations.
     members_waiter: Option<oneshot::Sender<()>>,
     /// Whether the writers lack own writes that this device may no longer send.
@@ -198,7 +198,7 @@ impl SharedReplica {
                 revision: 0,
                 peers: OrderedMap::new(),
                 candidates: OrderedMap::new(),
-                sealed_at: Timestamp::default(),
+                signed_at: Timestamp::default(),
                 members_waiter: None,
                 has_rejected_writes: false,
                 locals: OrderedMap::new(),
@@ -421,7 +421,7 @@ impl State {
                     // Peers that are linked later receive the transaction in a session.
                     Output::Broadcast { .. } if self.peers.is_empty() => {}
                     Output::Broadcast { message } => {
-                        self.outgoing.push_unsealed(message);
+                        self.outgoing.push_unsigned(message);
                         self.locals.values_mut().for_each(LocalPeer::wake);
                     }
                     Output::Persist { id, batch } => {

@@ -50,7 +50,7 @@ pub(super) struct NetworkState {
     work_source: Option<Peer>,
     /// The time of that work, until the driver has charged it to the peer's rate limit.
     uncharged: Option<(Peer, Duration)>,
-    /// The members whose links have waited too long for their admission.
+    /// The members whose links have waited too long for their authorization.
     pub(super) overdue: Vec<PeerId>,
     /// The times of the relays at an instant, and the last value of [`Input::RelayClock`].
     relay_times: Vec<(Timestamp, Instant)>,
@@ -183,7 +183,7 @@ impl SharedReplica {
         self.lock().network.uncharged.take()
     }
 
-    /// Returns the members whose links have waited too long for their admission.
+    /// Returns the members whose links have waited too long for their authorization.
     pub(crate) fn take_overdue_links(&self) -> Vec<PeerId> {
         std::mem::take(&mut self.lock().network.overdue)
     }

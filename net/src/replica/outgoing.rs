@@ -26,7 +26,7 @@ pub(crate) enum Outgoing {
 pub(super) struct OutgoingQueue {
     queue: VecDeque<Outgoing>,
     /// The own gossip messages that are not signed yet.
-    unsealed: VecDeque<Vec<u8>>,
+    unsigned: VecDeque<Vec<u8>>,
     /// Whether the node has yet to learn that there are some.
     has_new: bool,
     /// The total length of the waiting gossip messages and envelopes.
@@ -42,20 +42,20 @@ impl OutgoingQueue {
     }
 
     /// Adds a gossip message of the replica, unless there is no room.
-    pub(super) fn push_unsealed(&mut self, message: Vec<u8>) {
+    pub(super) fn push_unsigned(&mut self, message: Vec<u8>) {
         if self.reserve(&message) {
-            self.has_new |= self.unsealed.is_empty();
-            self.unsealed.push_back(message);
+            self.has_new |= self.unsigned.is_empty();
+            self.unsigned.push_back(message);
         }
     }
 
-    pub(super) fn has_unsealed(&self) -> bool {
-        !self.unsealed.is_empty()
+    pub(super) fn has_unsigned(&self) -> bool {
+        !self.unsigned.is_empty()
     }
 
     /// Takes as many messages of the replica as fit an envelope, and signs them.
-    pub(super) fn seal_next(&mut self, roster: &Roster) -> Option<Vec<u8>> {
-        let envelope = roster.seal(&mut self.unsealed)?;
+    pub(super) fn sign_next(&mut self, roster: &Roster) -> Option<Vec<u8>> {
+        let envelope = roster.sign_gossip(&mut self.unsigned)?;
         let messages = Envelope::parse(&envelope)
             .map(|envelope| envelope.messages)
             .unwrap_or_default();
@@ -119,9 +119,9 @@ mod tests {
         .unwrap();
         let (mut queue, message) = (OutgoingQueue::default(), vec![0; 1024]);
         for _ in 0..3 {
-            (0..5_000).for_each(|_| queue.push_unsealed(message.clone()));
-            assert_eq!(queue.unsealed.len(), QUEUED_BROADCAST_BYTES_MAX / 1024);
-            while let Some(envelope) = queue.seal_next(&roster) {
+            (0..5_000).for_each(|_| queue.push_unsigned(message.clone()));
+            assert_eq!(queue.unsigned.len(), QUEUED_BROADCAST_BYTES_MAX / 1024);
+            while let Some(envelope) = queue.sign_next(&roster) {
                 queue.push(Outgoing::Broadcast { envelope });
                 assert!(queue.broadcast_bytes <= QUEUED_BROADCAST_BYTES_MAX);
             }

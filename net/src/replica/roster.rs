@@ -17,11 +17,11 @@ use libp2p::PeerId;
 use super::{LinkedPeer, Outgoing, Phase, SharedReplica, State, events::NodeEvent, trace::MessageDirection};
 use crate::error::StoreError;
 
-/// How long a link may stay without being admitted. Merging the longest logs takes seconds.
-const ADMISSION_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long a link may stay without being authorized. Merging the longest logs takes seconds.
+const AUTHORIZATION_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The shortest time between two signatures of gossip. Messages that wait share the next one.
-const SEAL_INTERVAL: Duration = Duration::from_millis(1);
+const SIGN_INTERVAL: Duration = Duration::from_millis(1);
 
 impl SharedReplica {
     /// Calls `read` with the roster and the time.
@@ -75,7 +75,7 @@ impl SharedReplica {
         let state = &mut *self.lock();
         state
             .candidates
-            .insert(peer, (linked, state.clock.now() + ADMISSION_TIMEOUT));
+            .insert(peer, (linked, state.clock.now() + AUTHORIZATION_TIMEOUT));
     }
 
     /// Takes the key that a peer has proved to have. Returns `false` if it has done so before.
@@ -97,11 +97,11 @@ impl SharedReplica {
         state.candidates.remove(&peer);
     }
 
-    /// Tells the driver about links over the network that have waited too long for their admission.
+    /// Tells the driver about network links that have waited too long for their authorization.
     pub(crate) fn find_overdue_links(&self, now: Timestamp) {
         let state = &mut *self.lock();
         for (peer, (linked, until)) in state.candidates.iter_mut().filter(|(_, (_, until))| *until <= now) {
-            *until = now + ADMISSION_TIMEOUT;
+            *until = now + AUTHORIZATION_TIMEOUT;
             state
                 .network
                 .overdue
@@ -109,14 +109,14 @@ impl SharedReplica {
         }
     }
 
-    /// Returns when [`Self::find_overdue_links`] or [`Self::seal_due`] has work.
+    /// Returns when [`Self::find_overdue_links`] or [`Self::sign_due`] has work.
     pub(crate) fn roster_timeout(&self) -> Option<Timestamp> {
         let state = self.lock();
-        let seal_at = state.outgoing.has_unsealed().then(|| state.sealed_at + SEAL_INTERVAL);
-        state.candidates.values().map(|(_, until)| *until).chain(seal_at).min()
+        let sign_at = state.outgoing.has_unsigned().then(|| state.signed_at + SIGN_INTERVAL);
+        state.candidates.values().map(|(_, until)| *until).chain(sign_at).min()
     }
 
-    /// Returns the admitted peers that are linked over the network.
+    /// Returns the authorized peers that are linked over the network.
     pub(crate) fn network_peers(&self) -> Vec<(Peer, PeerId)> {
         let state = self.lock();
         let remote = state.peers.iter().filter(|(peer, _)| !state.locals.contains_key(peer));
@@ -124,17 +124,17 @@ impl SharedReplica {
     }
 
     /// Signs the waiting gossip messages, unless others were signed a moment ago.
-    pub(crate) fn seal_due(&self, now: Timestamp) {
+    pub(crate) fn sign_due(&self, now: Timestamp) {
         let mut state = self.lock();
         state.outgoing.mark_noticed();
-        if state.outgoing.has_unsealed() && (state.sealed_at + SEAL_INTERVAL <= now || state.phase != Phase::Open) {
-            state.sealed_at = now;
-            state.seal();
+        if state.outgoing.has_unsigned() && (state.signed_at + SIGN_INTERVAL <= now || state.phase != Phase::Open) {
+            state.signed_at = now;
+            state.sign_gossip();
         }
     }
 
-    /// Returns whether an envelope may be looked at: its link is admitted, and it has overtaken no
-    /// change of the log.
+    /// Returns whether an envelope may be looked at: its link is authorized, and it has overtaken
+    /// no change of the log.
     pub(crate) fn is_in_turn(&self, peer: Peer, envelope: &Envelope<'_>) -> bool {
         self.lock().roster.is_in_turn(peer, envelope)
     }
@@ -206,8 +206,8 @@ impl State {
     }
 
     /// Signs all waiting gossip messages, and queues them for the peers.
-    pub(super) fn seal(&mut self) {
-        while let Some(envelope) = self.outgoing.seal_next(&self.roster) {
+    pub(super) fn sign_gossip(&mut self) {
+        while let Some(envelope) = self.outgoing.sign_next(&self.roster) {
             self.gossip_to_locals(None, &envelope);
             self.gossip_to_network(envelope);
         }
@@ -223,14 +223,14 @@ impl State {
         self.roster.peer_role(peer) >= Some(Role::Writer)
     }
 
-    /// Follows the admission of a link, and its end.
+    /// Follows the authorization of a link, and its end.
     fn update_peers(&mut self, input: &Input) {
         match input {
             Input::PeerUp { peer, .. } => self
                 .peers
                 .extend(self.candidates.remove(peer).map(|(linked, _)| (*peer, linked))),
             Input::PeerDown { peer } | Input::PeerLeft { peer } => {
-                let until = self.clock.now() + ADMISSION_TIMEOUT;
+                let until = self.clock.now() + AUTHORIZATION_TIMEOUT;
                 self.candidates
                     .extend(self.peers.remove(peer).map(|linked| (*peer, (linked, until))));
             }

@@ -79,7 +79,7 @@ impl SimulatedNode {
     /// Takes the next message for a member, with its description.
     pub fn send(&self, peer: Peer) -> Option<(TracedMessage, Vec<u8>)> {
         let mut state = self.0.lock();
-        state.seal();
+        state.sign_gossip();
         let (bytes, is_drained) = state.locals.get_mut(&peer)?.pop()?;
         state.link_mut(peer)?.bytes_out += bytes.len() as u64;
         let message = state.describe(peer, MessageDirection::Sent, &bytes);

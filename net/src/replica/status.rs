@@ -97,7 +97,7 @@ impl SharedReplica {
 }
 
 impl State {
-    /// Returns a link, whether it is admitted or not.
+    /// Returns a link, whether it is authorized or not.
     pub(super) fn link_mut(&mut self, peer: Peer) -> Option<&mut LinkedPeer> {
         self.peers
             .get_mut(&peer)

@@ -127,7 +127,7 @@ impl SharedReplica {
     }
 
     /// Counts an envelope of a link in the status, and traces it. Returns whether the link is
-    /// admitted.
+    /// authorized.
     pub(crate) fn count_gossip(&self, peer: Peer, direction: MessageDirection, envelope: &[u8], length: usize) -> bool {
         self.lock().count_gossip(peer, direction, envelope, length)
     }

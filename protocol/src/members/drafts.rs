@@ -99,20 +99,20 @@ impl Log {
             .invitations()
             .iter()
             .filter(|invitation| invitation.inviter == member);
-        let mut admitted = Groups::default();
+        let mut accepted = Groups::default();
         for invitation in self.invitations() {
-            self.admitted(invitation)
+            self.accepted(invitation)
                 .iter()
-                .for_each(|join| admitted.add(join.id, 0));
+                .for_each(|join| accepted.add(join.id, 0));
         }
         let concerns = |operation: &&Arc<Operation>| {
             !operation.is_name()
-                && (admitted.contains(&operation.id) || !matches!(operation.draft.body, Body::Join(_)))
+                && (accepted.contains(&operation.id) || !matches!(operation.draft.body, Body::Join(_)))
                 && (operation.draft.member == member || is_about(operation, &member))
         };
         let joins = made
             .chain(closes.iter().copied())
-            .flat_map(|invitation| self.admitted(invitation));
+            .flat_map(|invitation| self.accepted(invitation));
         let name = self.member(&member).and_then(|member| member.name.as_ref());
         let target = Target {
             member,
@@ -133,7 +133,7 @@ impl Log {
 
     /// Drafts the end of invitations. The newcomers that it does not list lose their roles.
     pub fn draft_close(&self, admin: Identity, act: Act, closes: &[&Invitation], packs: &[PackHash]) -> Draft {
-        let joins = closes.iter().flat_map(|invitation| self.admitted(invitation));
+        let joins = closes.iter().flat_map(|invitation| self.accepted(invitation));
         let ends_writers = closes.iter().any(|invitation| invitation.terms.role >= Role::Writer);
         Draft {
             member: admin,
@@ -144,7 +144,7 @@ impl Log {
     }
 
     /// Returns the joins that stay when an invitation is closed: the first, as many as it has uses.
-    fn admitted<'a>(&self, invitation: &'a Invitation) -> Vec<&'a Arc<Operation>> {
+    fn accepted<'a>(&self, invitation: &'a Invitation) -> Vec<&'a Arc<Operation>> {
         let uses = match self.bugs.has(LogBug::SurplusListed) {
             true => usize::MAX,
             false => invitation.terms.uses as usize,

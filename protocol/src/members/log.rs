@@ -40,6 +40,22 @@ const SURPLUS_JOINS_MAX: usize = 64;
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct LogDigest(pub [u8; 16]);
 
+/// Whether the operations that name members count as part of a log.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Names {
+    /// Only the operations that decide on roles.
+    Omitted,
+    /// All operations.
+    Included,
+}
+
+impl Names {
+    /// Returns the choice for a receiver. Only members may see names.
+    pub fn visible_to(is_member: bool) -> Self {
+        if is_member { Self::Included } else { Self::Omitted }
+    }
+}
+
 /// The source of offered operations.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Sender {
@@ -108,11 +124,11 @@ impl Log {
     }
 
     /// Encodes all operations, except those in `known`. They stay in their order.
-    pub fn encode(&self, known: &[OperationId], with_names: bool) -> Vec<u8> {
+    pub fn encode(&self, known: &[OperationId], names: Names) -> Vec<u8> {
         let mut bytes = Vec::new();
         for operation in self
             .missing_in(known)
-            .filter(|operation| with_names || !operation.is_name())
+            .filter(|operation| names == Names::Included || !operation.is_name())
         {
             bytes.extend_from_slice(operation.bytes());
         }
@@ -143,11 +159,11 @@ impl Log {
     }
 
     /// Returns the ids of the stored operations.
-    pub fn ids(&self, with_names: bool) -> Vec<OperationId> {
+    pub fn ids(&self, names: Names) -> Vec<OperationId> {
         let listed = self
             .operations
             .iter()
-            .filter(|operation| with_names || !operation.is_name());
+            .filter(|operation| names == Names::Included || !operation.is_name());
         listed.map(|operation| operation.id).collect()
     }
 
@@ -157,8 +173,8 @@ impl Log {
     }
 
     /// Returns the digest of the stored operations.
-    pub fn digest(&self, with_names: bool) -> LogDigest {
-        self.digests[usize::from(with_names)]
+    pub fn digest(&self, names: Names) -> LogDigest {
+        self.digests[names as usize]
     }
 
     /// Returns the length of all operations, in bytes.
@@ -264,7 +280,7 @@ impl Log {
             verified: RefCell::default(),
             has_forgery: Cell::new(false),
         };
-        let mut merged = self.admit(&operations, &index, &verifier, sender, now);
+        let mut merged = self.accept(&operations, &index, &verifier, sender, now);
         // A new device takes the log as it is.
         if self.operations.len() > 1 && merged.bytes() > OWNER_ONLY_BYTES.max(self.bytes()) {
             let is_allowed = |operation: &Arc<Operation>| {
@@ -273,7 +289,7 @@ impl Log {
             let mut marks: Vec<bool> = operations.iter().map(is_allowed).collect();
             mark_listed(&operations, &index, &mut marks);
             let operations = marked(&operations, &marks);
-            merged = self.admit(&operations, &index_of(&operations), &verifier, sender, now);
+            merged = self.accept(&operations, &index_of(&operations), &verifier, sender, now);
             if merged.digests == self.digests {
                 return Err(LogError::Full);
             }
@@ -295,7 +311,7 @@ impl Log {
     }
 
     /// Lets in the new joins that are in order, and returns the log of all that is to be stored.
-    fn admit(
+    fn accept(
         &self,
         operations: &[Arc<Operation>],
         index: &Groups,
@@ -354,11 +370,11 @@ impl Log {
 
     fn of(owner: Identity, operations: Vec<Arc<Operation>>, bugs: Bugs) -> Self {
         let index = index_of(&operations);
-        let digests = [false, true].map(|with_names| {
+        let digests = [Names::Omitted, Names::Included].map(|names| {
             let mut hasher = blake3::Hasher::new_derive_key("gossipstore 1 log");
             for (id, _) in index
                 .iter()
-                .filter(|(_, at)| with_names || !operations[at[0]].is_name())
+                .filter(|(_, at)| names == Names::Included || !operations[at[0]].is_name())
             {
                 hasher.update(&id.0);
             }

@@ -17,7 +17,7 @@ mod roles;
 
 pub use bug::LogBug;
 pub use keys::{Credential, EncryptionKey, PublicKey, Purpose, Signature, SigningKey};
-pub use log::{LOG_BYTES_MAX, Log, LogDigest, LogError, MEMBERS_MAX, OPERATIONS_MAX, Refusal, Sender};
+pub use log::{LOG_BYTES_MAX, Log, LogDigest, LogError, MEMBERS_MAX, Names, OPERATIONS_MAX, Refusal, Sender};
 pub use operation::{
     Act, Body, Draft, Identity, NAME_BYTES_MAX, Operation, OperationId, PackHash, PublicKeys, Role, Target, Terms,
     read_ids, read_operations,

@@ -7,7 +7,7 @@ use std::{
 };
 
 use blake3::Hash;
-use gossipstore_relay_protocol::members::{Identity, Log};
+use gossipstore_relay_protocol::members::{Identity, Log, Names};
 
 use super::mailbox::Mailbox;
 
@@ -51,7 +51,7 @@ impl Logs {
     }
 
     pub(super) fn write(&self, mailbox: &mut Mailbox, log: &Arc<Log>) -> io::Result<()> {
-        let bytes = log.encode(&[], true);
+        let bytes = log.encode(&[], Names::Included);
         let hash = hash_of(mailbox, &bytes);
         self.insert(hash, log);
         mailbox.set_log(&bytes, hash)

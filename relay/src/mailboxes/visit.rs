@@ -5,7 +5,7 @@ use std::{ops::Range, sync::Arc, time::Instant};
 use gossipstore_relay_protocol::{
     list::{ListHead, LogOffer},
     mailbox::{Action, FileId, ListDigest, PART_BYTES_MAX, Request, RequestSignature},
-    members::{Log, LogError, Role},
+    members::{Log, LogError, Names, Role},
 };
 
 use super::{
@@ -167,15 +167,15 @@ impl Visit<'_> {
         if is_member {
             mailbox.record_visit();
         }
-        let operations = offer.map(|offer| log.encode(&offer.ids, is_member));
+        let operations = offer.map(|offer| log.encode(&offer.ids, Names::visible_to(is_member)));
         let head = ListHead {
             is_unchanged: is_member && known == Some(mailbox.digest()),
             has_files: is_member && mailbox.files_size() > 0,
             time: self.now,
-            log: log.digest(is_member),
+            log: log.digest(Names::visible_to(is_member)),
             denied_by: (!is_member).then_some(&self.shared.peer),
             offer: operations.as_deref().map(|operations| LogOffer {
-                ids: log.ids(is_member),
+                ids: log.ids(Names::visible_to(is_member)),
                 operations,
             }),
         };

@@ -10,7 +10,7 @@ use std::{collections::BTreeMap, fs, mem::take, path::Path};
 use data_encoding::BASE64URL_NOPAD;
 use gossipstore_core::{
     id::{Dot, Peer, StoreId},
-    membership::{Membership, Secret},
+    membership::{Membership, Names, Secret},
     replica::{Config, Context, Input, Key},
     roster::Roster,
     testing::Driver,
@@ -73,7 +73,7 @@ fn memberships(seeds: &mut Seeds) {
     let mut frames = Vec::new();
     for frame in [roster.greeting()]
         .into_iter()
-        .chain(PartKind::Push.frames(&roster.log().encode(&[], true)))
+        .chain(PartKind::Push.frames(&roster.log().encode(&[], Names::Included)))
     {
         write_bytes(&frame, &mut frames);
     }

@@ -6,7 +6,9 @@ use std::sync::LazyLock;
 use gossipstore_core::{
     id::Peer,
     mailbox::{Keyring, ListHead, Packs, Request, read_list},
-    membership::{Act, Body, Draft, Keys, Log, Membership, Role, Secret, Sender, Target, Terms, read_operations},
+    membership::{
+        Act, Body, Draft, Keys, Log, Membership, Names, Role, Secret, Sender, Target, Terms, read_operations,
+    },
     mutation::Mutated,
     roster::{Envelope, Roster},
     time::Timestamp,
@@ -91,8 +93,8 @@ fn play_operations(tape: &mut Tape<'_>) {
         .expect("valid signatures");
     let copy = copy.expect("the owner's key");
     assert_eq!(
-        (copy.digest(true), copy.members()),
-        (log.digest(true), log.members()),
+        (copy.digest(Names::Included), copy.members()),
+        (log.digest(Names::Included), log.members()),
         "a copy means the same"
     );
 }

@@ -14,7 +14,7 @@ use crate::{
         header::{self, Contents, Header},
         keyring::Opened,
     },
-    membership::{Log, PackHash, Role},
+    membership::{Log, Names, PackHash, Role},
     mutation::{Mutated, Mutation},
     wire::WireError,
 };
@@ -24,7 +24,7 @@ impl Packs {
     /// read are not an error. Call [`Self::choose_key`] before an upload is planned.
     pub fn new(list: &[Listed<'_>], keyring: &Keyring, log: &Log, mutated: Mutated) -> Self {
         let mut packs = Self {
-            log: log.digest(false),
+            log: log.digest(Names::Omitted),
             keys: keyring.keys(),
             mutated,
             ..Self::default()

@@ -27,7 +27,7 @@ use crate::{
     causality::VersionVector,
     files::FileId,
     id::AuthorId,
-    membership::{Identity, Keys, Log, LogDigest, PackHash},
+    membership::{Identity, Keys, Log, LogDigest, Names, PackHash},
     mutation::{Mutated, Mutation},
     store::Store,
     wire::{
@@ -181,7 +181,7 @@ impl Packs {
 
     /// Returns whether the list was evaluated by this log. If not, it has to be read again.
     pub fn is_of(&self, log: &Log) -> bool {
-        self.log == log.digest(false)
+        self.log == log.digest(Names::Omitted)
     }
 
     /// Returns the digest of the list.

@@ -11,7 +11,7 @@ use crate::{
         key_pack::{KeyPackWriter, PackKey, RECENT_KEYS},
         keyring::Opened,
     },
-    membership::{Keys, Log, LogDigest},
+    membership::{Keys, Log, LogDigest, Names},
     mutation::Mutation,
 };
 
@@ -48,7 +48,7 @@ impl Packs {
         let needed = self.used_keys.iter().filter(|id| self.key(id).is_some());
         let is_current = |listed: &&ListedKeys| {
             listed.is_valid
-                && (listed.log == log.digest(false)
+                && (listed.log == log.digest(Names::Omitted)
                     || self.mutated.is(Mutation::NoRotation) && self.is_newest(listed, log))
                 && (now < listed.expires || self.mutated.is(Mutation::ExpiryKeepsKey))
                 && needed.clone().all(|id| listed.keys.contains(id))
@@ -96,7 +96,7 @@ impl Packs {
             listed: ListedKeys {
                 id,
                 keys: ring.iter().map(PackKey::id).collect(),
-                log: log.digest(false),
+                log: log.digest(Names::Omitted),
                 expires: open
                     .map(|invitation| invitation.terms.expires)
                     .min()

@@ -281,7 +281,7 @@ impl Replica {
         if due(self.sessions.stages.expires_at()) {
             self.sessions.stages.discard_kept();
         }
-        self.review_doubt(now);
+        self.reload_if_due(now);
         self.merge_crowded(now);
         self.delete_expired(now);
         self.join_frontier(now);

@@ -3,7 +3,7 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    super::{Event, Output, Replica, admission::Arrival, merge::Merge},
+    super::{Event, Output, Replica, acceptance::Arrival, merge::Merge},
     send_outputs,
 };
 use crate::{
@@ -212,7 +212,7 @@ impl Replica {
             let fetched = (link.values_requested, link.values_fetched);
             self.on_fetch_done(peer, fetched);
             self.add_expected_events(progress.expected);
-            self.admit(Arrival::Session(peer, &delta), now)?;
+            self.accept(Arrival::Session(peer, &delta), now)?;
             let digest = self.digest_of(&delta.vector);
             let tips = delta.frontier.tips().iter();
             let forks: Vec<_> = tips.filter_map(|tip| self.fork_of(tip)).collect();
@@ -230,7 +230,7 @@ impl Replica {
                 .frontier
                 .tips()
                 .iter()
-                .for_each(|tip| self.admission.recent_hashes.insert(*tip));
+                .for_each(|tip| self.acceptance.recent_hashes.insert(*tip));
             // A peer that has applied nothing new cannot have removed anything new, unless there is
             // an equivocation. Its deletions need no comparison then.
             if !knows_forks && self.store.vector().dominates(&delta.vector) {

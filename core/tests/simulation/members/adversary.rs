@@ -424,7 +424,7 @@ impl World {
                 removes: [].into(),
             }],
         };
-        let mut envelope = Envelope::seal(
+        let mut envelope = Envelope::sign(
             [&Gossip::encode(&txn, 48 * 1024)[..]],
             signer,
             &keys.pair.signing,

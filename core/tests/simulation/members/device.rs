@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, mem};
 
 use gossipstore_core::{
     id::{MemberId, Peer},
-    membership::{Identity, LogBug, LogDigest, Membership},
+    membership::{Identity, LogBug, LogDigest, Membership, Names},
     mutation::Mutated,
     replica::{Config, Event, Rights},
     roster::{Roster, RosterOutput},
@@ -146,7 +146,11 @@ impl World {
     /// Lets the browser delete everything but the member's secrets.
     pub(super) fn lose(&mut self, at: usize) -> Checked {
         let Device { roster, owed, .. } = &self.devices[at];
-        let is_copied = roster.log().ids(false).iter().all(|id| self.relays[1].log.contains(id));
+        let is_copied = roster
+            .log()
+            .ids(Names::Omitted)
+            .iter()
+            .all(|id| self.relays[1].log.contains(id));
         if roster.role().is_none() || !is_copied {
             return Ok(());
         }

@@ -126,7 +126,7 @@ impl World {
         }
         loop {
             let device = &mut self.devices[at];
-            let Some(envelope) = device.roster.seal(&mut device.driver.gossip) else {
+            let Some(envelope) = device.roster.sign_gossip(&mut device.driver.gossip) else {
                 return Ok(());
             };
             self.oracle.mark_seen(device.peer, &envelope);

@@ -7,7 +7,7 @@ use gossipstore_core::{
     causality::VersionVector,
     id::Peer,
     mailbox::{Keyring, ListHead, Listed, LogOffer, Pack, PackId, Packs, Sealed, Upload},
-    membership::{Body, Identity, Keys, Log, Role, Sender, read_operations},
+    membership::{Body, Identity, Keys, Log, Names, Role, Sender, read_operations},
     replica::Input,
     roster::RelayLog,
     store::Store,
@@ -171,15 +171,15 @@ impl World {
                 .invitation(&signer)
                 .is_some_and(|link| link.terms.is_public() && link.is_open(seconds));
             let is_member = is_link || log.role(&signer).is_some();
-            let operations = offer.map(|(ids, _)| log.encode(&ids, is_member));
+            let operations = offer.map(|(ids, _)| log.encode(&ids, Names::visible_to(is_member)));
             let head = ListHead {
                 is_unchanged: false,
                 has_files: false,
                 time: seconds,
-                log: log.digest(is_member),
+                log: log.digest(Names::visible_to(is_member)),
                 denied_by: (!is_member).then_some(&[]),
                 offer: operations.as_deref().map(|operations| LogOffer {
-                    ids: log.ids(is_member),
+                    ids: log.ids(Names::visible_to(is_member)),
                     operations,
                 }),
             };

@@ -17,7 +17,7 @@ use std::{
 use gossipstore_core::{
     causality::VersionVector,
     id::{Dot, Peer},
-    membership::{Body, Identity, Log, Operation, OperationId, Role, Sender},
+    membership::{Body, Identity, Log, Names, Operation, OperationId, Role, Sender},
     replica::Scan,
     roster::Envelope,
 };
@@ -118,7 +118,7 @@ impl World {
         {
             self.oracle.add(operation);
         }
-        if device.observed.replace(log.digest(false)) == Some(log.digest(false)) {
+        if device.observed.replace(log.digest(Names::Omitted)) == Some(log.digest(Names::Omitted)) {
             return Ok(());
         }
         device.known = self.oracle.positions(&log);
@@ -137,7 +137,7 @@ impl World {
         );
         check(roles == meaning.roles, "the roles are not those of the model")?;
         check(
-            BTreeSet::from_iter(log.ids(false)) == meaning.kept,
+            BTreeSet::from_iter(log.ids(Names::Omitted)) == meaning.kept,
             "a log holds other operations than the model",
         )?;
         let invitations = log

@@ -301,7 +301,7 @@ impl Driver {
         }
     }
 
-    /// Sends an envelope to a peer, if it is still admitted.
+    /// Sends an envelope to a peer, if it is still authorized.
     fn gossip_to(
         &self,
         peer: Peer,

@@ -278,7 +278,7 @@ impl HostilePeer {
 
     /// Like [`Self::gossip`], in the name of any member.
     pub(crate) async fn gossip_as(&mut self, member: MemberId, message: &[u8]) {
-        let envelope = Envelope::seal([message], member, &self.keys.pair.signing, self.membership.owner());
+        let envelope = Envelope::sign([message], member, &self.keys.pair.signing, self.membership.owner());
         let stream = self.gossip.as_mut().expect("the stream is open");
         let message = [&[0; 8][..], &envelope[..]].concat();
         if stream.write_all(&frame(message.len() as u32, &message)).await.is_ok() {

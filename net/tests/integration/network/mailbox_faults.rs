@@ -15,7 +15,7 @@ use gossipstore_core::{
     causality::VersionVector,
     id::AuthorId,
     mailbox::{Action, AnswerChecksum, Keyring, ListHead, Listing, LogOffer, PackId, Packs, Part, Request, read_list},
-    membership::Membership,
+    membership::{Membership, Names},
     mutation::Mutated,
     roster::Roster,
     time::Timestamp,
@@ -251,7 +251,7 @@ async fn upload_false_pack(relay: &RunningRelay, is_sealed: bool) {
     let owner = Membership::of_owner(Secret::from_name("mailbox"));
     let roster = Roster::open(owner.clone(), &[], None, Timestamp::default()).unwrap();
     let (log, mut keyring) = (roster.log(), Keyring::default());
-    let operations = &log.encode(&[], true);
+    let operations = &log.encode(&[], Names::Included);
     let offer = LogOffer {
         ids: Vec::new(),
         operations,

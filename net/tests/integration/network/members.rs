@@ -5,7 +5,7 @@ use std::{fs, path::Path, time::Duration};
 use gossipstore_core::{
     id::MemberId,
     mailbox::{Action, FileId, ListHead, LogOffer, PackId, read_list},
-    membership::{Body, Draft, Log, Role, read_operations},
+    membership::{Body, Draft, Log, Names, Role, read_operations},
     replica::CommandError,
     wire::Gossip,
 };
@@ -272,7 +272,10 @@ async fn an_invitation_that_has_ended_lets_nobody_in() {
         let join = Draft::new(keys.identity(), Body::Join(id)).sign(&ticket.signing, log.owner());
         let application = [keys.key_operation(log.owner()).bytes(), join.bytes()].concat();
         assert_eq!(read_operations(&application).unwrap().len(), 2);
-        assert_eq!(exchange(&relay, &member, &application).await.ids(false), log.ids(false));
+        assert_eq!(
+            exchange(&relay, &member, &application).await.ids(Names::Omitted),
+            log.ids(Names::Omitted)
+        );
     }
 }
 

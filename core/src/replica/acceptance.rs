@@ -1,5 +1,5 @@
 //! Decides whether the events of others may enter the store. Gossip, sessions, mailboxes and
-//! imports all pass [`Replica::admit`].
+//! imports all pass [`Replica::accept`].
 //!
 //! Every version vector names each author for ever, so useless authors cost all members memory and
 //! time. A session or a transaction can name any number of them for 18 bytes each. Therefore one
@@ -37,7 +37,7 @@ const RESERVE_DIVISOR: usize = 100;
 /// The rate limits of the peers that brought new authors lately. All gossip shares one limit,
 /// because honest members forward it.
 #[derive(Debug, Default)]
-pub(super) struct Admission {
+pub(super) struct Acceptance {
     quotas: OrderedMap<Option<Peer>, Quota>,
     /// The hashes of the latest transactions, to detect equivocation.
     pub(super) recent_hashes: RecentHashes,
@@ -48,7 +48,7 @@ struct Quota {
     since: Timestamp,
     last_tried: Timestamp,
     /// How many authors were accepted since then.
-    admitted: usize,
+    accepted: usize,
 }
 
 impl Quota {
@@ -56,7 +56,7 @@ impl Quota {
         Self {
             since: now,
             last_tried: now,
-            admitted: 0,
+            accepted: 0,
         }
     }
 
@@ -64,7 +64,7 @@ impl Quota {
     fn allowed(&self, free: usize) -> usize {
         let hours = self.last_tried.0.saturating_sub(self.since.0) / PERIOD.as_millis() as u64;
         // The slots that the peer has used were free at the start.
-        let hourly = ((free + self.admitted) / QUOTA_DIVISOR).max(1);
+        let hourly = ((free + self.accepted) / QUOTA_DIVISOR).max(1);
         hourly.saturating_mul(1 + usize::try_from(hours).unwrap_or(usize::MAX))
     }
 }
@@ -83,9 +83,9 @@ impl Replica {
     ///
     /// # Errors
     /// The first bound that they exceed. The caller must then apply none of them.
-    pub(super) fn admit(&mut self, arrival: Arrival<'_>, now: Timestamp) -> Result<(), SessionError> {
+    pub(super) fn accept(&mut self, arrival: Arrival<'_>, now: Timestamp) -> Result<(), SessionError> {
         match arrival {
-            Arrival::Gossip(txn) => self.admit_txn(txn, now),
+            Arrival::Gossip(txn) => self.accept_txn(txn, now),
             Arrival::Session(peer, delta) => {
                 let ours = self.store.vector();
                 let new = delta
@@ -93,15 +93,15 @@ impl Replica {
                     .beyond(ours)
                     .filter(|(author, _)| ours.get(author) == 0)
                     .count();
-                self.admit_frontier(delta)?;
-                self.admit_authors(Some(peer), new, now)
+                self.accept_frontier(delta)?;
+                self.accept_authors(Some(peer), new, now)
             }
         }
     }
 
-    fn admit_txn(&mut self, txn: &Txn, now: Timestamp) -> Result<(), SessionError> {
+    fn accept_txn(&mut self, txn: &Txn, now: Timestamp) -> Result<(), SessionError> {
         let is_new = self.store.vector().get(&txn.author) == 0;
-        self.admit_authors(None, usize::from(is_new), now)?;
+        self.accept_authors(None, usize::from(is_new), now)?;
         let frontier = self.store.frontier();
         if frontier.tips().len() >= self.config.tips_max && !frontier.is_continued_by(txn) {
             // The frontier is full. A join event will shorten it soon, and then a session brings
@@ -121,7 +121,7 @@ impl Replica {
     }
 
     /// Checks that the merged frontier stays within [`Config::tips_max`](super::Config::tips_max).
-    fn admit_frontier(&self, delta: &Delta) -> Result<(), SessionError> {
+    fn accept_frontier(&self, delta: &Delta) -> Result<(), SessionError> {
         let (vector, own, max) = (self.store.vector(), self.store.frontier(), self.config.tips_max);
         if own.tips().len() + delta.frontier.tips().len() <= max || self.config.mutated.is(Mutation::TipsUnlimited) {
             return Ok(());
@@ -139,14 +139,14 @@ impl Replica {
     }
 
     /// Charges `new` authors to the rate limit of a peer. `None` stands for gossip.
-    fn admit_authors(&mut self, peer: Option<Peer>, new: usize, now: Timestamp) -> Result<(), SessionError> {
+    fn accept_authors(&mut self, peer: Option<Peer>, new: usize, now: Timestamp) -> Result<(), SessionError> {
         if new == 0 || self.config.mutated.is(Mutation::AuthorsUnlimited) {
             return Ok(());
         }
         let known = self.store.vector().len();
         let max = self.config.authors_max;
         let free = max.saturating_sub(known);
-        let quotas = &mut self.admission.quotas;
+        let quotas = &mut self.acceptance.quotas;
         quotas.retain(|_, quota| now < quota.last_tried + PERIOD);
         let others = known.saturating_sub(self.store.own_authors().len());
         if peer.is_some() && others <= NEWCOMER_AUTHORS_MAX && new <= free.saturating_sub(max / RESERVE_DIVISOR) {
@@ -154,10 +154,10 @@ impl Replica {
         }
         let quota = quotas.entry(peer).or_insert_with(|| Quota::new(now));
         quota.last_tried = now;
-        if new > free || quota.admitted + new > quota.allowed(free) {
+        if new > free || quota.accepted + new > quota.allowed(free) {
             return Err(SessionError::TooManyAuthors);
         }
-        quota.admitted += new;
+        quota.accepted += new;
         Ok(())
     }
 
