@@ -8,6 +8,8 @@
 //!    +------------ failed: retry with exponential backoff -------------+
 //! ```
 
+mod relay;
+
 use std::{collections::VecDeque, time::Duration};
 
 use gossipstore_core::{membership::relay_url::printable, time::Timestamp};
@@ -15,6 +17,7 @@ use libp2p::{Multiaddr, PeerId, core::transport::ListenerId, multiaddr::Protocol
 use rand::rngs::SmallRng;
 use web_time::Instant;
 
+use self::relay::{Relay, State};
 use crate::{
     options::IceServer,
     runtime::backoff::Backoff,
@@ -88,55 +91,6 @@ pub(crate) struct Relays {
     relays: Vec<Relay>,
     known: KnownRelays,
     actions: VecDeque<RelayAction>,
-}
-
-#[derive(Debug)]
-struct Relay {
-    address: RelayAddress,
-    /// Whether the options of a store name it, and not only a cluster.
-    is_configured: bool,
-    state: State,
-    error: Option<String>,
-    /// Whether `error` is the reason why the relay does not admit this device.
-    is_refused: bool,
-    /// The number of consecutive failures.
-    failures: u32,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum State {
-    Waiting {
-        until: Timestamp,
-    },
-    Dialling {
-        dial: Option<ConnectionId>,
-        until: Timestamp,
-    },
-    Reserving {
-        listener: Option<ListenerId>,
-        until: Timestamp,
-    },
-    Reserved {
-        listener: ListenerId,
-        since: Timestamp,
-    },
-}
-
-impl Relay {
-    fn new(address: RelayAddress, now: Timestamp) -> Self {
-        Self {
-            address,
-            is_configured: false,
-            state: State::Waiting { until: now },
-            error: None,
-            is_refused: false,
-            failures: 0,
-        }
-    }
-
-    fn is_connected(&self) -> bool {
-        matches!(self.state, State::Reserving { .. } | State::Reserved { .. })
-    }
 }
 
 impl Relays {

@@ -21,7 +21,7 @@ use crate::{
     limits::STORES_MAX,
     link::{
         control::{CONTROL, ChannelControl, ChannelId, split_channel, with_channel},
-        handler::LinkError,
+        error::LinkError,
         outbox::weight,
     },
 };

@@ -10,7 +10,8 @@ use libp2p::{
 use crate::link::{
     channels::{ChannelEvent, Channels, StoreKey},
     control::split_channel,
-    handler::{LinkError, ToHandler},
+    error::LinkError,
+    handler::ToHandler,
     multipath::{End, Link, Output, Report, Route},
     ping::PingResult,
 };

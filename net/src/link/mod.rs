@@ -16,6 +16,7 @@ pub(crate) mod channels;
 mod connection;
 mod control;
 pub(crate) mod device;
+pub(crate) mod error;
 pub(crate) mod flow_control;
 pub(crate) mod framing;
 mod gossip_queue;

@@ -13,7 +13,8 @@ use crate::{
     link::{
         connection::Connection,
         control::Control,
-        handler::{FromHandler, LinkError, LinkId, ToHandler},
+        error::LinkError,
+        handler::{FromHandler, LinkId, ToHandler},
         outbox::{Outbox, weight},
         ping::PingResult,
         throughput::Throughput,

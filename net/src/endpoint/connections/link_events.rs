@@ -9,7 +9,7 @@ use super::{Connections, Notice, Path, SharedEvent, StoreEvent};
 use crate::{
     link::{
         device::LinkEvent,
-        handler::LinkError,
+        error::LinkError,
         multipath::{End, Route},
         ping::PingResult,
         rate_limit::Cost,

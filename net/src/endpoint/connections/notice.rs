@@ -6,7 +6,7 @@ use crate::{
     discovery::requests::{Discovered, Refusal},
     link::{
         channels::{ChannelEvent, StoreKey},
-        handler::LinkError,
+        error::LinkError,
         multipath::Route,
     },
 };

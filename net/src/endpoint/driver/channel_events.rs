@@ -15,7 +15,7 @@ use crate::{
     discovery::peer_exchange::peer_ids,
     endpoint::connections::Connections,
     gossip::payload_of,
-    link::{channels::ChannelEvent, framing::ReadError, handler::LinkError, identity, rate_limit::Cost},
+    link::{channels::ChannelEvent, error::LinkError, framing::ReadError, identity, rate_limit::Cost},
     replica::{LinkedPeer, trace::MessageDirection},
 };
 

@@ -1,0 +1,111 @@
+use super::*;
+
+fn relay(state: RelayState, error: Option<&str>) -> RelayStatus {
+    RelayStatus {
+        refused: false,
+        unresponsive: false,
+        address: "a".into(),
+        state,
+        error: error.map(Into::into),
+        clock_ahead_ms: None,
+        peer: None,
+        services: None,
+    }
+}
+
+#[test]
+fn reports_the_best_path_and_does_not_flicker_between_retries() {
+    use PeerPath::*;
+    use RelayState::*;
+    for (paths, relays, expected) in [
+        (vec![], vec![], Network::Offline),
+        (vec![], vec![relay(Connecting, None)], Network::Connecting),
+        (vec![], vec![relay(Connecting, Some("refused"))], Network::Offline),
+        (vec![], vec![relay(Waiting, Some("refused"))], Network::Offline),
+        (
+            vec![],
+            vec![relay(Waiting, Some("refused")), relay(Connected, None)],
+            Network::Relayed,
+        ),
+        (vec![Relayed], vec![relay(Waiting, Some("refused"))], Network::Relayed),
+        (
+            vec![Direct, Relayed],
+            vec![relay(Waiting, Some("refused"))],
+            Network::Direct,
+        ),
+        (vec![Relayed, Direct], vec![], Network::Direct),
+    ] {
+        assert_eq!(
+            network(paths.iter().copied(), &relays),
+            expected,
+            "{paths:?} {relays:?}"
+        );
+    }
+}
+
+#[test]
+fn serializes_with_the_names_of_the_typescript_api() {
+    let text = |value: serde_json::Value| value.as_str().map(str::to_owned);
+    assert_eq!(
+        text(serde_json::to_value(Network::Relayed).unwrap()).as_deref(),
+        Some("relayed")
+    );
+    let status = Status {
+        sync: SyncState::Saved,
+        role: Role::Leader,
+        access: Access::Admin,
+        invitation_refused: None,
+        writes_rejected: false,
+        network: Network::Direct,
+        disconnected: false,
+        peers: vec![PeerStatus {
+            unresponsive: false,
+            id: "p".into(),
+            by: "m".into(),
+            role: MemberRole::Reader,
+            path: PeerPath::Direct,
+            relayed_because: None,
+            rtt_ms: None,
+            in_sync: true,
+            bytes_in: 1,
+            bytes_out: 2,
+        }],
+        storage: StorageStatus {
+            kind: StorageKind::Memory,
+            persisted: false,
+            used_bytes: 3,
+            missing: 0,
+            unsaved: 0,
+            quota_bytes: None,
+            problem: None,
+            lost: None,
+        },
+        relays: vec![relay(RelayState::Waiting, Some("refused"))],
+        mailboxes: Vec::new(),
+        files: FilesStatus::default(),
+        pending: 0,
+        refused: Refusals {
+            unauthenticated: 4,
+            ..Refusals::default()
+        },
+    };
+    assert_eq!(
+        serde_json::to_value(&status).unwrap(),
+        serde_json::json!({
+            "sync": "saved",
+            "role": "leader", "access": "admin",
+            "network": "direct",
+            "peers": [{ "id": "p", "by": "m", "role": "reader", "path": "direct", "relayedBecause": null, "rttMs": null, "inSync": true, "bytesIn": 1, "bytesOut": 2 }],
+            "storage": { "kind": "memory", "persisted": false, "usedBytes": 3, "problem": null, "quotaBytes": null },
+            "relays": [{ "address": "a", "state": "waiting", "error": "refused", "clockAheadMs": null }],
+            "mailboxes": [],
+            "files": { "bytes": 0, "pending": 0, "pendingBytes": 0, "problem": null },
+            "pending": 0,
+            "refused": {
+                "connections": 0, "unauthenticated": 4, "streams": 0, "frames": 0,
+                "throttled": 0, "messages": 0, "rateLimited": 0, "presences": 0, "transactions": 0, "members": 0,
+                "referrals": 0,
+            },
+        })
+    );
+}
