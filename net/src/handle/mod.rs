@@ -131,7 +131,10 @@ impl Handle {
             }
             evicted
         });
-        (!evicted.is_empty()).then(|| self.load(evicted))
+        let values = (!evicted.is_empty()).then(|| self.load(evicted))?;
+        // Plain keys need the values only for an undo, which reports them as lost.
+        let are_optional = batch.only_writes_keys();
+        Some(async move { values.await.or_else(|error| are_optional.then(Vec::new).ok_or(error)) })
     }
 
     /// The second step of [`Handle::write`]; with a request id, as in [`Handle::call`]. The first

@@ -156,6 +156,13 @@ impl WriteBatch {
         }
     }
 
+    /// Returns whether all operations write plain keys.
+    pub fn only_writes_keys(&self) -> bool {
+        self.operations
+            .iter()
+            .all(|operation| matches!(operation.without_expiry(), Operation::Key(_)))
+    }
+
     pub(super) fn only_deletes(&self) -> bool {
         self.operations.iter().all(|operation| {
             matches!(

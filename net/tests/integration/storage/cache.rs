@@ -12,7 +12,7 @@ use std::{
 use gossipstore_core::{
     cache::Limits,
     disk::Transaction,
-    replica::{Operation, WriteBatch},
+    replica::{CommandError, Operation, WriteBatch},
 };
 use gossipstore_net::{
     Options, StorageKind, StoreError, open_stored,
@@ -62,10 +62,9 @@ async fn works_with_a_cache_smaller_than_the_data() {
     other.close().await;
 }
 
-#[tokio::test]
-async fn a_write_keeps_a_value_that_arrives_while_its_undo_record_is_read() {
+/// Opens a store that has the value of "key" on the disk only.
+async fn with_evicted_key(storage: impl Storage + Clone) -> TestStore {
     let cache = Limits::new(Some(1), None).expect("the limit is valid");
-    let storage = MemoryStorage::default();
     let open = || TestStore::with(Options::new("kept").cache(cache), storage.clone());
     let store = open().await.expect("it opens");
     for key in ["key", "other", "third"] {
@@ -73,6 +72,34 @@ async fn a_write_keeps_a_value_that_arrives_while_its_undo_record_is_read() {
     }
     store.close().await;
     let store = open().await.expect("it opens");
+    store.get("third").await;
+    store
+}
+
+fn undoable(operation: Operation) -> WriteBatch {
+    WriteBatch {
+        is_undoable: true,
+        ..WriteBatch::atomic([operation])
+    }
+}
+
+#[tokio::test]
+async fn an_undoable_put_succeeds_although_the_former_value_cannot_be_read() {
+    let storage = Unreadable::default();
+    let store = with_evicted_key(storage.clone()).await;
+    storage.failures.store(1, Ordering::SeqCst);
+    let written = store.handle.write(undoable(Operation::Key(put("key", b"mine")))).await;
+    let undo = Operation::Undo(Vec::from_iter(written.expect("it is stored").undo_record));
+    assert_eq!(
+        store.handle.write(undoable(undo)).await,
+        Err(CommandError::UndoValueLost.into())
+    );
+    assert_eq!(store.get("key").await, Some(b"mine".into()));
+}
+
+#[tokio::test]
+async fn a_write_keeps_a_value_that_arrives_while_its_undo_record_is_read() {
+    let store = with_evicted_key(MemoryStorage::default()).await;
     let other = TestStore::new(MemoryStorage::default()).await.expect("it opens");
     other
         .handle
@@ -82,10 +109,7 @@ async fn a_write_keeps_a_value_that_arrives_while_its_undo_record_is_read() {
     other.set("key", b"theirs").await.expect("it is stored");
     store.get("third").await;
 
-    let mut batch = WriteBatch {
-        is_undoable: true,
-        ..WriteBatch::atomic([Operation::Key(put("key", b"mine"))])
-    };
+    let mut batch = undoable(Operation::Key(put("key", b"mine")));
     let values = store.handle.load_for(&mut batch).expect("the value is evicted");
     batch.values.extend(values.await.expect("the value can be read"));
     store
@@ -98,7 +122,7 @@ async fn a_write_keeps_a_value_that_arrives_while_its_undo_record_is_read() {
 }
 
 /// A storage where reading single records fails a number of times.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct Unreadable {
     inner: MemoryStorage,
     failures: Arc<AtomicUsize>,
@@ -148,11 +172,7 @@ fn broken() -> StorageError {
 #[tokio::test]
 async fn retries_a_checkpoint_whose_pages_could_not_be_read() {
     const CACHE_BYTES: u64 = 100_000;
-    let storage = Unreadable {
-        inner: MemoryStorage::default(),
-        failures: Arc::default(),
-        written: Arc::default(),
-    };
+    let storage = Unreadable::default();
     let Unreadable { failures, written, .. } = storage.clone();
     let cache = Limits::new(None, Some(CACHE_BYTES)).expect("the limit is valid");
     let store = TestStore::with(Options::new("kept").cache(cache), storage).await;
