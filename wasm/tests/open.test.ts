@@ -231,9 +231,10 @@ it('completes calls made before `close`', async () => {
 });
 
 it('closes at the end of an `await using` block', async () => {
+  const opened = await open({}, 'scoped');
   {
-    await using store = await open({}, 'scoped');
+    await using store = opened;
     await store.set('k', 1);
   }
-  await open({}, 'scoped');
+  await failure('Closed', () => opened.get('k'));
 });
