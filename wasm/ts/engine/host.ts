@@ -38,7 +38,7 @@ import { everything, ofKey, ofKeys, ofPrefix, ofQuery, ofWrite, type Scope } fro
 /**
  * The version of the messages between tabs, which carry these requests, replies and events. Tabs
  * with different versions cannot share a store, so old tabs of an updated application have to be
- * reloaded.
+ * reloaded. `wasm/tests/tabs-version.test.ts` fails if it has to be raised.
  */
 export const TABS_VERSION = 17;
 

@@ -1,0 +1,73 @@
+/**
+ * A change of the messages between tabs needs a new `TABS_VERSION`.
+ *
+ * Method: hashes the built declarations of the messages and of all types that they refer to, those
+ * from Rust included. Comments, layout and the names of types do not count.
+ */
+import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { expect, it } from 'vitest';
+import { TABS_VERSION } from '../ts/engine/host.js';
+
+/** The hash of each version. Add a line for a new version, and leave the others as they are. */
+const HASHES: Record<number, string> = {
+  17: '69c73ab6ab90fa93',
+};
+
+/** A type in another file, a string, the name of a property, or any other name. */
+const TOKEN = /import\('([^']+)'\)\.(\w+)|'[^']*'|(?<=(?:[{[(;,]|readonly)\s*)\w+\??:|(\w+)/g;
+
+it('has a new version for each change of the messages', () => {
+  const remedy = 'the messages between tabs have changed; raise TABS_VERSION, and add its hash to HASHES';
+  expect(hashOfMessages(), remedy).toBe(HASHES[TABS_VERSION]);
+});
+
+it.each([
+  ['a request', 'keepsNew', 'keeps'],
+  ['an event', "'reopened'", "'restarted'"],
+  ['a nested field of the status', 'pendingBytes', 'waitingBytes'],
+  ['an operation', 'keyLengths', 'units'],
+  ['a shared option', "'connection'", "'link'"],
+  ['an error code', "'NoSuchRow'", "'NoRow'"],
+])('notices a change of %s', (_, before, after) => {
+  expect(hashOfMessages((source) => source.replaceAll(before, after))).not.toBe(hashOfMessages());
+});
+
+it('ignores the name of a type', () => {
+  expect(hashOfMessages((source) => source.replaceAll('PeerStatus', 'Peer'))).toBe(hashOfMessages());
+});
+
+function hashOfMessages(change = (source: string) => source): string {
+  const hash = createHash('sha256');
+  const numbers = new Map<string, string>();
+  const files = new Map<string, string[]>();
+
+  /** Hashes the declaration of a name once, and returns its number. Other names stay. */
+  const visit = (file: URL, name: string): string => {
+    const statements = files.get(file.href) ?? change(readDeclarations(file)).split(/^(?=[a-z])/m);
+    files.set(file.href, statements);
+    const find = (pattern: string) => statements.find((statement) => statement.match(pattern));
+    const imported = find(`^import .*\\b${name}\\b.* from`)?.match(/'(.*)'/)?.[1];
+    if (imported) return visit(new URL(imported, file), name);
+    const declaration = find(`^(export )?(declare )?(type|interface|const) ${name}\\b`);
+    const id = `${file} ${name}`;
+    if (declaration && !numbers.has(id)) {
+      numbers.set(id, `#${numbers.size}`);
+      const resolved = declaration.replace(TOKEN, (token, path, foreign, local) =>
+        path ? visit(new URL(path, file), foreign) : local ? visit(file, local) : token,
+      );
+      hash.update(resolved.replace(/^export|\s/g, ''));
+    }
+    return numbers.get(id) ?? name;
+  };
+
+  const messages = new URL('../dist/tabs/messages.js', import.meta.url);
+  for (const name of ['Announcement', 'ToLeader', 'ToFollower']) visit(messages, name);
+  return hash.digest('hex').slice(0, 16);
+}
+
+/** Returns the declarations of a module, without comments and with one kind of quotes. */
+function readDeclarations(module: URL): string {
+  const source = readFileSync(new URL(module.href.replace(/\.js$/, '.d.ts')), 'utf8');
+  return source.replace(/\/\*.*?\*\//gs, '').replace(/\\?["']/g, "'");
+}
