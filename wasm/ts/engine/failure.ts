@@ -10,6 +10,7 @@ import type { Failure } from './host.js';
 
 export const NOT_OPEN: Failure = { code: 'Closed', message: 'the store is not open; open it first' };
 export const CLOSED: Failure = { code: 'Closed', message: 'the store is closed; open it again' };
+export const SUPERSEDED: Failure = { code: 'Superseded', message: 'another tab has taken the store over' };
 
 const DEBUG_HINT = "For details, add the line `import '@gossipstore/core/debug';` to your app and look at the console.";
 

@@ -265,11 +265,11 @@ export function isNotice(request: Request): boolean {
 }
 
 /** Returns whether a request is a write. A transaction without operations only compares. */
-export function isWrite(request: Request): request is RequestOf<WriteCall> {
+export function isWrite(request: Request): request is RequestOf<CallOfKind<'write'>> {
   return request.call === 'write' ? request.operations.length > 0 : kindOf(request) === 'write';
 }
 
-type WriteCall = { [C in Call]: (typeof CALLS)[C]['kind'] extends 'write' ? C : never }[Call];
+export type CallOfKind<K> = { [C in Call]: (typeof CALLS)[C]['kind'] extends K ? C : never }[Call];
 
 export type Call = keyof Calls;
 export type Request = { [C in Call]: { readonly call: C } & Calls[C]['request'] }[Call];

@@ -1,10 +1,11 @@
 /** Runs the engine in this thread, behind the `StoreHost` interface. */
 
 import type { EngineEvent, WasmStore, WriteProgress } from '../gossipstore.js';
+import { andThen } from './and-then.js';
 import { Barrier } from './barrier.js';
 import { onDefect, unlessDefect } from './defects.js';
 import { DurabilityGate } from './durability-gate.js';
-import { CLOSED, NOT_OPEN, toError, toFailure } from './failure.js';
+import { CLOSED, NOT_OPEN, SUPERSEDED, toError, toFailure } from './failure.js';
 import {
   type Admission,
   type Calls,
@@ -28,6 +29,7 @@ import { PendingReplies } from './pending-replies.js';
 import { preconnect } from './preconnect.js';
 import { TRACE } from './prefixes.js';
 import { Preview } from './preview.js';
+import { mustBeDurable, type ReadRequest, read } from './read.js';
 import { saveRecoveryCopy } from './recovery-copy.js';
 import { RelayAccess } from './relay-access.js';
 import { StatusReporter } from './status-reporter.js';
@@ -194,7 +196,6 @@ export class LocalHost implements StoreHost {
     const running = this.#running;
     if (!running) throw this.#failure;
     const { store, files } = running;
-    const isLoading = this.#phase.is === 'loading';
     switch (request.call) {
       case 'configure':
         return this.setAdmission(request);
@@ -209,29 +210,6 @@ export class LocalHost implements StoreHost {
         if (status.sync !== this.state?.status.sync) this.#emit({ event: 'status', status });
         return status;
       }
-      case 'get': {
-        if (isLoading) return this.#getWhileLoading(store, request.keys);
-        const [key] = request.keys;
-        const isSingle = request.keys.length === 1 && key !== undefined;
-        return this.#whenDurable(isSingle ? andThen(store.get(key), (value) => [value]) : store.getMany(request.keys));
-      }
-      case 'has':
-        if (isLoading) return this.#getWhileLoading(store, [request.key]).then(([value]) => value !== undefined);
-        return this.#whenDurable(store.has(request.key));
-      case 'siblings':
-        return request.isExpected ? store.siblings(request.key) : this.#whenDurable(store.siblings(request.key));
-      case 'scan':
-        this.#preview?.remember(request);
-        return this.#whenDurable(store.scan(request));
-      case 'query':
-        this.#preview?.remember(request);
-        return request.isExpected ? store.query(request) : this.#whenDurable(store.query(request));
-      case 'catchUp': {
-        const { prefix, snapshot, keys, versions } = request;
-        return this.#whenDurable(store.catchUp(prefix, snapshot, keys, Float64Array.from(versions)));
-      }
-      case 'export':
-        return store.exportSnapshot();
       case 'import':
         return this.#awaitWrite(store.importSnapshot(request.snapshot));
       case 'restore': {
@@ -250,14 +228,6 @@ export class LocalHost implements StoreHost {
         return store.hasFile(request.reference);
       case 'readChunk':
         return store.readChunk(request.reference, request.chunk, request.waits);
-      case 'expiry':
-        return this.#whenDurable(store.expiry(request.key));
-      case 'vector':
-        return this.#whenDurable(store.vector());
-      case 'dots':
-        return this.#whenDurable(store.dots(request.key));
-      case 'collections':
-        return store.collections();
       case 'watch':
         this.#afterLoad(({ status }) => status.setTracing(request.prefixes.includes(TRACE)));
         return store.watch(request.prefixes);
@@ -285,8 +255,7 @@ export class LocalHost implements StoreHost {
       case 'close':
         return this.#close(running);
       default:
-        // The compiler reports a missing case here.
-        return request satisfies never;
+        return this.#read(store, request);
     }
   }
 
@@ -354,6 +323,15 @@ export class LocalHost implements StoreHost {
         return { revision: outcome?.revision ?? revision, failures: [], isPartial: true };
       }),
     );
+  }
+
+  #read(store: WasmStore, request: ReadRequest): unknown {
+    if (this.#phase.is === 'loading') {
+      if (request.call === 'get') return this.#getWhileLoading(store, request.keys);
+      if (request.call === 'has') return this.#getWhileLoading(store, [request.key]).then(([one]) => one !== undefined);
+    }
+    if (request.call === 'scan' || request.call === 'query') this.#preview?.remember(request);
+    return mustBeDurable(request) ? this.#whenDurable(read(store, request)) : read(store, request);
   }
 
   /** Returns the result of a read when the state that it shows is durable. */
@@ -497,8 +475,6 @@ export class LocalHost implements StoreHost {
   }
 }
 
-const SUPERSEDED: Failure = { code: 'Superseded', message: 'another tab has taken the store over' };
-
 function updateRecoveryCopy({ store, request }: Running): void {
   if (hasRecoveryCopy(request)) saveRecoveryCopy(request.name, store.recoveryCopy());
 }
@@ -506,9 +482,4 @@ function updateRecoveryCopy({ store, request }: Running): void {
 function freeSuperseded(store: WasmStore): void {
   store.supersede();
   store.free();
-}
-
-/** Calls `next` with a value, synchronously if that is not a promise. */
-function andThen<T, U>(value: T | Promise<T>, next: (value: T) => U | Promise<U>): U | Promise<U> {
-  return value instanceof Promise ? value.then(next) : next(value);
 }
