@@ -87,7 +87,7 @@ pub use rescue::rescue;
 pub use runtime::yield_now::YieldNow;
 pub use status::{
     Access, FilesStatus, InvitationRefusal, MailboxState, MailboxStatus, Network, PeerPath, PeerStatus, Refusals,
-    RelayState, RelayStatus, Role, Status, StorageKind, StorageStatus, SyncState,
+    RelayState, RelayStatus, Status, StorageKind, StorageStatus, SyncState, TabRole,
 };
 pub use storage::{
     partial_store::PartialStore,

@@ -10,7 +10,7 @@ use crate::{
     member_list::MemberRole,
     replica::events::NodeEvent,
     status,
-    status::{PeerPath, PeerStatus, Refusals, RelayStatus, Role, Status, StorageKind, StorageStatus, SyncState},
+    status::{PeerPath, PeerStatus, Refusals, RelayStatus, Status, StorageKind, StorageStatus, SyncState, TabRole},
 };
 
 /// The facts about the path to a peer.
@@ -108,7 +108,7 @@ impl State {
         let responsive = self.peers.values().filter(|linked| !linked.report.is_unresponsive);
         let status = Status {
             sync: SyncState::Checking,
-            role: Role::Leader,
+            role: TabRole::Leader,
             access: self.roster.access().into(),
             invitation_refused: self.roster.refusal().map(Into::into),
             writes_rejected: self.has_rejected_writes,

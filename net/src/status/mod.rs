@@ -28,7 +28,7 @@ pub struct Status {
     /// disk or the mailboxes refuse it; see `storage.problem`, `mailboxes` and `files.problem`.
     pub sync: SyncState,
     /// Whether this tab runs the engine (`leader`) or another tab of the browser profile does.
-    pub role: Role,
+    pub role: TabRole,
     /// What this device may do: the role of its member, or else `joining` (no relay or member has
     /// accepted it yet; writes stay here until then), `refused` (its invitation lets nobody in) or
     /// `removed`.
@@ -89,7 +89,7 @@ pub enum SyncState {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 #[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
 #[serde(rename_all = "camelCase")]
-pub enum Role {
+pub enum TabRole {
     /// It runs the replica.
     Leader,
     /// It sends its calls to the tab that runs the replica.

@@ -52,7 +52,7 @@ fn serializes_with_the_names_of_the_typescript_api() {
     );
     let status = Status {
         sync: SyncState::Saved,
-        role: Role::Leader,
+        role: TabRole::Leader,
         access: Access::Admin,
         invitation_refused: None,
         writes_rejected: false,

@@ -11,7 +11,7 @@ use crate::{
     error::{OpenError, unreadable},
     member_list::MemberList,
     status,
-    status::{Access, FilesStatus, Refusals, RelayStatus, Role, Status, StorageKind, StorageStatus, SyncState},
+    status::{Access, FilesStatus, Refusals, RelayStatus, Status, StorageKind, StorageStatus, SyncState, TabRole},
     storage::{Record, StorageReader},
 };
 
@@ -92,7 +92,7 @@ impl PartialStore {
     pub fn status(&self) -> Status {
         let status = Status {
             sync: SyncState::Checking,
-            role: Role::Leader,
+            role: TabRole::Leader,
             access: self.access,
             invitation_refused: None,
             writes_rejected: false,
