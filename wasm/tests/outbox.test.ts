@@ -3,6 +3,7 @@
  * be sent twice have a request id. A new leader gets all unanswered calls again.
  */
 import { describe, expect, it } from 'vitest';
+import { rowRequest } from '../ts/collections/query.js';
 import { type Failure, scopeOf } from '../ts/engine/host.js';
 import { Outbox, type OutgoingCall } from '../ts/tabs/outbox.js';
 import { write } from './requests.js';
@@ -63,6 +64,13 @@ describe('calls', () => {
     expect(sent.map(summarize)).toEqual(['a', 'b 1', 'a', 'b 1']);
     outbox.resolve(sent[0]?.id ?? 0, false);
     expect(sent.slice(4).map(summarize)).toEqual(['a 2']);
+  });
+
+  it('that write a row do not wait for a view of it, which may wait for a peer', () => {
+    const { outbox, sent } = routedOutbox();
+    void outbox.call({ call: 'query', ...rowRequest('cards', 'a') });
+    void outbox.call({ ...write('a'), operations: [{ delete: ['cards', 'a', undefined] }] });
+    expect(sent).toHaveLength(2);
   });
 
   it('without a request id fail instead, unless they only read', async () => {

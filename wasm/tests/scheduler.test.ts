@@ -112,6 +112,13 @@ describe('writes of one turn', () => {
   });
 });
 
+it('does not copy the values of a large transaction into one buffer', async () => {
+  const { host, scheduler } = scheduled();
+  const request = { ...write('a'), isAtomic: true, operations: Array(300).fill(put('a', new Uint8Array(30 * KIB))) };
+  await scheduler.send(request);
+  expect(host.requests.map((sent) => sent.call === 'write' && sent.operations.length)).toEqual([300]);
+});
+
 describe('a write that is being prepared', () => {
   it.each<[string, Request, boolean]>([
     ['a read of its key', { call: 'has', key: 'ab' }, true],

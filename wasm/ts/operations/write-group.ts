@@ -19,6 +19,9 @@ const SAME_TARGET_BYTES_MAX = 8 * 1024 * 1024;
 /** The highest number of writes in a group; each has a header, too. */
 const WRITES_MAX = 256;
 
+/** The most bytes of values that are packed. Packing copies them, which doubles the memory. */
+const PACKED_BYTES_MAX = 8 * 1024 * 1024;
+
 export class WriteGroup {
   readonly #operations: WriteOperation[] = [];
   #last: RequestOf<'write'>;
@@ -68,8 +71,9 @@ export class WriteGroup {
 export function packed(request: RequestOf<'write'>): RequestOf<'write'> {
   const { operations } = request;
   if (!operations.every(isSimplePut)) return request;
-  if (operations.length <= 1) return { ...request, isAtomic: true };
-  const values = new Packer(operations.reduce((sum, { put }) => sum + (put[1]?.length ?? 0), 0));
+  const bytes = operations.reduce((sum, { put }) => sum + (put[1]?.length ?? 0), 0);
+  if (operations.length <= 1 || bytes > PACKED_BYTES_MAX) return { ...request, isAtomic: true };
+  const values = new Packer(bytes);
   for (const { put } of operations) {
     if (put[1]) values.append(put[1], put[1].length);
     else values.delete();

@@ -147,8 +147,8 @@ export class Outbox {
   }
 
   #countReads(request: ForwardedRequest, change: 1 | -1): void {
-    const scope = kindOf(request) === 'read' ? scopeOf(request) : [];
-    // Ranges are left out, because a view that loads must not delay writes.
+    // Queries and ranges are left out, because a view that loads must not delay writes.
+    const scope = kindOf(request) === 'read' && request.call !== 'query' ? scopeOf(request) : [];
     for (const key of 'prefixes' in scope ? [] : scope) {
       const count = (this.#readCounts.get(key) ?? 0) + change;
       if (count > 0) this.#readCounts.set(key, count);
