@@ -13,6 +13,7 @@ export default defineConfig({
     environment: 'node',
     // The default leaves one core idle, and many tests wait for a browser.
     maxWorkers: Math.max(3, availableParallelism()),
+    maxConcurrency: availableParallelism(),
     include: ['tests/**/*.test.{ts,tsx}'],
     // Nothing here takes a second on an idle machine; a busy one must not make a test fail.
     testTimeout: 60_000,

@@ -10,7 +10,7 @@ import type { Page } from 'playwright-core';
 import { beforeAll, expect, it } from 'vitest';
 import type { Counts } from './model/schedule.js';
 import { seeds } from './random.js';
-import { emptyTab } from './tabs.js';
+import { emptyTab, emptyTabIn, newProfile } from './tabs.js';
 
 const SCHEDULES = Number(
   process.env.GOSSIPSTORE_SCHEDULES ?? (process.env.GOSSIPSTORE_TESTS === 'long' ? 20_000 : 100),
@@ -53,18 +53,24 @@ beforeAll(async () => {
 });
 
 async function run(page: Page, seed: number): Promise<Counts> {
-  await page.reload();
   await page.addScriptTag({ content: script });
   return page.evaluate<Counts>(
     `import('/adapters/testing.js').then((testing) => model.runSchedules(testing, ${seed}, ${SCHEDULES_PER_SEED}))`,
   );
 }
 
-it.each(seeds(SCHEDULES / SCHEDULES_PER_SEED))('gives the results of the model (GOSSIPSTORE_SEED=%i)', async (seed) => {
-  const counts = await run(await emptyTab(), seed);
-  if (SCHEDULES > 100) console.log(JSON.stringify(counts));
-  expect(counts.schedules).toBe(SCHEDULES_PER_SEED);
-});
+// A seed keeps one core busy. In the short form, the other test files use the rest.
+it.for(seeds(SCHEDULES / SCHEDULES_PER_SEED))(
+  'gives the results of the model (GOSSIPSTORE_SEED=%i)',
+  { concurrent: SCHEDULES > 100, timeout: 300_000 },
+  async (seed, { onTestFinished }) => {
+    const profile = await newProfile();
+    onTestFinished(() => profile.close());
+    const counts = await run(await emptyTabIn(profile), seed);
+    if (SCHEDULES > 100) console.log(JSON.stringify(counts));
+    expect(counts.schedules).toBe(SCHEDULES_PER_SEED);
+  },
+);
 
 it.each(BUGS)('finds the bug that %s', { timeout: 300_000 }, async (_, code, replacement, difference) => {
   const source = readFileSync(new URL('../dist/replicated-store.js', import.meta.url), 'utf8');
@@ -74,7 +80,10 @@ it.each(BUGS)('finds the bug that %s', { timeout: 300_000 }, async (_, code, rep
     route.fulfill({ contentType: 'text/javascript', body: source.replace(code, replacement) }),
   );
   const search = async () => {
-    for (let seed = 0; seed < 20; seed += 1) await run(page, seed);
+    for (let seed = 0; seed < 20; seed += 1) {
+      await page.reload();
+      await run(page, seed);
+    }
   };
   await expect(search()).rejects.toThrow(difference);
 });

@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import type * as Core from '@gossipstore/core';
 import type { GossipStore, OpenOptions } from '@gossipstore/core';
 import { type Browser, type BrowserContext, chromium, type Page } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, beforeEach } from 'vitest';
+import { afterAll, afterEach, beforeAll } from 'vitest';
 import { CHROMIUM_FLAGS } from '../../scripts/chromium.mjs';
 import { findChromium } from '../../scripts/paths.mjs';
 import { serve } from '../../scripts/serve.mjs';
@@ -28,7 +28,8 @@ const WORKER = `import { GossipStore } from '/index.js';
 
 let site: { origin: string; close(): Promise<void> };
 let browser: Browser;
-let context: BrowserContext;
+/** The profile of the present test, from its first tab on. */
+let profile: Promise<BrowserContext> | undefined;
 
 beforeAll(async () => {
   site = await serve(fileURLToPath(new URL('../dist', import.meta.url)));
@@ -38,15 +39,26 @@ afterAll(async () => {
   await browser.close();
   await site.close();
 });
-beforeEach(async () => {
-  context = await browser.newContext();
+afterEach(async () => {
+  await (await profile)?.close();
+  profile = undefined;
+});
+
+/** Makes a browser profile. A test that runs beside others needs its own, and closes it. */
+export async function newProfile(): Promise<BrowserContext> {
+  const context = await browser.newContext();
   await context.route('**/tab', (route) => route.fulfill({ contentType: 'text/html', body: PAGE }));
   await context.route('**/worker.js', (route) => route.fulfill({ contentType: 'text/javascript', body: WORKER }));
-});
-afterEach(() => context.close());
+  return context;
+}
 
 /** Opens a new tab without a store. */
 export async function emptyTab(fragment = ''): Promise<Page> {
+  profile ??= newProfile();
+  return emptyTabIn(await profile, fragment);
+}
+
+export async function emptyTabIn(context: BrowserContext, fragment = ''): Promise<Page> {
   const page = await context.newPage();
   await page.goto(`${site.origin}/tab${fragment}`);
   await page.waitForFunction(() => 'core' in globalThis);
