@@ -4,6 +4,19 @@ import { describe, expect, it } from 'vitest';
 import { card, person, siblings, skipTime, two } from './cards.js';
 
 describe('of plain keys', () => {
+  it('begins a new step where one transaction could not undo it', async () => {
+    const { store } = await person();
+    store.view({ prefix: 'x' }).subscribe(() => {});
+    await store.set('x', 1);
+    await store.transaction((tx) => {
+      for (let n = 0; n < 65_536; n += 1) tx.set(n === 0 ? 'x0' : `${n}`, n);
+    });
+    await store.undo();
+    expect(store.size).toBe(1);
+    await store.undo();
+    expect(store.size).toBe(0);
+  });
+
   it('groups changes without a pause, and forgets undone steps after the next change', async () => {
     const { store } = await person();
     const view = store.view({ prefix: '' });

@@ -13,6 +13,9 @@ const MERGE_WINDOW_MS = 500;
 const STEPS_MAX = 100;
 const BYTES_MAX = 32 * 1024 * 1024;
 
+/** A step is undone in one transaction, so it takes no more writes than that may have. */
+const WRITES_MAX = 65_536;
+
 interface Step {
   readonly number: number;
   readonly records: Uint8Array[];
@@ -30,15 +33,20 @@ export class History {
   #pendingCount = 0;
   #recorded = Promise.resolve();
   #stepNumber = 0;
+  #stepWrites = 0;
   #lastChangeAt = Number.NEGATIVE_INFINITY;
 
   can(direction: Direction): boolean {
     return this.#pendingCount > 0 ? direction === 'undo' : this.#stacks[direction].length > 0;
   }
 
-  /** Returns the number of the step that a change at this time belongs to. */
-  stepAt(time: number): number {
-    if (Math.abs(time - this.#lastChangeAt) > MERGE_WINDOW_MS) this.#stepNumber = ++lastStepNumber;
+  /** Returns the number of the step for a change of so many writes at this time. */
+  stepAt(time: number, writes: number): number {
+    this.#stepWrites += writes;
+    if (Math.abs(time - this.#lastChangeAt) > MERGE_WINDOW_MS || this.#stepWrites > WRITES_MAX) {
+      this.#stepNumber = ++lastStepNumber;
+      this.#stepWrites = writes;
+    }
     this.#lastChangeAt = time;
     return this.#stepNumber;
   }

@@ -175,7 +175,9 @@ export class Writer {
   }
 
   #send(write: RequestOf<'write'>): Promise<WriteReply> {
-    const request = write.isUndoable ? { ...write, undoStep: this.history.stepAt(write.time) } : write;
+    const request = write.isUndoable
+      ? { ...write, undoStep: this.history.stepAt(write.time, write.operations.length) }
+      : write;
     const reply = this.#store.scheduler.send(request, prepareFiles(request, this.#store.files));
     if (request.undoStep !== undefined) this.history.record(request.undoStep, reply);
     return reply;
