@@ -57,7 +57,7 @@ impl Endpoints {
             ice: ice.clone(),
             subject: replica.settings().token.map(|token| token.subject),
         };
-        self.seat(replica, relays, profile, |profile, arrivals| {
+        self.assign(replica, relays, profile, |profile, arrivals| {
             Endpoint::new(profile, arrivals).map(|endpoint| swarm::spawn(endpoint.run()))
         })
     }

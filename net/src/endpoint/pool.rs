@@ -42,14 +42,14 @@ pub(super) struct Profile {
 pub(super) struct Arrival {
     pub(super) replica: Arc<SharedReplica>,
     pub(super) relays: Vec<RelayAddress>,
-    pub(super) seat: Seat,
+    pub(super) permit: Permit,
     /// Dropped when the store has left.
     pub(super) left: oneshot::Sender<()>,
 }
 
 /// The place of a store at an endpoint. Dropping it frees that.
 #[derive(Debug)]
-pub(super) struct Seat {
+pub(super) struct Permit {
     endpoints: Endpoints,
     endpoint: mpsc::UnboundedSender<Arrival>,
     store: StoreId,
@@ -58,7 +58,7 @@ pub(super) struct Seat {
 impl Endpoints {
     /// Sends a store to an endpoint. `start` runs a new one. The receiver resolves when the store
     /// has left it.
-    pub(super) fn seat(
+    pub(super) fn assign(
         &self,
         replica: &Arc<SharedReplica>,
         relays: &[RelayAddress],
@@ -87,7 +87,7 @@ impl Endpoints {
         let endpoint = all[index].arrivals.clone();
         drop(all);
         let (left, has_left) = oneshot::channel();
-        let seat = Seat {
+        let permit = Permit {
             endpoints: self.clone(),
             endpoint: endpoint.clone(),
             store,
@@ -95,7 +95,7 @@ impl Endpoints {
         let arrival = Arrival {
             replica: Arc::clone(replica),
             relays: relays.into(),
-            seat,
+            permit,
             left,
         };
         endpoint
@@ -109,7 +109,7 @@ impl Endpoints {
     }
 }
 
-impl Drop for Seat {
+impl Drop for Permit {
     fn drop(&mut self) {
         self.endpoints.lock().retain_mut(|endpoint| {
             if endpoint.arrivals.same_receiver(&self.endpoint) {

@@ -12,7 +12,7 @@ use libp2p::PeerId;
 
 use super::{
     connections::{Connections, SharedEvent, StoreEvent},
-    pool::{Arrival, Seat},
+    pool::{Arrival, Permit},
     swarm::BROADCASTS_PER_TURN,
 };
 use crate::{
@@ -30,7 +30,7 @@ const SHUTDOWN_FLUSH_TIMEOUT: Duration = Duration::from_millis(150);
 pub(super) struct Driver {
     key: StoreKey,
     replica: Arc<SharedReplica>,
-    _seat: Seat,
+    _permit: Permit,
     left: oneshot::Sender<()>,
     /// The settings as they were last applied.
     settings: Settings,
@@ -59,7 +59,7 @@ impl Driver {
         let Arrival {
             replica,
             relays,
-            seat,
+            permit,
             left,
         } = arrival;
         let secret = replica.read_roster(|roster, _| roster.membership().discovery.clone());
@@ -67,7 +67,7 @@ impl Driver {
         let local = *connections.swarm.local_peer_id();
         Self {
             key,
-            _seat: seat,
+            _permit: permit,
             left,
             settings: Settings {
                 network_changes: replica.settings().network_changes,
