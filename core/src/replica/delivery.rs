@@ -41,7 +41,7 @@ impl Replica {
         (before != Some(after)).then_some(after)
     }
 
-    /// Records that a member is linked, and so learns all own author ids.
+    /// Records that a member is linked, and so can get all own events.
     pub(super) fn mark_sent(&mut self) {
         self.update_deliveries(|_, delivery| delivery.is_sent = true);
     }

@@ -71,8 +71,8 @@ impl Replica {
         let mut own = self.store.own_authors().iter().map(|(author, _)| author);
         let lacks_own =
             own.any(|author| theirs.map_or(0, |theirs| theirs.get(&author)) < self.store.vector().get(&author));
-        // Nobody takes events from a reader, so its unconfirmed ones are not on their way.
-        let is_overdue = is_overdue || lacks_own && self.unconfirmed() > 0;
+        // Events that have never left this device are not on their way.
+        let is_overdue = is_overdue || self.store.own_authors().iter().any(|(_, delivery)| !delivery.is_sent);
         match self.upkeep.reload {
             ReloadState::Unchecked if !is_overdue => {
                 self.upkeep.reload = ReloadState::Waiting(unchecked, now + GRACE_PERIOD)

@@ -9,7 +9,7 @@ use crate::{causality::VersionVector, id::AuthorId, ordered::OrderedMap};
 /// How far the events of an own author have come.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Delivery {
-    /// Whether the author id has left this device.
+    /// Whether its events may have left this device.
     pub is_sent: bool,
     /// The number of events that a member or a mailbox has stored, or [`Self::ALL`].
     pub confirmed: u64,

@@ -87,7 +87,7 @@ impl Replica {
         let is_trusted = kind == PeerKind::Reader && self.config.mutated.is(Mutation::ReaderIsSource);
         let kind = if is_trusted { PeerKind::Writer } else { kind };
         self.links.insert(peer, Link::new(kind, member, value_bytes_max, now));
-        if kind != PeerKind::Guest {
+        if kind != PeerKind::Guest && self.commands.rights == Rights::Write {
             self.mark_sent();
         }
         if kind == PeerKind::Reader {
