@@ -1,7 +1,7 @@
 /** Keys and rows with a time to live. Wrong clocks are tested in the simulation of `core`. */
 import { KeyvGossip } from '@gossipstore/core/keyv';
 import Keyv from 'keyv';
-import { afterEach, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { failure, meet, member, open, temporaryFolder } from './store.js';
 
 const HOUR_MS = 3_600_000;
@@ -59,15 +59,29 @@ it('tells views and `changes` without another call', async () => {
   for await (const { value } of changes) if (value === undefined) break;
 });
 
-it('does not show an expired value while the store is loading', async () => {
+/** Opens a store whose key `a` expired while it was closed. It has `lasting` other keys. */
+async function reopenAfterExpiry(lasting: number) {
   const options = { storage: { directory: temporaryFolder() }, relays: [] };
   const before = await open(options, 'codes');
   await before.setMany([['a', 1]], { ttl: HOUR_MS });
-  await before.view({ prefix: '' }).ready;
+  for (let n = 0; n < lasting; n += 1) await before.set(`lasting/${n}`, 'x'.repeat(2_000));
+  await before.view({ prefix: 'a' }).ready;
   await before.close();
   skip(2 * HOUR_MS);
-  const store = await open(options, 'codes');
-  expect(await Promise.all([store.get('a'), store.view({ prefix: '' }).ready])).toEqual([undefined, new Map()]);
+  return open(options, 'codes');
+}
+
+// Only a store that has had a checkpoint is still loading when it is open.
+describe.each([0, 1_000])('a key that expired in a closed store of %i others', (lasting) => {
+  it('is not shown by the first reads', async () => {
+    const store = await reopenAfterExpiry(lasting);
+    expect(await Promise.all([store.get('a'), store.view({ prefix: 'a' }).ready])).toEqual([undefined, new Map()]);
+  });
+
+  it('does not count once the store is loaded', async () => {
+    const store = await reopenAfterExpiry(lasting);
+    expect([(await store.toArray()).length, store.size]).toEqual([lasting, lasting]);
+  });
 });
 
 it.each([0, -1, Number.NaN, '5', null])('refuses the ttl %s', async (ttl) => {

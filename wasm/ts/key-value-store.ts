@@ -55,7 +55,7 @@ export abstract class KeyValueStore<V> extends StoreEventTarget {
 
   /**
    * The number of keys that have a value, as of the last change that this tab has received. Rows do
-   * not count.
+   * not count. While a large store is loading, keys that expired after its last use still count.
    */
   get size(): number {
     return this.internals.state.size;

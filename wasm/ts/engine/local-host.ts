@@ -295,6 +295,8 @@ export class LocalHost implements StoreHost {
       if (this.hasEnded) return;
       release();
       this.#phase = { is: 'open', running };
+      // The size on the disk includes keys that have expired since, and no event reports those.
+      this.#emitSize();
       for (const hook of queue.hooks) hook();
       queue.drain();
     };
@@ -373,8 +375,7 @@ export class LocalHost implements StoreHost {
   }
 
   #finishWrite(): number {
-    const size = this.engine?.size;
-    if (size !== undefined && size !== this.state?.size) this.#emit({ event: 'size', size });
+    this.#emitSize();
     const status = this.state?.status;
     if (status?.sync === 'saved' || status?.pending === 0) this.#running?.status.reportNow();
     // A store that is closing may not report the change. Views keep the write until they reload.
@@ -425,6 +426,11 @@ export class LocalHost implements StoreHost {
   #emitMembers(): void {
     if (this.engine) this.#emit({ event: 'members', list: this.engine.members() });
     this.#running?.status.reportNow();
+  }
+
+  #emitSize(): void {
+    const size = this.engine?.size;
+    if (size !== undefined && size !== this.state?.size) this.#emit({ event: 'size', size });
   }
 
   #emitPresence(): void {
