@@ -16,15 +16,19 @@ use libp2p::{
     swarm::{Config, NetworkBehaviour, SwarmEvent, dial_opts::DialOpts},
 };
 use prometheus_client::metrics::gauge::Gauge;
-use tokio::sync::{mpsc, oneshot};
+use tokio::{
+    sync::{mpsc, oneshot},
+    time::MissedTickBehavior,
+};
 
 use super::providers::{self, Providers, REPLICATION_FACTOR};
 use crate::metrics::gauge_value;
 
 const PROTOCOL: StreamProtocol = StreamProtocol::new("/gossipstore/kad/1");
 
-/// Time after which a query ends with the results that it has.
+/// Time after which a query ends with the results that it has, and how often that is checked.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(4);
+const QUERY_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Interval at which the routing table is refreshed (Maymounkov and Mazières 2002, section 2.3).
 /// Each refresh connects to a large part of the cluster, and lookups keep the table fresh, too.
@@ -58,7 +62,7 @@ pub(crate) enum Command {
 #[derive(NetworkBehaviour)]
 pub(super) struct Behaviour {
     limits: connection_limits::Behaviour,
-    kad: kad::Behaviour<Providers>,
+    pub(super) kad: kad::Behaviour<Providers>,
     identify: identify::Behaviour,
     ping: ping::Behaviour,
 }
@@ -88,7 +92,6 @@ impl Node {
         config
             .set_replication_factor(REPLICATION_FACTOR)
             .set_periodic_bootstrap_interval(Some(REFRESH_INTERVAL))
-            .set_query_timeout(QUERY_TIMEOUT)
             .set_provider_record_ttl(Some(providers::RECORD_TTL))
             .set_provider_publication_interval(None);
         let mut kad = kad::Behaviour::with_config(local, Providers::default(), config);
@@ -117,8 +120,12 @@ impl Node {
 
     /// Runs until the task is dropped. Keeps the size of the routing table in `peers`.
     pub(super) async fn run(mut self, mut commands: Commands, peers: Gauge) {
+        let mut query_checks = tokio::time::interval(QUERY_CHECK_INTERVAL);
+        query_checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
+            let has_queries = self.swarm.behaviour().kad.iter_queries().next().is_some();
             tokio::select! {
+                _ = query_checks.tick(), if has_queries => self.finish_overdue_queries(),
                 Some(command) = commands.recv() => self.on_command(command),
                 event = self.swarm.select_next_some() => self.on_event(event, &peers),
             }
@@ -130,6 +137,16 @@ impl Node {
                 if let Err(error) = kad.start_providing(RecordKey::new(&locator.0)) {
                     tracing::debug!(%error, "cannot announce a store");
                 }
+            }
+        }
+    }
+
+    /// Lets overdue queries go on with the relays that have answered. Kademlia's own timeout would
+    /// drop a whole announcement because one relay is silent.
+    fn finish_overdue_queries(&mut self) {
+        for mut query in self.swarm.behaviour_mut().kad.iter_queries_mut() {
+            if query.stats().duration() >= Some(QUERY_TIMEOUT) {
+                query.finish();
             }
         }
     }

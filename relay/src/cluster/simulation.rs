@@ -7,6 +7,7 @@ use libp2p::{
     Transport as _,
     core::{transport::MemoryTransport, upgrade::Version},
     identity::Keypair,
+    kad::{RecordKey, store::RecordStore as _},
     multiaddr::Protocol,
     plaintext, yamux,
 };
@@ -49,9 +50,12 @@ async fn throttle() {
         .expect("idle connections are closed");
 }
 
-/// Starts a relay that knows only one earlier relay. The port of its address is its number.
-async fn join(number: usize) -> SimulatedRelay {
-    throttle().await;
+fn memory(number: usize) -> Multiaddr {
+    Protocol::Memory(number as u64 + 1).into()
+}
+
+/// Returns a node that listens. The port of its address is its number.
+fn node(number: usize) -> Node {
     let keypair = keypair(number);
     let transport = MemoryTransport::default()
         .upgrade(Version::V1Lazy)
@@ -59,13 +63,18 @@ async fn join(number: usize) -> SimulatedRelay {
         .multiplex(yamux::Config::default());
     let address = format!("/dns/relay/tcp/{number}/ws").parse().unwrap();
     let mut node = Node::new(transport.boxed(), keypair.public(), address);
-    let memory = |number: usize| Multiaddr::from(Protocol::Memory(number as u64 + 1));
     node.swarm.listen_on(memory(number)).unwrap();
-    let (cluster, commands) = Cluster::new(keypair.public().to_peer_id());
+    node
+}
+
+/// Starts a relay that knows at most one other relay.
+async fn join(node: Node, known: Option<usize>) -> SimulatedRelay {
+    throttle().await;
+    let (cluster, commands) = Cluster::new(*node.swarm.local_peer_id());
     let peers = Gauge::default();
     let task = tokio::spawn(node.run(commands, peers.clone()));
-    if number > 0 {
-        cluster.commands.send(Command::Dial(memory(number / 2))).unwrap();
+    if let Some(known) = known {
+        cluster.commands.send(Command::Dial(memory(known))).unwrap();
         while peers.get() == 0 {
             tokio::task::yield_now().await;
         }
@@ -98,13 +107,55 @@ async fn visit(relays: &[SimulatedRelay], first: usize, store: usize) -> HashSet
     used
 }
 
+/// Waits until a relay finds `count` providers of a store. They announce it in the background.
+async fn until_announced(relay: &SimulatedRelay, store: usize, count: usize) {
+    throttle().await;
+    let providers = |reply| Command::Providers(Locator(hash("store", store)), reply);
+    let announced = async {
+        while HashSet::<PeerId>::from_iter(relay.cluster.request(providers).await.unwrap()).len() < count {
+            tokio::task::yield_now().await;
+        }
+    };
+    let result = tokio::time::timeout(Duration::from_secs(60), announced).await;
+    assert!(result.is_ok(), "store {store} was not announced");
+}
+
+#[tokio::test]
+async fn a_relay_that_does_not_answer_prevents_no_announcement() {
+    let [holder, silent, provider] = [2_000, 2_001, 2_002];
+    // Nobody polls this node, so a request to it stays pending.
+    let silent_node = node(silent);
+    let mut provider_node = node(provider);
+    let kad = &mut provider_node.swarm.behaviour_mut().kad;
+    kad.add_address(silent_node.swarm.local_peer_id(), memory(silent));
+    let mut holder_node = node(holder);
+    kad.add_address(holder_node.swarm.local_peer_id(), memory(holder));
+    let locator = Locator(hash("store", 0));
+    join(provider_node, None).await.cluster.announce(locator);
+    let received = async {
+        let key = RecordKey::new(&locator.0);
+        while holder_node
+            .swarm
+            .behaviour_mut()
+            .kad
+            .store_mut()
+            .providers(&key)
+            .is_empty()
+        {
+            holder_node.swarm.next().await;
+        }
+    };
+    let result = tokio::time::timeout(Duration::from_secs(60), received).await;
+    assert!(result.is_ok(), "the record did not arrive");
+}
+
 #[tokio::test]
 async fn members_find_their_store_after_relays_have_joined_and_died() {
     let (count, stores) = if is_long() { (1_000, 300) } else { (40, 40) };
     let initial = count * 9 / 10;
     let mut relays = Vec::new();
     for number in 0..initial {
-        relays.push(join(number).await);
+        relays.push(join(node(number), (number > 0).then_some(number / 2)).await);
     }
     println!("{initial} relays have joined");
     let mut copies = Vec::new();
@@ -113,8 +164,12 @@ async fn members_find_their_store_after_relays_have_joined_and_died() {
         assert!(used.len() >= COPIES, "store {store}");
         copies.push(used);
     }
+    for (store, copies) in copies.iter().enumerate() {
+        let other = (0..initial).find(|relay| !copies.contains(relay)).unwrap();
+        until_announced(&relays[other], store, copies.len()).await;
+    }
     for number in initial..count {
-        relays.push(join(number).await);
+        relays.push(join(node(number), Some(number / 2)).await);
     }
     let is_dead = |relay: &usize| relay.is_multiple_of(10);
     for relay in (0..count).filter(is_dead) {
@@ -127,7 +182,7 @@ async fn members_find_their_store_after_relays_have_joined_and_died() {
         assert!(used.len() >= COPIES && !used.iter().any(is_dead), "store {store}");
         assert!(
             copies.iter().all(|copy| is_dead(copy) || used.contains(copy)),
-            "store {store}"
+            "store {store} is at {copies:?}, but a member uses {used:?}"
         );
         lost += usize::from(copies.iter().all(is_dead));
     }
