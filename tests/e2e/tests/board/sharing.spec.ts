@@ -146,9 +146,13 @@ test('a full disk is explained, and the change is saved when there is space agai
   await ada.button('End the tour').click();
   const restore = await ada.page.evaluateHandle(() => {
     const { put } = IDBObjectStore.prototype;
-    IDBObjectStore.prototype.put = () => {
+    const refuse = () => {
       throw new DOMException('full', 'QuotaExceededError');
     };
+    // The disk fills with the click. If a write in the background failed first, the store would
+    // refuse the change instead of keeping it.
+    const fill = () => Object.assign(IDBObjectStore.prototype, { put: refuse });
+    addEventListener('click', fill, { capture: true, once: true });
     return () => Object.assign(IDBObjectStore.prototype, { put });
   });
   await ada.likes('Pack').click();
