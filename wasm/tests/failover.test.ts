@@ -151,3 +151,31 @@ it('goes on with updates that views show, when the leader ends', async () => {
   await set(last, 'stop', 1);
   expect(await counted).toBe(await get(last, 'n'));
 });
+
+it('ends a restore, and later writes under a view, if the leader ends while the files are checked', async () => {
+  const [first, second] = [await tab(), await tab()];
+  // The next leader counts its revisions from 0, and does not reach those of this one.
+  for (let n = 0; n < 10; n += 1) await set(first, 'k', n);
+  await second.evaluate(async () => {
+    const store = stores.list as GossipStore<number>;
+    const source = await core.GossipStore.open('source', { storage: 'memory', relays: [] });
+    await source.set('file', new Blob(['x']));
+    const backup = await source.export();
+    const view = store.view('k');
+    view.subscribe(() => {});
+    await view.ready;
+    await new Promise<void>((onWithheld) => {
+      const { postMessage } = BroadcastChannel.prototype;
+      let isRestored = false;
+      BroadcastChannel.prototype.postMessage = function (message) {
+        isRestored ||= message.request?.call === 'restore';
+        if (isRestored && message.request?.call === 'hasFile') onWithheld();
+        else postMessage.call(this, message);
+      };
+      const restored = store.restore(backup, { keepNewKeys: true });
+      globalThis.reacted = restored.then(() => store.set('k', 10)).then(() => view.current);
+    });
+  });
+  await first.close();
+  expect(await second.evaluate(() => reacted)).toBe(10);
+});

@@ -331,11 +331,14 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
     const { scheduler, files, pending, views } = this.internals;
     const blob = checkFile('restore', backup);
     const { keepNewKeys: keepsNew = false, ...rest } = checkRestore(options);
-    const apply = (snapshot: Uint8Array) => scheduler.callNow({ call: 'restore', snapshot, keepsNew });
+    const apply = async (snapshot: Uint8Array) => {
+      const { revision, ...restored } = await scheduler.callNow({ call: 'restore', snapshot, keepsNew });
+      views.expect(revision);
+      return restored;
+    };
     const restore = async () => applyBackup(await readBackup(blob), files, rest, apply);
     pending.flush();
-    const { revision, ...restored } = await pending.add(scheduler.exclusive(restore));
-    views.expect(revision);
+    const restored = await pending.add(scheduler.exclusive(restore));
     await views.settled();
     return restored;
   }

@@ -101,7 +101,10 @@ export class Views implements TableHost {
     for (const table of this.#tables) for (const id of table.ids()) show(table, id, () => undefined);
   }
 
-  /** Notes the revision of a reply, for `settled`. */
+  /**
+   * Notes the revision of a reply, for `settled`. Call it in the task of the reply: later there may
+   * be another leader, whose revisions never reach it.
+   */
   expect(revision: number): void {
     this.#expected = Math.max(this.#expected, revision);
   }
