@@ -16,7 +16,7 @@
 //! | `discovery` | relays, members found there or introduced by others, upgrades to direct connections |
 //! | `link` | connections to other devices: a channel for each store, frames, flow control, rate limits, keep-alive |
 //! | `transport` | WebSocket, TCP, relay circuits and WebRTC, and the addresses for them |
-//! | `runtime` | clock, timers, backoff and yielding |
+//! | `runtime` | clocks, timers and randomness, real or simulated; backoff and yielding |
 //!
 //! A write: [`Handle::transact`] passes the command to the replica at once, so that the next read
 //! sees it. The node gossips the transaction to every linked member, and the storage writer
@@ -84,7 +84,7 @@ pub use replica::{
     trace::{DotRange, MessageDirection, TracedMessage},
 };
 pub use rescue::rescue;
-pub use runtime::yield_now::YieldNow;
+pub use runtime::{environment::Environment, simulated_system::SimulatedSystem, yield_now::YieldNow};
 pub use status::{
     Access, FilesStatus, InvitationRefusal, MailboxState, MailboxStatus, Network, PeerPath, PeerStatus, Refusals,
     RelayState, RelayStatus, Status, StorageKind, StorageStatus, SyncState, TabRole,

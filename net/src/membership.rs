@@ -12,7 +12,6 @@ use gossipstore_core::{
 use crate::{
     error::{OpenError, system_error, unreadable},
     options::Options,
-    runtime::random::random_bytes,
     storage::{Storage, StorageError},
     transport::address,
 };
@@ -116,7 +115,13 @@ fn resolve(options: &Options, found: Option<StoredMembership>) -> Result<StoredM
 }
 
 fn create(options: &Options) -> Result<Membership, OpenError> {
-    let random = || random_bytes().map(Secret::new).map_err(|error| system_error(&error));
+    let random = || {
+        options
+            .environment
+            .random_bytes()
+            .map(Secret::new)
+            .map_err(|error| system_error(&error))
+    };
     let secret = options.secret.clone().map_or_else(random, Ok)?;
     Ok(match &options.invitation {
         Some(invitation) => Membership::by_invitation(secret, invitation.clone()),

@@ -20,7 +20,7 @@ use crate::{
     node::{Node, start},
     options::Options,
     replica::{SharedReplica, simulated_node::SimulatedNode},
-    runtime::clock::Clock,
+    runtime::{clock::Clock, simulated_system::SimulatedSystem},
     status::{FilesStatus, StorageKind},
     storage::{Storage, loading::Loading, partial_store::PartialStore, takeover::take_over, writer::StorageWriter},
     validated_options::ValidatedOptions,
@@ -40,7 +40,7 @@ use crate::{
 /// an error: the status reports them, and the node retries them for as long as it runs.
 pub fn open(options: Options) -> Result<(Node, Handle), OpenError> {
     let membership = membership::in_memory(&options)?;
-    let mut clock = Clock::new();
+    let mut clock = Clock::new(&options.environment);
     let validated = ValidatedOptions::new(options, membership, clock.now())?;
     let replica = Replica::new(validated.config(), clock.now());
     Ok(start(validated, replica, clock, None))
@@ -60,24 +60,19 @@ pub fn open_simulated(
     seed: [u8; 32],
     now: Timestamp,
 ) -> Result<(SimulatedNode, impl Future<Output = ()>, Handle), OpenError> {
+    let system = SimulatedSystem::new(seed, now);
+    options.environment = Arc::clone(&system).into();
+    let clock = Clock::new(&options.environment);
     options
         .secret
         .get_or_insert_with(|| Secret::new(blake3::derive_key("gossipstore 1 simulated member", &seed)));
     let membership = membership::in_memory(&options)?;
     let validated = ValidatedOptions::new(options, membership, now)?.seeded(seed);
     let replica = Replica::new(validated.config(), now);
-    let replica = Arc::new(SharedReplica::new(
-        replica,
-        validated.roster,
-        Clock::Simulated(now),
-        None,
-        Vec::new(),
-    ));
+    let replica = Arc::new(SharedReplica::new(replica, validated.roster, clock, None, Vec::new()));
     replica.with_files(|files, _, _| files.limit = validated.files);
-    let (node, handle) = (
-        SimulatedNode(Arc::clone(&replica)),
-        Handle::new(replica, validated.name),
-    );
+    let node = SimulatedNode::new(Arc::clone(&replica), system);
+    let handle = Handle::new(replica, validated.name);
     let tasks = select(Box::pin(node.clone().run()), Box::pin(handle.files().maintain()));
     Ok((node, tasks.map(drop), handle))
 }
@@ -178,14 +173,15 @@ impl Opening {
             ..
         } = options;
         let kind = storage.kind();
-        let mut clock = Clock::new();
+        let mut clock = Clock::new(&options.environment);
         let validated = ValidatedOptions::new(options, membership, clock.now())?;
         if takes_over {
             take_over(&mut *storage, validated.disk_id).await?;
         }
         let sizes = Sizes::for_limits(&validated.cache);
         // The planner for an empty storage. `finish` replaces it if there are records.
-        let mut writer = StorageWriter::new(storage, StoragePlanner::new(validated.disk_id, sizes));
+        let planner = StoragePlanner::new(validated.disk_id, sizes);
+        let mut writer = StorageWriter::new(storage, planner, clock.environment().clone());
         let records = Records::new(
             validated.stored_config(),
             clock.now(),

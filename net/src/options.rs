@@ -9,6 +9,8 @@ use gossipstore_core::{
 };
 use gossipstore_relay_protocol::admission::TOKEN_BYTES_MAX;
 
+use crate::runtime::environment::Environment;
+
 /// The options for one opening of a store.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
@@ -47,6 +49,8 @@ pub struct Options {
     pub is_disconnected: bool,
     /// Whether the relays are not used before [`Handle::set_token`](crate::Handle::set_token).
     pub needs_token: bool,
+    /// The clocks and the random bytes. Only simulations replace them.
+    pub environment: Environment,
 }
 
 /// A token by which relays admit a user of an application. It is shown to all relays of a store, so

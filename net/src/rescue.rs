@@ -8,7 +8,7 @@ use gossipstore_core::{
 
 use crate::{
     error::{OpenError, system_error},
-    runtime::{random::random_bytes, yield_now::YieldNow},
+    runtime::{environment::Environment, yield_now::YieldNow},
     storage::Storage,
 };
 
@@ -20,7 +20,9 @@ use crate::{
 /// # Errors
 /// Fails if the storage cannot be read at all, or if the system provides no random bytes.
 pub async fn rescue(name: &str, mut storage: impl Storage) -> Result<Option<Rescued>, OpenError> {
-    let seed = random_bytes().map_err(|error| system_error(&error))?;
+    let seed = Environment::default()
+        .random_bytes()
+        .map_err(|error| system_error(&error))?;
     let mut rescue = Rescue::new(StoreId::from_name(name));
     let mut yield_now = YieldNow::default();
     let mut last: Option<Vec<u8>> = None;

@@ -7,7 +7,6 @@ use gossipstore_core::{
 use crate::{
     error::{OpenError, system_error, unreadable},
     options::{FileLimit, IceServer, Options},
-    runtime::random::random_bytes,
     status::{RelayState, RelayStatus},
     transport::{address, address::RelayAddress},
 };
@@ -52,7 +51,10 @@ impl ValidatedOptions {
             files: options.files,
             is_disconnected: options.is_disconnected,
             needs_token: options.needs_token,
-            seed: random_bytes().map_err(|error| system_error(&error))?,
+            seed: options
+                .environment
+                .random_bytes()
+                .map_err(|error| system_error(&error))?,
         })
     }
 

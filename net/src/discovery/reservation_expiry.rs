@@ -24,7 +24,7 @@ use libp2p::{
 use prost::Message as _;
 use web_time::Instant;
 
-use crate::{runtime::clock, status::Services, transport::known_relays::KnownRelays};
+use crate::{runtime::environment::Environment, status::Services, transport::known_relays::KnownRelays};
 
 /// For how many seconds relays grant a reservation (PROTOCOL.md, section 6). The client renews it
 /// after three quarters of that time.
@@ -228,7 +228,7 @@ fn rewritten(bytes: &[u8], (peer, relays): &Relay) -> Option<Vec<u8>> {
     relays.set_time(peer, time, Instant::now());
     let extensions = Extensions::decode_length_delimited(bytes).unwrap_or_default();
     relays.set_services(peer, extensions.services.unwrap_or_default());
-    let now = clock::wall().0 / 1_000;
+    let now = Environment::default().wall_time().0 / 1_000;
     let left = expire.saturating_sub(now);
     let lifetime = if (LIFETIME_SECS_MIN..LIFETIME_SECS).contains(&left) {
         left
@@ -327,7 +327,7 @@ mod tests {
 
     #[test]
     fn a_reservation_lasts_an_hour_whatever_the_relays_clock_shows() {
-        let now = clock::wall().0 / 1_000;
+        let now = Environment::default().wall_time().0 / 1_000;
         for (clock, chunk_bytes) in [
             (now, 1),
             (now + 2 * 3_600, 7),
@@ -359,7 +359,7 @@ mod tests {
 
     #[test]
     fn accepts_a_shorter_reservation() {
-        let now = clock::wall().0 / 1_000;
+        let now = Environment::default().wall_time().0 / 1_000;
         let (bytes, _) = read(&encode(&answer(Some(now + 600))), 64);
         let seen = Answer::decode_length_delimited(&bytes[NEGOTIATION.len()..]).unwrap();
         assert!(seen.reservation.unwrap().expire.unwrap() <= now + 660);
@@ -381,7 +381,10 @@ mod tests {
                 let (output, _) = read(&input, buffer_size);
                 let rewritten = Answer::decode_length_delimited(&output[prefix.len()..]).unwrap();
                 let expire = rewritten.reservation.unwrap().expire.unwrap();
-                assert!(expire <= clock::wall().0 / 1_000 + LIFETIME_SECS, "{expire}");
+                assert!(
+                    expire <= Environment::default().wall_time().0 / 1_000 + LIFETIME_SECS,
+                    "{expire}"
+                );
             }
         }
     }

@@ -38,7 +38,7 @@ use crate::{
     link::channels::StoreKey,
     options::IceServer,
     replica::SharedReplica,
-    runtime::{clock::Clock, pace::Pace, timer::Timer, yield_now::YieldNow},
+    runtime::{clock::Clock, environment::Environment, pace::Pace, timer::Timer, yield_now::YieldNow},
     transport::address::RelayAddress,
 };
 
@@ -99,7 +99,7 @@ impl Endpoint {
             next_key: 0,
             have_stores_changed: false,
             last_to_leave: None,
-            clock: Clock::new(),
+            clock: Clock::new(&Environment::default()),
             timer: Timer::default(),
             yield_now: YieldNow::default(),
         })

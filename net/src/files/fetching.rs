@@ -3,7 +3,6 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::future::{Either, select};
-use futures_timer::Delay;
 use gossipstore_core::{
     files::{Reference, Update},
     id::Peer,
@@ -68,7 +67,7 @@ impl Files {
                 }
             }
             let Some(pause) = pauses.next() else { break };
-            Delay::new(Duration::from_millis(*pause)).await;
+            self.store.sleep(Duration::from_millis(*pause)).await;
         }
         Err(match self.store.is_closing() {
             true => StoreError::Closed,
@@ -80,7 +79,7 @@ impl Files {
         let mut answer = self.store.request_part(peer, file, part);
         loop {
             let pieces = self.store.pieces_from(peer);
-            match select(&mut answer, Delay::new(STALL_TIMEOUT)).await {
+            match select(&mut answer, self.store.sleep(STALL_TIMEOUT)).await {
                 Either::Left((bytes, _)) => return bytes.ok(),
                 Either::Right(_) if self.store.pieces_from(peer) > pieces => {}
                 Either::Right(_) => {

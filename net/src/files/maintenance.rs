@@ -8,7 +8,6 @@ use futures::{
     future::{Either, select},
     stream::FuturesUnordered,
 };
-use futures_timer::Delay;
 use gossipstore_core::{
     files::{CONFIRMATION_LIFETIME, FileId, Update},
     ordered::OrderedSet,
@@ -88,14 +87,14 @@ impl Files {
             if let Err(error) = self.tidy(None).await {
                 tracing::warn!(%error, "the catalog of files was not updated");
             }
-            Delay::new(SCAN_PAUSE).await;
-            select(changed, Delay::new(CONFIRMATION_LIFETIME)).await;
+            self.store.sleep(SCAN_PAUSE).await;
+            select(changed, self.store.sleep(CONFIRMATION_LIFETIME)).await;
         }
     }
 
     async fn fetch_all(self) {
         let (mut unavailable, mut delay) = (OrderedSet::new(), FETCH_RETRY_DELAY);
-        let mut retry = Delay::new(delay);
+        let mut retry = self.store.sleep(delay);
         loop {
             let changed = self.store.files_changed();
             let missing: Vec<_> = self.store.with_files(|files, store, _| {
@@ -118,15 +117,15 @@ impl Files {
                     }
                 }
             }
-            Delay::new(SCAN_PAUSE).await;
+            self.store.sleep(SCAN_PAUSE).await;
             if unavailable.is_empty() {
                 delay = FETCH_RETRY_DELAY;
                 changed.await;
-                retry.reset(delay);
+                retry = self.store.sleep(delay);
             } else if let Either::Left(_) = select(&mut retry, changed).await {
                 unavailable.clear();
                 delay = (delay * 2).min(FETCH_RETRY_DELAY_MAX);
-                retry.reset(delay);
+                retry = self.store.sleep(delay);
             }
         }
     }

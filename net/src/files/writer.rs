@@ -6,7 +6,7 @@ use gossipstore_core::{
 };
 
 use super::Files;
-use crate::{error::StoreError, runtime::random::random_bytes};
+use crate::error::StoreError;
 
 /// A file that is being added. It is deleted when this is dropped, unless [`Self::keep`] was
 /// called.
@@ -29,7 +29,8 @@ impl FileWriter {
     /// # Errors
     /// Fails if the system provides no random bytes for its key.
     pub fn new(files: Files) -> Result<Self, getrandom::Error> {
-        Ok(Self::with(files, FileKey(random_bytes()?), Reference::UNFINISHED))
+        let key = FileKey(files.store.environment().random_bytes()?);
+        Ok(Self::with(files, key, Reference::UNFINISHED))
     }
 
     /// Begins the bytes of a known file. [`Self::finish`] fails if they are not the right ones.

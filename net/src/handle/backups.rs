@@ -92,11 +92,10 @@ impl Handle {
     /// Fails without changing anything if the file was not made by [`Handle::export`], or if this
     /// member may not write.
     pub fn import(&self, file: Vec<u8>) -> impl Future<Output = Result<(), ImportError>> + 'static {
-        let store = self.read(Replica::id);
         let replica = Arc::clone(&self.replica);
         async move {
             replica.check_rights()?;
-            Ok(import::merge(&replica, import::read(file, store).await?).await?)
+            Ok(import::merge(&replica, import::read(file, &replica).await?).await?)
         }
     }
 
@@ -115,7 +114,7 @@ impl Handle {
         let handle = self.clone();
         async move {
             handle.replica.check_rights()?;
-            let backup = import::read(file, handle.store()).await?;
+            let backup = import::read(file, &handle.replica).await?;
             if let Some(executed) = handle.executed() {
                 executed.await;
             }

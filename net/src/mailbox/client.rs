@@ -6,7 +6,6 @@ use std::{
 };
 
 use futures::future::{Either, select};
-use futures_timer::Delay;
 use gossipstore_core::{
     mailbox::{Action, AnswerChecksum, CLOCK_TOLERANCE, Keyring, PackId, Packs, Request},
     membership::{DiscoverySecret, Identity, relay_url},
@@ -15,7 +14,6 @@ use gossipstore_core::{
 };
 use gossipstore_relay_protocol::admission;
 use libp2p::PeerId;
-use web_time::Instant;
 
 use super::{HttpClient, HttpError, line::Line, sync_error::SyncError};
 use crate::{
@@ -221,10 +219,11 @@ impl Client {
         let request = self.encode(action);
         let checksum = AnswerChecksum::new(&request);
         let timeout = self.line.timeout(request.len() + answer_bytes) + search_time;
-        let started_at = Instant::now();
+        let started_at = self.store.environment().uptime();
         let response = self.http.post(&self.relay.url, request, RESPONSE_BYTES_MAX, timeout);
-        let response = select(response, Delay::new(timeout)).await;
-        self.line.on_ended(started_at.elapsed(), timeout);
+        let response = select(response, self.store.sleep(timeout)).await;
+        self.line
+            .on_ended(self.store.environment().uptime().saturating_sub(started_at), timeout);
         let Either::Left((response, _)) = response else {
             return Err(HttpError::no_response("the relay did not answer in time"));
         };

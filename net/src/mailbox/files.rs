@@ -6,7 +6,6 @@
 use std::{pin::pin, sync::Arc, time::Duration};
 
 use futures::future::{Either, join, select};
-use futures_timer::Delay;
 use gossipstore_core::{
     files::{CONFIRMATION_LIFETIME, FileId, Reference},
     mailbox::{Action, ListDigest, NAMED_FILES_MAX, Packs},
@@ -66,7 +65,7 @@ impl ConnectedMailbox for Client {
             // The member may replace these packs before the relay knows of the change. Then this
             // device uploads their events again.
             let reading = pin!(client.read_missing(Some(listed.clone())));
-            let packs = match select(reading, Delay::new(READ_TIMEOUT)).await {
+            let packs = match select(reading, client.store.sleep(READ_TIMEOUT)).await {
                 Either::Left((Ok(read), _)) => read,
                 _ => listed,
             };
@@ -98,12 +97,12 @@ impl Client {
             self.store
                 .set_file_problem(&self.relay.url, visited.as_ref().err().map(ToString::to_string));
             if visited.is_err() {
-                Delay::new(delay).await;
+                self.store.sleep(delay).await;
                 delay = (delay * 2).min(RETRY_DELAY_MAX);
             } else {
                 delay = RETRY_DELAY;
-                Delay::new(SCAN_PAUSE).await;
-                select(changed, Delay::new(HELP_DELAY)).await;
+                self.store.sleep(SCAN_PAUSE).await;
+                select(changed, self.store.sleep(HELP_DELAY)).await;
             }
         }
     }

@@ -28,7 +28,7 @@ use crate::{
         SharedReplica,
         events::{Events, WatchedPrefixes},
     },
-    runtime::{pace::Pace, random::random_bytes, timer::Timer},
+    runtime::{pace::Pace, timer::Timer},
     status::{RelayState, RelayStatus},
     storage::Pending,
     transport::address::{self, RelayAddress},
@@ -104,7 +104,6 @@ impl MailboxSync {
             is_writer: store.read_roster(|roster, _| roster.is_writer()),
             is_awaiting_relay: false,
             events: store.subscribe(Some(WatchedPrefixes::default())),
-            store,
             http,
             referrals,
             configured_count: relays.len(),
@@ -116,8 +115,9 @@ impl MailboxSync {
             is_flush_requested: false,
             erasure: None,
             // Only the lengths of pauses depend on it.
-            rng: SmallRng::from_seed(random_bytes().unwrap_or_default()),
-            timer: Timer::default(),
+            rng: SmallRng::from_seed(store.environment().random_bytes().unwrap_or_default()),
+            timer: Timer::new(store.environment()),
+            store,
             waker: Waker::noop().clone(),
         };
         sync.choose_relays(sync.store.now());

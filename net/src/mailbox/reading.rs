@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use futures_timer::Delay;
 use gossipstore_core::{
     causality::VersionVector,
     files::{CHUNK_BYTES, Reference},
@@ -169,7 +168,7 @@ impl Client {
             if !self.store.read(is_behind) {
                 return;
             }
-            Delay::new(POLL_INTERVAL).await;
+            self.store.sleep(POLL_INTERVAL).await;
         }
     }
 }
@@ -212,7 +211,7 @@ impl<'a> Replay<'a> {
                 (true, _) => return Ok(()),
                 (false, false) if self.store.import_failed(self.peer) => return Err(SyncError::Refused),
                 (false, false) => return Err(SyncError::Incomplete),
-                (false, true) => Delay::new(POLL_INTERVAL).await,
+                (false, true) => self.store.sleep(POLL_INTERVAL).await,
             }
         }
     }

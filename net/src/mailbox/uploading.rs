@@ -1,6 +1,5 @@
 //! Uploads packs: those with the events that a mailbox lacks, and merged ones.
 
-use futures_timer::Delay;
 use gossipstore_core::{
     budget::Budget,
     causality::VersionVector,
@@ -16,7 +15,7 @@ use super::{
     client::{Client, POLL_INTERVAL},
     sync_error::SyncError,
 };
-use crate::runtime::{random::random_bytes, yield_now::YieldNow};
+use crate::runtime::yield_now::YieldNow;
 
 /// How many events are recorded before yielding: a few milliseconds of work.
 const EVENTS_PER_STEP: usize = 4_000;
@@ -74,7 +73,7 @@ impl Client {
             None,
         );
         loop {
-            let id = pack_id()?;
+            let id = PackId(self.random_bytes()?);
             let plan = |replica: &Replica| match mode.is_merge {
                 true => packs.plan_shrink(id, replica.store()),
                 false => packs.plan(id, replica.vector(), has_all_values),
@@ -118,8 +117,11 @@ impl Client {
             return Ok(());
         }
         let keys = self.store.read_roster(|roster, _| roster.keys().clone());
-        let seed = random_bytes().map_err(|_| SyncError::NoRandomness)?;
-        let (mut rotation, mut yield_now) = (packs.rotate(pack_id()?, &seed, &log, seconds), YieldNow::default());
+        let seed = self.random_bytes()?;
+        let (mut rotation, mut yield_now) = (
+            packs.rotate(PackId(self.random_bytes()?), &seed, &log, seconds),
+            YieldNow::default(),
+        );
         let (bytes, header) = loop {
             match rotation.step(&keys, &log) {
                 Some(complete) => break complete,
@@ -147,7 +149,7 @@ impl Client {
             may_spool: true,
         };
         loop {
-            let id = pack_id()?;
+            let id = PackId(self.random_bytes()?);
             let Some(upload) = self.store.read(|replica| packs.plan_merge(id, replica.store())) else {
                 return Ok(None);
             };
@@ -306,7 +308,7 @@ impl Client {
             .read(|replica| replica.is_output_gated() && !replica.has_persisted(batch))
         {
             self.store.check_storage()?;
-            Delay::new(POLL_INTERVAL).await;
+            self.store.sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -332,9 +334,10 @@ impl Client {
     /// Returns the request that uploads all missing events, if they fit one.
     pub(super) fn last_request(&self, packs: &Packs) -> Option<Vec<u8>> {
         [REPEATED_BYTES_MAX, 0].into_iter().find_map(|repeated_max| {
+            let id = PackId(self.random_bytes().ok()?);
             let (upload, sealed, bytes) = self
                 .store
-                .read_with_roster(|replica, roster, now| record_last(packs, repeated_max, replica, roster, now))?;
+                .read_with_roster(|replica, roster, now| record_last(packs, id, repeated_max, replica, roster, now))?;
             let request = self.encode(Action::Put(Part {
                 id: upload.id,
                 offset: 0,
@@ -344,10 +347,18 @@ impl Client {
             (request.len() <= LAST_REQUEST_BYTES_MAX).then_some(request)
         })
     }
+
+    fn random_bytes<const N: usize>(&self) -> Result<[u8; N], SyncError> {
+        self.store
+            .environment()
+            .random_bytes()
+            .map_err(|_| SyncError::NoRandomness)
+    }
 }
 
 fn record_last(
     packs: &Packs,
+    id: PackId,
     repeated_max: u64,
     replica: &Replica,
     roster: &Roster,
@@ -358,7 +369,7 @@ fn record_last(
     if !has_key || replica.is_output_gated() || packs.would_lack_values(replica.store()) {
         return None;
     }
-    let upload = packs.plan_last(pack_id().ok()?, replica.vector(), repeated_max)?;
+    let upload = packs.plan_last(id, replica.vector(), repeated_max)?;
     let mut recorder = upload.record(replica.store());
     let vector = record_at_once(&mut recorder, replica)?;
     let sealed = upload.seal(&recorder, vector, roster.keys(), roster.log().owner())?;
@@ -384,8 +395,4 @@ fn listing<'a>(upload: &Upload, summary: &'a [u8]) -> Listing<'a> {
         replaces: upload.replaces.clone(),
         summary,
     }
-}
-
-fn pack_id() -> Result<PackId, SyncError> {
-    random_bytes().map(PackId).map_err(|_| SyncError::NoRandomness)
 }

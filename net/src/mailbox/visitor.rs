@@ -7,7 +7,6 @@ use futures::{
     StreamExt as _,
     future::{Either, select},
 };
-use futures_timer::Delay;
 use gossipstore_core::{
     mailbox::{Action, ListHead},
     replica::Input,
@@ -52,7 +51,7 @@ pub(super) async fn connect(store: Arc<SharedReplica>, http: Arc<dyn HttpClient>
                         relay.fail(&error.reason);
                         relay.refused = error.status == Some(STATUS_REFUSED);
                     });
-                    let mut pause = Delay::new(RETRY_DELAY);
+                    let mut pause = store.sleep(RETRY_DELAY);
                     while store.settings() == settings
                         && matches!(select(events.next(), &mut pause).await, Either::Left((Some(_), _)))
                     {

@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use futures::future::select;
-use futures_timer::Delay;
 use gossipstore_core::{membership::LoggedInvitation, roster::Roster, time::Timestamp};
 
 use super::Members;
@@ -37,7 +36,7 @@ impl Members {
                 expiries.into_iter().min().map(|left| left.min(RETRY_DELAY_MAX))
             };
             match pause {
-                Some(pause) => drop(select(changed, Delay::new(pause)).await),
+                Some(pause) => drop(select(changed, self.store.sleep(pause)).await),
                 None => changed.await,
             }
         }

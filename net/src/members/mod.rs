@@ -10,7 +10,6 @@ use futures::{
     future::{Either, select},
     stream::FuturesUnordered,
 };
-use futures_timer::Delay;
 use gossipstore_core::{
     id::MemberId,
     membership::{Invitation, InvitationError, PackHash, Role, Terms},
@@ -207,10 +206,10 @@ impl Members {
             answers: 0,
             packs: Vec::new(),
         };
-        let mut deadline = Delay::new(READING_TIMEOUT);
+        let mut deadline = self.store.sleep(READING_TIMEOUT);
         while let Either::Left((Some(list), _)) = select(lists.next(), &mut deadline).await {
             if list.is_some() && reading.answers == 0 {
-                deadline = Delay::new(STRAGGLER_TIMEOUT);
+                deadline = self.store.sleep(STRAGGLER_TIMEOUT);
             }
             reading.answers += usize::from(list.is_some());
             reading.packs.extend(list.into_iter().flatten());

@@ -62,12 +62,12 @@ pub(crate) fn start(
     replica.set_disconnected(options.is_disconnected);
     let handle = Handle::new(Arc::clone(&replica), options.name);
     let node = Node {
+        timer: Timer::new(replica.environment()),
         replica,
         membership_task: handle.members(),
         attachment: Attachment::new(relays, options.ice),
         writer,
         loads: Loads::default(),
-        timer: Timer::default(),
         yield_now: YieldNow::default(),
     };
     (node, handle)

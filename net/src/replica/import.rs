@@ -6,7 +6,7 @@ use std::{collections::VecDeque, future::poll_fn, iter, time::Duration};
 use gossipstore_core::{
     cache::Limits,
     disk::{DiskError, DiskReader, Import, Sizes, SnapshotError},
-    id::{Peer, StoreId},
+    id::Peer,
     replica::{Command, Config, Input, Opener, Output, Replica, Scan},
     time::Timestamp,
 };
@@ -14,7 +14,7 @@ use gossipstore_core::{
 use crate::{
     error::{ImportError, StoreError},
     replica::SharedReplica,
-    runtime::{clock::Clock, random::random_bytes, timer::Timer, yield_now::YieldNow},
+    runtime::{timer::Timer, yield_now::YieldNow},
     storage::{loading, loading::ENTRIES_PER_TURN},
 };
 
@@ -37,24 +37,26 @@ struct ImportPeer {
 /// in a slow browser.
 const READ_BYTES_PER_TURN: usize = 512 * 1024;
 
-/// Loads the replica in an exported file, to merge it into a replica of `store`. It never writes.
-pub(crate) async fn read(file: Vec<u8>, store: StoreId) -> Result<Replica, ImportError> {
+/// Loads the replica in an exported file, to merge it into `store`. It never writes.
+pub(crate) async fn read(file: Vec<u8>, store: &SharedReplica) -> Result<Replica, ImportError> {
     let mut yield_now = YieldNow::default();
     let mut import = Import::new(file).map_err(ImportError::File)?;
     while !import.check(READ_BYTES_PER_TURN).map_err(ImportError::File)? {
         yield_now.wait().await;
     }
     let (id, records) = import.records().map_err(ImportError::File)?;
-    let seed = random_bytes().map_err(|error| ImportError::System {
-        reason: error.to_string(),
-    })?;
+    let seed = store
+        .environment()
+        .random_bytes()
+        .map_err(|error| ImportError::System {
+            reason: error.to_string(),
+        })?;
     // The values are in memory only, so none may be evicted.
     let config = Config {
         values: Limits::NONE,
-        ..Config::new(store, seed)
+        ..Config::new(store.read(Replica::id), seed)
     };
-    let now = Clock::new().now();
-    let mut opening = Opener::new(config, now, DiskReader::new(id, Sizes::default()));
+    let mut opening = Opener::new(config, store.now(), DiskReader::new(id, Sizes::default()));
     let (mut entries, mut bytes) = (0, 0);
     for (key, record) in records {
         entries += opening.push(key, record).map_err(ImportError::Replica)?;
@@ -88,7 +90,7 @@ pub(crate) async fn merge(store: &SharedReplica, replica: Replica) -> Result<(),
         // Only own events count as pending, and nobody else may have those of the file.
         store.command(Command::Join, None).await?;
     }
-    let mut timer = Timer::default();
+    let mut timer = Timer::new(store.environment());
     while !store.read(Replica::is_durable) {
         store.check_storage()?;
         wait(&mut timer, store.now()).await;
@@ -99,7 +101,7 @@ pub(crate) async fn merge(store: &SharedReplica, replica: Replica) -> Result<(),
 impl ImportPeer {
     async fn merge_into(&mut self, store: &SharedReplica) -> Result<(), StoreError> {
         let mut yield_now = YieldNow::default();
-        let mut timer = Timer::default();
+        let mut timer = Timer::new(store.environment());
         let mut progressed_at = store.now();
         self.feed(Input::writer_up(self.peer), progressed_at);
         // The import is complete once the store has applied every event of the file.

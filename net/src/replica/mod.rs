@@ -26,6 +26,7 @@ use std::{
     future::Future,
     sync::{Arc, Mutex, MutexGuard, atomic::AtomicBool},
     task::Context,
+    time::Duration,
 };
 
 use futures::{channel::oneshot, task::AtomicWaker};
@@ -52,9 +53,9 @@ use crate::{
     error::StoreError,
     gossip::SeenCache,
     replica::events::{Events, NodeEvent, Subscribers, WatchedPrefixes},
-    runtime::clock::Clock,
+    runtime::{clock::Clock, environment::Environment},
     status::{Refusals, RelayStatus, Status, StorageKind},
-    storage::{Storage, StorageReader, reads::Load},
+    storage::{Pending, Storage, StorageReader, reads::Load},
 };
 
 /// The life cycle of an open store.
@@ -72,6 +73,7 @@ pub(crate) enum Phase {
 #[derive(Debug)]
 pub(crate) struct SharedReplica {
     state: Mutex<State>,
+    environment: Environment,
     /// Wakes the node when it has work to do.
     node: AtomicWaker,
     /// The same for the driver. The flag tells the endpoint which of its drivers was meant.
@@ -168,6 +170,7 @@ impl SharedReplica {
     ) -> Self {
         let has_relays = !relays.is_empty();
         let shared = Self {
+            environment: clock.environment().clone(),
             state: Mutex::new(State {
                 replica,
                 roster,
@@ -215,6 +218,15 @@ impl SharedReplica {
             shared.feed(Input::RelayClock { ahead_ms: 0 });
         }
         shared
+    }
+
+    pub(crate) fn environment(&self) -> &Environment {
+        &self.environment
+    }
+
+    /// See [`Environment::sleep`].
+    pub(crate) fn sleep(&self, duration: Duration) -> Pending<()> {
+        self.environment.sleep(duration)
     }
 
     // Called by the handle.

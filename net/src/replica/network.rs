@@ -52,8 +52,10 @@ pub(super) struct NetworkState {
     uncharged: Option<(Peer, Duration)>,
     /// The members whose links have waited too long for their authorization.
     pub(super) overdue: Vec<PeerId>,
-    /// The times of the relays at an instant, and the last value of [`Input::RelayClock`].
-    relay_times: Vec<(Timestamp, Instant)>,
+    /// The times of the relays, and the own uptime at that moment.
+    relay_times: Vec<Timestamp>,
+    relay_times_at: Duration,
+    /// The last value of [`Input::RelayClock`].
     relay_ahead_ms: Option<i64>,
 }
 
@@ -211,9 +213,10 @@ impl SharedReplica {
         self.lock().network.pace = pace;
     }
 
-    pub(crate) fn set_relay_times(&self, times: Vec<(Timestamp, Instant)>) {
+    pub(crate) fn set_relay_times(&self, times: Vec<Timestamp>) {
         let mut state = self.lock();
         state.network.relay_times = times;
+        state.network.relay_times_at = self.environment.uptime();
         state.report_relay_clock();
     }
 }
@@ -229,12 +232,12 @@ impl State {
     /// Tells the replica the time of the relay whose clock is nearest to its own.
     fn report_relay_clock(&mut self) {
         let now = self.clock.now();
-        let ahead = |(time, at): &(Timestamp, Instant)| {
-            (*time + at.elapsed())
-                .0
-                .cast_signed()
-                .saturating_sub(now.0.cast_signed())
-        };
+        let elapsed = self
+            .clock
+            .environment()
+            .uptime()
+            .saturating_sub(self.network.relay_times_at);
+        let ahead = |time: &Timestamp| (*time + elapsed).0.cast_signed().saturating_sub(now.0.cast_signed());
         let Some(ahead_ms) = self
             .network
             .relay_times

@@ -1,7 +1,7 @@
 //! A node without a network, a timer or a source of randomness. Its owner carries the messages and
 //! sets the clock, so the same calls always give the same result.
 
-use std::{future::poll_fn, sync::Arc, task::Poll};
+use std::{future::poll_fn, sync::Arc, task::Poll, time::Duration};
 
 use gossipstore_core::{id::Peer, membership::Credential, replica::Input, roster::Envelope, time::Timestamp};
 
@@ -9,18 +9,25 @@ use super::{
     Phase, SharedReplica,
     trace::{MessageDirection, TracedMessage},
 };
-use crate::{error::StoreError, runtime::clock::Clock};
+use crate::{error::StoreError, runtime::simulated_system::SimulatedSystem};
 
 /// The links and the clock of a store that [`open_simulated`](crate::open_simulated) has opened.
 #[derive(Clone, Debug)]
-pub struct SimulatedNode(pub(crate) Arc<SharedReplica>);
+pub struct SimulatedNode {
+    store: Arc<SharedReplica>,
+    system: Arc<SimulatedSystem>,
+}
 
 impl SimulatedNode {
+    pub(crate) fn new(store: Arc<SharedReplica>, system: Arc<SimulatedSystem>) -> Self {
+        Self { store, system }
+    }
+
     /// Continues long work until the store is closed. It never waits for anything else.
     pub(crate) async fn run(self) {
         poll_fn(|cx| {
-            self.0.node.register(cx.waker());
-            let mut state = self.0.lock();
+            self.store.node.register(cx.waker());
+            let mut state = self.store.lock();
             while state.replica.has_work() {
                 state.feed(Input::Tick);
             }
@@ -30,17 +37,18 @@ impl SimulatedNode {
             }
         })
         .await;
-        self.0.on_node_ended();
+        self.store.on_node_ended();
     }
 
     /// Sets the clock, which must not go back.
     pub fn set_time(&self, now: Timestamp) {
-        self.0.lock().clock = Clock::Simulated(now);
+        self.system
+            .advance(Duration::from_millis(now.0.saturating_sub(self.system.wall_time().0)));
     }
 
     /// Does all work that is due. Returns when there will be more.
     pub fn tick(&self) -> Option<Timestamp> {
-        let mut state = self.0.lock();
+        let mut state = self.store.lock();
         let now = state.clock.now();
         if state.replica.poll_timeout().is_some_and(|at| at <= now) {
             state.feed(Input::Tick);
@@ -50,12 +58,13 @@ impl SimulatedNode {
         }
         // Nobody is disconnected for them.
         state.violations.clear();
-        state.replica.poll_timeout()
+        let timer = self.system.next_timer().map(|left| now + left);
+        state.replica.poll_timeout().into_iter().chain(timer).min()
     }
 
     /// Returns what another node needs for a link to this one.
     pub fn credential(&self) -> Credential {
-        self.0.credential()
+        self.store.credential()
     }
 
     /// Opens a link to a member. A member should have the same number each time.
@@ -63,22 +72,22 @@ impl SimulatedNode {
     /// # Errors
     /// Fails if the store is closed.
     pub fn link(&self, peer: Peer, credential: Credential) -> Result<(), StoreError> {
-        self.0.add_member(Some(peer), credential).map(drop)
+        self.store.add_member(Some(peer), credential).map(drop)
     }
 
     /// Ends a link, as when a network fails.
     pub fn unlink(&self, peer: Peer) {
-        self.0.remove_member(peer, false);
+        self.store.remove_member(peer, false);
     }
 
     /// Returns whether a linked member is known to hold the same data.
     pub fn is_in_sync(&self, peer: Peer) -> bool {
-        self.0.read(|replica| replica.in_sync(peer)) == Some(true)
+        self.store.read(|replica| replica.in_sync(peer)) == Some(true)
     }
 
     /// Takes the next message for a member, with its description.
     pub fn send(&self, peer: Peer) -> Option<(TracedMessage, Vec<u8>)> {
-        let mut state = self.0.lock();
+        let mut state = self.store.lock();
         state.sign_gossip();
         let (bytes, is_drained) = state.locals.get_mut(&peer)?.pop()?;
         state.link_mut(peer)?.bytes_out += bytes.len() as u64;
@@ -92,8 +101,8 @@ impl SimulatedNode {
     /// Delivers a message that [`Self::send`] of a linked member has returned.
     pub fn receive(&self, peer: Peer, bytes: Vec<u8>) {
         match Envelope::is_envelope(&bytes) {
-            true => self.0.receive_gossip(peer, bytes),
-            false => self.0.receive_frame(peer, &bytes),
+            true => self.store.receive_gossip(peer, bytes),
+            false => self.store.receive_frame(peer, &bytes),
         }
     }
 }

@@ -6,18 +6,28 @@ use std::{
 };
 
 use futures::FutureExt as _;
-use futures_timer::Delay;
 use gossipstore_core::time::Timestamp;
+
+use super::environment::Environment;
+use crate::storage::Pending;
 
 /// The timer of the event loop. It may fire early: the loop then checks what is due and sets it
 /// again.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Timer {
+    environment: Environment,
     /// `None` after the timer has fired. On wasm, polling a timer that has fired panics.
-    armed: Option<(Timestamp, Delay)>,
+    armed: Option<(Timestamp, Pending<()>)>,
 }
 
 impl Timer {
+    pub(crate) fn new(environment: &Environment) -> Self {
+        Self {
+            environment: environment.clone(),
+            armed: None,
+        }
+    }
+
     pub(crate) fn set(&mut self, at: Option<Timestamp>, now: Timestamp) {
         let Some(at) = at else { return };
         // A timer that fires too early is kept. Some deadlines move with every write, and that is
@@ -26,7 +36,7 @@ impl Timer {
             // For a deadline that has passed, wait one millisecond, so that the network is polled
             // too.
             let delay = Duration::from_millis(at.0.saturating_sub(now.0).clamp(1, DELAY_MS_MAX));
-            self.armed = Some((at, Delay::new(delay)));
+            self.armed = Some((at, self.environment.sleep(delay)));
         }
     }
 

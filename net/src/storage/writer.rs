@@ -10,7 +10,6 @@ use std::{
 };
 
 use futures::{FutureExt as _, TryFutureExt as _};
-use futures_timer::Delay;
 use gossipstore_core::{
     disk::{Maintenance, Outcome, Preview, StoragePlanner, Transaction},
     id::Dot,
@@ -19,6 +18,7 @@ use gossipstore_core::{
     time::Timestamp,
 };
 
+use crate::runtime::environment::Environment;
 use crate::storage::{
     Pending, Storage, StorageError, StorageReader,
     reads::{self, Loaded},
@@ -43,6 +43,7 @@ fn retry_delay(failures: u32) -> Duration {
 pub(crate) struct StorageWriter {
     storage: Box<dyn Storage>,
     planner: StoragePlanner,
+    environment: Environment,
     /// Resolves when the storage is lost while no transaction is running.
     lost: Pending<StorageError>,
     /// The current transaction. No other one starts until it has succeeded.
@@ -103,11 +104,12 @@ impl std::fmt::Debug for StorageWriter {
 
 impl StorageWriter {
     /// Makes a writer for a storage whose records `planner` knows.
-    pub(crate) fn new(mut storage: Box<dyn Storage>, planner: StoragePlanner) -> Self {
+    pub(crate) fn new(mut storage: Box<dyn Storage>, planner: StoragePlanner, environment: Environment) -> Self {
         Self {
             lost: storage.lost(),
             storage,
             planner,
+            environment,
             current: None,
             files: None,
             reading: None,
@@ -194,7 +196,11 @@ impl StorageWriter {
         }
         let needed = self.planner.take_loads();
         if !needed.is_empty() {
-            self.reading = Some(Box::pin(read(self.storage.reader().into(), needed)));
+            self.reading = Some(Box::pin(read(
+                self.storage.reader().into(),
+                needed,
+                self.environment.clone(),
+            )));
         }
         true
     }
@@ -323,14 +329,14 @@ impl CurrentTransaction {
 
 /// Reads the values that a checkpoint needs. Tries again until it succeeds; the journal grows until
 /// then.
-async fn read(reader: Arc<dyn StorageReader>, needed: Vec<ValueRef>) -> Vec<Loaded> {
+async fn read(reader: Arc<dyn StorageReader>, needed: Vec<ValueRef>, environment: Environment) -> Vec<Loaded> {
     let mut failures = 0;
     loop {
         match reads::load(Some(Arc::clone(&reader)), needed.clone()).await {
             Ok(loaded) => return loaded,
             Err(error) => tracing::warn!(%error, "values for a checkpoint could not be read"),
         }
-        Delay::new(retry_delay(failures)).await;
+        environment.sleep(retry_delay(failures)).await;
         failures += 1;
     }
 }

@@ -33,8 +33,7 @@ use crate::{
     replica::PathReport,
     runtime::{
         attempts::{Attempts, RetryPolicy},
-        clock,
-        random::random_bytes,
+        environment::Environment,
         wake_gate::WakeGate,
     },
     status::{PeerPath, RelayStatus},
@@ -74,7 +73,7 @@ struct Path {
 
 impl Connections {
     pub(super) fn new(ice: Option<Vec<IceServer>>) -> io::Result<Self> {
-        let mut rng = StdRng::from_seed(random_bytes().map_err(io::Error::other)?);
+        let mut rng = StdRng::from_seed(Environment::default().random_bytes().map_err(io::Error::other)?);
         let known = KnownRelays::default();
         let mut swarm = swarm::build(&mut rng, known.clone())?;
         let unsupported_reason = direct::listen(&mut swarm).err();
@@ -170,7 +169,9 @@ impl Connections {
 
     /// Returns the status of the relays of one store.
     pub(super) fn relay_status(&self, addresses: &[RelayAddress]) -> Vec<RelayStatus> {
-        let mut relays = self.relays.status(addresses, clock::wall(), Instant::now());
+        let mut relays = self
+            .relays
+            .status(addresses, Environment::default().wall_time(), Instant::now());
         for relay in &mut relays {
             relay.unresponsive = relay
                 .peer

@@ -164,7 +164,7 @@ impl Driver {
     /// Updates the status of the relays and of the paths to members, and the time of the relays.
     fn update_status(&self, connections: &Connections) {
         let (relays, instant) = (connections.relay_status(&self.relays), Instant::now());
-        let time = |peer| Some((connections.relays.known().time(&peer, instant)?, instant));
+        let time = |peer| connections.relays.known().time(&peer, instant);
         self.replica
             .set_relay_times(relays.iter().filter_map(|relay| relay.peer.and_then(time)).collect());
         self.replica.set_relay_status(relays);

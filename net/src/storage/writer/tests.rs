@@ -56,7 +56,7 @@ impl Fixture {
         let storage = Box::new(Scripted(Vec::from(results).into_iter()));
         Self {
             replica: Replica::new(Config::new(store, [1; 32]), NOW),
-            writer: StorageWriter::new(storage, StoragePlanner::new(store, sizes)),
+            writer: StorageWriter::new(storage, StoragePlanner::new(store, sizes), Environment::default()),
         }
     }
 

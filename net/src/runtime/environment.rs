@@ -1,0 +1,82 @@
+//! The source of all time and randomness of a store.
+
+use std::{fmt, sync::Arc, time::Duration};
+
+use futures_timer::Delay;
+use gossipstore_core::time::Timestamp;
+use web_time::{Instant, SystemTime, UNIX_EPOCH};
+
+use super::simulated_system::SimulatedSystem;
+use crate::storage::Pending;
+
+/// Clocks, timers and random bytes. The default are those of the operating system or the browser.
+#[derive(Clone)]
+pub struct Environment(Source);
+
+#[derive(Clone)]
+enum Source {
+    System { started_at: Instant },
+    Simulated(Arc<SimulatedSystem>),
+}
+
+impl Environment {
+    /// Returns the time of the device's wall clock, whether it is right or wrong.
+    pub(crate) fn wall_time(&self) -> Timestamp {
+        match &self.0 {
+            Source::System { .. } => {
+                let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+                Timestamp(u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX))
+            }
+            Source::Simulated(system) => system.wall_time(),
+        }
+    }
+
+    /// Reads the monotonic clock. On some systems it stops while the machine sleeps.
+    pub(crate) fn uptime(&self) -> Duration {
+        match &self.0 {
+            Source::System { started_at } => started_at.elapsed(),
+            Source::Simulated(system) => system.uptime(),
+        }
+    }
+
+    /// Resolves when the monotonic clock has advanced by a duration, counted from this call.
+    pub(crate) fn sleep(&self, duration: Duration) -> Pending<()> {
+        match &self.0 {
+            Source::System { .. } => Box::pin(Delay::new(duration)),
+            Source::Simulated(system) => Box::pin(system.sleep(duration)),
+        }
+    }
+
+    /// Returns random bytes for a secret or for the seed of a generator.
+    ///
+    /// # Errors
+    /// Fails if the system provides none.
+    pub(crate) fn random_bytes<const N: usize>(&self) -> Result<[u8; N], getrandom::Error> {
+        let mut bytes = [0; N];
+        match &self.0 {
+            Source::System { .. } => getrandom::fill(&mut bytes)?,
+            Source::Simulated(system) => system.fill(&mut bytes),
+        }
+        Ok(bytes)
+    }
+}
+
+impl Default for Environment {
+    fn default() -> Self {
+        Self(Source::System {
+            started_at: Instant::now(),
+        })
+    }
+}
+
+impl From<Arc<SimulatedSystem>> for Environment {
+    fn from(system: Arc<SimulatedSystem>) -> Self {
+        Self(Source::Simulated(system))
+    }
+}
+
+impl fmt::Debug for Environment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Environment").finish_non_exhaustive()
+    }
+}
