@@ -39,9 +39,6 @@ const LOCATED_MAX: usize = 4;
 /// A relay reports whole seconds, and its answer takes time. A smaller difference is none.
 const CLOCK_NOISE_SECONDS: u64 = 5;
 
-/// The interval at which a visit checks on work of the replica.
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(5);
-
 /// The access to the mailbox at a connected relay.
 #[derive(Clone)]
 pub(super) struct Client {

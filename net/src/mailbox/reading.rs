@@ -14,16 +14,11 @@ use gossipstore_core::{
     wire::WireError,
 };
 
-use super::{
-    client::{Client, POLL_INTERVAL},
-    sync_error::SyncError,
-};
-use crate::{files::FileWriter, replica::SharedReplica, runtime::yield_now::YieldNow};
+use super::{client::Client, sync_error::SyncError};
+use crate::{error::StoreError, files::FileWriter, replica::SharedReplica, runtime::yield_now::YieldNow};
 
-/// How many bytes of values may wait for the disk before more are read, and how often that is
-/// checked before reading goes on anyway.
+/// How many bytes of values may wait for the disk before more are read.
 const UNSAVED_BYTES_MAX: u64 = 8 * 1024 * 1024;
-const DISK_POLLS_MAX: usize = 1_000;
 
 /// What a pass over a pack takes.
 enum Pass<'a> {
@@ -162,14 +157,9 @@ impl Client {
 
     /// Waits while the disk is behind, because values stay in memory until it has them.
     async fn wait_for_disk(&self) {
-        for _ in 0..DISK_POLLS_MAX {
-            let is_behind =
-                |replica: &Replica| !replica.is_durable() && replica.store().pinned_bytes() > UNSAVED_BYTES_MAX;
-            if !self.store.read(is_behind) {
-                return;
-            }
-            self.store.sleep(POLL_INTERVAL).await;
-        }
+        let has_room = |replica: &Replica| replica.is_durable() || replica.store().pinned_bytes() <= UNSAVED_BYTES_MAX;
+        // A device whose disk fails can still read.
+        let _ = self.store.until_stored(has_room).await;
     }
 }
 
@@ -203,16 +193,15 @@ impl<'a> Replay<'a> {
 
     /// Waits until the replica has merged the pack.
     async fn finish(self, vector: &VersionVector) -> Result<(), SyncError> {
-        loop {
-            // Answers to the guest, which does not need them.
-            self.store.import_frames(self.peer)?;
-            let has_merged = |replica: &Replica| (replica.vector().dominates(vector), replica.has_work());
-            match self.store.read(has_merged) {
-                (true, _) => return Ok(()),
-                (false, false) if self.store.import_failed(self.peer) => return Err(SyncError::Refused),
-                (false, false) => return Err(SyncError::Incomplete),
-                (false, true) => self.store.sleep(POLL_INTERVAL).await,
-            }
+        let is_merged = |replica: &Replica| replica.vector().dominates(vector);
+        self.store
+            .until(|replica| is_merged(replica) || !replica.has_work())
+            .await?;
+        match self.store.read(is_merged) {
+            true => Ok(()),
+            _ if self.store.is_closing() => Err(StoreError::Closed.into()),
+            _ if self.store.import_failed(self.peer) => Err(SyncError::Refused),
+            _ => Err(SyncError::Incomplete),
         }
     }
 }

@@ -11,10 +11,7 @@ use gossipstore_core::{
     wire::{WireError, bytes::Reader},
 };
 
-use super::{
-    client::{Client, POLL_INTERVAL},
-    sync_error::SyncError,
-};
+use super::{client::Client, sync_error::SyncError};
 use crate::runtime::yield_now::YieldNow;
 
 /// How many events are recorded before yielding: a few milliseconds of work.
@@ -303,14 +300,8 @@ impl Client {
         let Some(batch) = self.store.read(gated) else {
             return Ok(());
         };
-        while self
-            .store
-            .read(|replica| replica.is_output_gated() && !replica.has_persisted(batch))
-        {
-            self.store.check_storage()?;
-            self.store.sleep(POLL_INTERVAL).await;
-        }
-        Ok(())
+        let is_ungated = |replica: &Replica| !replica.is_output_gated() || replica.has_persisted(batch);
+        Ok(self.store.until_stored(is_ungated).await?)
     }
 
     /// Uploads the next bytes of a pack. With its listing, the pack is complete.

@@ -14,7 +14,7 @@ use crate::{
     endpoint::Endpoints,
     files::Files,
     handle::Handle,
-    replica::{Phase, SharedReplica, StorageAccess},
+    replica::{Phase, SharedReplica},
     runtime::{clock::Clock, timer::Timer, yield_now::YieldNow},
     storage::{
         reads::Loads,
@@ -46,7 +46,7 @@ pub(crate) fn start(
         options.relays
     };
     tracing::info!(name = options.name, id = %replica.id(), keys = replica.len(), "opened a store");
-    let storage = writer.as_mut().map(|writer| StorageAccess::new(writer.storage()));
+    let storage = writer.as_mut().map(|writer| &*writer.storage());
     let replica = Arc::new(SharedReplica::new(
         replica,
         options.roster,

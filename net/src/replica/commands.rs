@@ -1,9 +1,9 @@
 //! Commands, and the callers that wait for them.
 
 use futures::{FutureExt as _, channel::oneshot};
-use gossipstore_core::replica::{Command, CommandId, Input, Outcome, RequestId, WriteBatch};
+use gossipstore_core::replica::{Command, Input, Outcome, RequestId, WriteBatch};
 
-use super::{Phase, SharedReplica};
+use super::{Phase, SharedReplica, waiters::Caller};
 use crate::error::StoreError;
 
 /// A write batch that is visible, and perhaps not durable yet.
@@ -13,26 +13,6 @@ pub struct Executed {
     pub revision: u64,
     /// What the batch has done.
     pub outcome: Outcome,
-}
-
-/// The caller of a command that is not answered yet. Sending fails only if it has dropped its
-/// future.
-#[derive(Debug)]
-pub(super) struct Caller {
-    executed: Option<oneshot::Sender<Executed>>,
-    reply: oneshot::Sender<Result<(), StoreError>>,
-}
-
-impl Caller {
-    pub(super) fn on_executed(&mut self, executed: Executed) {
-        if let Some(sender) = self.executed.take() {
-            let _ = sender.send(executed);
-        }
-    }
-
-    pub(super) fn reply(self, result: Result<(), StoreError>) {
-        let _ = self.reply.send(result);
-    }
 }
 
 impl SharedReplica {
@@ -61,12 +41,7 @@ impl SharedReplica {
     /// See [`Handle::executed`](crate::Handle::executed).
     pub(crate) fn executed(&self) -> Option<impl Future<Output = ()> + use<>> {
         let mut state = self.lock();
-        (state.replica.is_executing() && state.phase == Phase::Open).then(|| {
-            let (waiter, executed) = oneshot::channel();
-            state.execution_waiters.push(waiter);
-            // The sender is dropped when the wait is over.
-            executed.map(drop)
-        })
+        (state.replica.is_executing() && state.phase == Phase::Open).then(|| state.waiters.executed.wait())
     }
 
     fn submit(
@@ -80,9 +55,7 @@ impl SharedReplica {
         // If the store is not open, `reply` is dropped here and the caller gets
         // `StoreError::Closed`.
         if state.phase == Phase::Open {
-            let id = CommandId(state.next_command);
-            state.next_command += 1;
-            state.replies.insert(id, Caller { executed, reply });
+            let id = state.waiters.add_command(Caller { executed, reply });
             state.feed(match request {
                 Some(request) => Input::Request { id, request, command },
                 None => Input::Command { id, command },

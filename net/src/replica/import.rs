@@ -1,8 +1,9 @@
 //! Importing a replica from a file: it is merged through an ordinary session, as with a peer, but
 //! inside this process.
 
-use std::{collections::VecDeque, future::poll_fn, iter, time::Duration};
+use std::{collections::VecDeque, iter, time::Duration};
 
+use futures::future::select;
 use gossipstore_core::{
     cache::Limits,
     disk::{DiskError, DiskReader, Import, Sizes, SnapshotError},
@@ -14,12 +15,9 @@ use gossipstore_core::{
 use crate::{
     error::{ImportError, StoreError},
     replica::SharedReplica,
-    runtime::{timer::Timer, yield_now::YieldNow},
+    runtime::yield_now::YieldNow,
     storage::{loading, loading::ENTRIES_PER_TURN},
 };
-
-/// The pause when neither replica has a frame to send, because a merge or a write is in progress.
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// How long neither replica may send anything before the import is aborted.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -90,22 +88,18 @@ pub(crate) async fn merge(store: &SharedReplica, replica: Replica) -> Result<(),
         // Only own events count as pending, and nobody else may have those of the file.
         store.command(Command::Join, None).await?;
     }
-    let mut timer = Timer::new(store.environment());
-    while !store.read(Replica::is_durable) {
-        store.check_storage()?;
-        wait(&mut timer, store.now()).await;
-    }
-    Ok(())
+    store.until_stored(Replica::is_durable).await
 }
 
 impl ImportPeer {
     async fn merge_into(&mut self, store: &SharedReplica) -> Result<(), StoreError> {
         let mut yield_now = YieldNow::default();
-        let mut timer = Timer::new(store.environment());
         let mut progressed_at = store.now();
         self.feed(Input::writer_up(self.peer), progressed_at);
         // The import is complete once the store has applied every event of the file.
-        while !store.read(|replica| replica.vector().dominates(self.replica.vector())) {
+        let vector = self.replica.vector().clone();
+        let is_merged = || store.read(|replica| replica.vector().dominates(&vector));
+        while !is_merged() {
             let now = store.now();
             let mut has_progressed = false;
             while let Some(frame) = self.frames.pop_front() {
@@ -114,6 +108,7 @@ impl ImportPeer {
                 store.feed_import(Input::Received { peer, frame });
             }
             store.feed_import(Input::Drained { peer: self.peer });
+            let input = store.next_input();
             if store.import_failed(self.peer) {
                 return Err(StoreError::MergeFailed);
             }
@@ -125,13 +120,18 @@ impl ImportPeer {
             if self.replica.poll_timeout().is_some_and(|at| at <= now) {
                 self.feed(Input::Tick, now);
             }
-            if has_progressed {
+            if has_progressed || !self.frames.is_empty() || self.replica.has_work() {
                 progressed_at = now;
                 yield_now.wait().await;
             } else if now > progressed_at + STALL_TIMEOUT {
                 return Err(StoreError::MergeFailed);
-            } else {
-                wait(&mut timer, now).await;
+            } else if !is_merged() {
+                // A merge or a write is in progress, or a replica waits for its timer.
+                let timeout = self
+                    .replica
+                    .poll_timeout()
+                    .map(|at| Duration::from_millis(at.0.saturating_sub(now.0).max(1)));
+                select(input, store.sleep(timeout.unwrap_or(STALL_TIMEOUT).min(STALL_TIMEOUT))).await;
             }
         }
         Ok(())
@@ -152,9 +152,4 @@ impl ImportPeer {
             }
         }
     }
-}
-
-async fn wait(timer: &mut Timer, now: Timestamp) {
-    timer.set(Some(now + POLL_INTERVAL), now);
-    poll_fn(|cx| timer.poll(cx)).await;
 }

@@ -1,17 +1,14 @@
 //! Loading values that are not in memory, from the storage or from peers.
 
-use std::{collections::VecDeque, future::Future, sync::Arc};
-
-use futures::{FutureExt as _, channel::oneshot};
 use gossipstore_core::{
     id::{Dot, Peer},
     replica::{Input, Replica, ValueRef},
 };
 
-use super::{SharedReplica, State};
+use super::{SharedReplica, waiters::Awaited};
 use crate::storage::{
-    StorageError, StorageReader, reads,
-    reads::{Load, Loaded, Values},
+    StorageError, reads,
+    reads::{Loaded, Values},
 };
 
 /// About how many bytes of the values that one read has loaded are kept in memory. The replica
@@ -56,33 +53,25 @@ impl SharedReplica {
 
     /// Reads values from the storage.
     pub(crate) fn load(&self, refs: Vec<ValueRef>) -> impl Future<Output = Result<Vec<Loaded>, StorageError>> + use<> {
-        reads::load(self.lock().reader(), refs)
+        reads::load(self.lock().disk.reader(), refs)
     }
 
     /// Has the replica ask peers for values that the storage does not have. Resolves when the
     /// values are here, or when no linked peer has them.
     pub(crate) fn fetch(&self, dots: Vec<Dot>) -> impl Future<Output = ()> + use<> {
-        let receiver = {
-            let mut state = self.lock();
-            let values = dots.iter().map(|dot| (*dot, None)).collect();
-            state.feed(Input::Loaded { peer: None, values });
-            state.feed(Input::AwaitValues { dots: dots.clone() });
-            state.wait_for(Awaited::Some(dots))
-        };
+        let state = &mut *self.lock();
+        let values = dots.iter().map(|dot| (*dot, None)).collect();
+        state.feed(Input::Loaded { peer: None, values });
+        state.feed(Input::AwaitValues { dots: dots.clone() });
         self.node.wake();
-        // The sender is dropped when the wait is over, so there is no value to return.
-        receiver.map(drop)
+        state.waiters.values(Awaited::Some(dots), &state.replica)
     }
 
     /// Resolves when all values that are being fetched are here, or when no linked peer has the
     /// rest.
     pub(crate) fn fetch_all(&self) -> impl Future<Output = ()> + use<> {
-        self.lock().wait_for(Awaited::All).map(drop)
-    }
-
-    /// Takes the requested loads, for the node to run.
-    pub(crate) fn take_loads(&self) -> VecDeque<Load> {
-        std::mem::take(&mut self.lock().loads)
+        let state = &mut *self.lock();
+        state.waiters.values(Awaited::All, &state.replica)
     }
 
     /// Handles the values that a load has read for a session. `None` stands for a value that the
@@ -91,43 +80,5 @@ impl SharedReplica {
         let values = loaded.into_iter().map(|(value_ref, value)| (value_ref.dot, value));
         let (peer, values) = (Some(peer), values.collect());
         self.feed(Input::Loaded { peer, values });
-    }
-}
-
-/// The values that a reader waits for.
-#[derive(Debug)]
-pub(super) enum Awaited {
-    /// The values of these entries.
-    Some(Vec<Dot>),
-    /// All values that are being fetched.
-    All,
-}
-
-impl State {
-    fn wait_for(&mut self, awaited: Awaited) -> oneshot::Receiver<()> {
-        let (sender, receiver) = oneshot::channel();
-        self.value_waiters.push((awaited, sender));
-        self.wake_value_waiters();
-        receiver
-    }
-
-    /// Resolves the readers whose values have arrived, or that no linked peer or mailbox has.
-    pub(super) fn wake_value_waiters(&mut self) {
-        let (replica, is_reading) = (&self.replica, self.mailbox_reads > 0);
-        self.value_waiters.retain(|(awaited, _)| match awaited {
-            Awaited::Some(dots) => dots
-                .iter()
-                .any(|dot| replica.is_awaited(dot) || is_reading && replica.store().is_deferred(dot)),
-            Awaited::All => replica.is_fetching() || is_reading && replica.store().deferred_count() > 0,
-        });
-    }
-
-    pub(super) fn load(&mut self, peer: Peer, refs: Vec<ValueRef>) {
-        let reader = self.reader();
-        self.loads.push_back(Load { peer, refs, reader });
-    }
-
-    fn reader(&self) -> Option<Arc<dyn StorageReader>> {
-        self.storage.as_ref().map(|storage| Arc::clone(&storage.reader))
     }
 }

@@ -10,13 +10,7 @@ use std::{
 };
 
 use futures::future::select;
-use gossipstore_core::{
-    id::Peer,
-    membership::Credential,
-    replica::{CommandError, Input, StorageFailure},
-    roster::Envelope,
-    wire::Message,
-};
+use gossipstore_core::{id::Peer, membership::Credential, replica::Input, roster::Envelope, wire::Message};
 use libp2p::PeerId;
 
 use super::{LinkedPeer, PathReport, Phase, SharedReplica, State, trace::MessageDirection};
@@ -30,6 +24,8 @@ pub(super) struct LocalPeer {
     waker: Option<Waker>,
     /// The name under which the progress of an import is reported, if it is.
     pub(super) name: Option<String>,
+    /// Whether the store's replica has refused one of its frames.
+    pub(super) is_refused: bool,
 }
 
 impl LocalPeer {
@@ -38,7 +34,7 @@ impl LocalPeer {
         self.wake();
     }
 
-    fn send_gossip(&mut self, envelope: &[u8]) {
+    pub(super) fn send_gossip(&mut self, envelope: &[u8]) {
         self.envelopes.push_back(envelope.into());
         self.wake();
     }
@@ -64,31 +60,14 @@ impl State {
         if self.phase != Phase::Open {
             return Err(StoreError::Closed);
         }
-        // Members are numbered upwards from 0, so these count downwards from the maximum. No number
-        // is used twice, because the task of an earlier link may end after a new one was made.
-        self.last_local.0 -= 1;
-        let peer = peer.unwrap_or(self.last_local);
-        self.locals.insert(peer, local);
-        Ok(peer)
+        Ok(self.links.add_local(peer, local))
     }
 
-    pub(super) fn has_local_members(&self) -> bool {
-        self.locals.keys().any(|peer| self.peers.contains_key(peer))
-    }
-
-    /// Passes an envelope to the members in this process, except the one that it came from. Returns
-    /// whether there are any, and it is new to them.
-    pub(super) fn gossip_to_locals(&mut self, from: Option<Peer>, envelope: &[u8]) -> bool {
-        let is_new = self.has_local_members() && self.seen_by_locals.insert(Envelope::invariant(envelope));
-        let is_target = |peer: &Peer| is_new && Some(*peer) != from && self.peers.contains_key(peer);
-        for peer in self.locals.keys().copied().filter(is_target).collect::<Vec<_>>() {
-            self.locals
-                .get_mut(&peer)
-                .into_iter()
-                .for_each(|local| local.send_gossip(envelope));
+    /// Passes an envelope to the members in this process, except the one that it came from.
+    pub(super) fn gossip_to_locals(&mut self, from: Option<Peer>, envelope: &[u8]) {
+        for peer in self.links.gossip_to_locals(from, envelope) {
             self.trace(peer, MessageDirection::Sent, envelope);
         }
-        is_new
     }
 }
 
@@ -117,46 +96,22 @@ impl SharedReplica {
     /// Takes the frames that the store's replica has for it.
     pub(crate) fn import_frames(&self, peer: Peer) -> Result<VecDeque<Vec<u8>>, StoreError> {
         let mut state = self.lock();
-        let frames = state
-            .locals
-            .get_mut(&peer)
-            .map(|local| std::mem::take(&mut local.frames));
+        let frames = state.links.local(peer).map(|local| std::mem::take(&mut local.frames));
         frames.filter(|_| state.phase == Phase::Open).ok_or(StoreError::Closed)
     }
 
     /// Returns whether the store's replica has refused one of its frames.
     pub(crate) fn import_failed(&self, peer: Peer) -> bool {
-        self.lock().violations.contains(&peer)
+        self.lock().links.local(peer).is_some_and(|local| local.is_refused)
     }
 
     /// Removes an imported replica.
     pub(crate) fn end_import(&self, peer: Peer) {
         let mut state = self.lock();
         state.feed(Input::PeerDown { peer });
-        state.locals.remove(&peer);
-        state.violations.retain(|other| *other != peer);
+        state.links.remove_local(peer);
         drop(state);
         self.node.wake();
-    }
-
-    /// Fails if the store is closed or the storage is failing, so that visible writes will not
-    /// become durable soon.
-    pub(crate) fn check_storage(&self) -> Result<(), StoreError> {
-        if self.is_closing() {
-            return Err(StoreError::Closed);
-        }
-        self.lock()
-            .storage_problem
-            .clone()
-            .map_or(Ok(()), |failure| Err(CommandError::NotDurable(failure).into()))
-    }
-
-    /// Fails if there is a storage, and it is failing. A store that has lost its storage goes on in
-    /// memory.
-    pub(crate) fn check_disk(&self, error: fn(StorageFailure) -> CommandError) -> Result<(), StoreError> {
-        let state = self.lock();
-        let failure = state.storage_problem.clone().filter(|_| state.storage.is_some());
-        failure.map_or(Ok(()), |failure| Err(error(failure).into()))
     }
 }
 
@@ -212,7 +167,7 @@ impl LocalConnection {
                 target.receive_frame(sender, &frame);
             }
             for message in messages {
-                target.receive_gossip(sender, message);
+                target.receive_gossip(sender, &message);
             }
             source.receive(peer, Input::Drained { peer });
             // Without waiting for a timer, which a test may have replaced.
@@ -235,23 +190,22 @@ type FramesAndMessages = (VecDeque<Vec<u8>>, VecDeque<Vec<u8>>);
 
 impl SharedReplica {
     /// Takes an envelope from a replica in this process, and forwards it if it is new and valid.
-    pub(super) fn receive_gossip(&self, sender: Peer, mut bytes: Vec<u8>) {
+    pub(super) fn receive_gossip(&self, sender: Peer, bytes: &[u8]) {
         let mut state = self.lock();
-        let Some(envelope) = Envelope::parse(&bytes)
+        let Some(envelope) = Envelope::parse(bytes)
             .ok()
             .filter(|envelope| state.roster.is_in_turn(sender, envelope))
         else {
             return;
         };
-        state.count_gossip(sender, MessageDirection::Received, &bytes, bytes.len());
-        if state.seen_by_locals.contains(Envelope::invariant(&bytes)) {
+        state.count_gossip(sender, MessageDirection::Received, bytes, bytes.len());
+        if state.links.have_locals_seen(bytes) {
             return;
         }
-        let Ok(messages) = state.roster.open_envelope(sender, &envelope, state.peers.len() > 1) else {
+        let is_forwarded = state.links.peers().len() > 1;
+        let Ok((messages, bytes)) = state.open_envelope(sender, &envelope, bytes, is_forwarded) else {
             return;
         };
-        state.roster.stamp(&mut bytes);
-        state.gossip_to_locals(Some(sender), &bytes);
         state.gossip_to_network(bytes);
         for message in messages {
             state.feed(Input::Gossiped {
@@ -281,7 +235,7 @@ impl SharedReplica {
 
     /// Does nothing if the member is removed already.
     pub(super) fn remove_member(&self, peer: Peer, has_left: bool) {
-        let Some(mut local) = self.lock().locals.remove(&peer) else {
+        let Some(mut local) = self.lock().links.remove_local(peer) else {
             return;
         };
         local.wake();
@@ -292,7 +246,7 @@ impl SharedReplica {
     /// Takes the next frame for a replica in this process, if it is about the membership log.
     fn take_log_frame(&self, peer: Peer) -> Option<Vec<u8>> {
         let mut state = self.lock();
-        let frames = &mut state.locals.get_mut(&peer)?.frames;
+        let frames = &mut state.links.local(peer)?.frames;
         matches!(Message::parse(frames.front()?), Ok(Message::Log(_))).then(|| frames.pop_front())?
     }
 
@@ -306,7 +260,7 @@ impl SharedReplica {
             self.node.wake();
         }
         // A store that is being closed still sends its last writes.
-        let Some(local) = state.locals.get_mut(&peer).filter(|_| phase != Phase::Superseded) else {
+        let Some(local) = state.links.local(peer).filter(|_| phase != Phase::Superseded) else {
             return Poll::Ready(None);
         };
         let messages = std::mem::take(&mut local.envelopes);
@@ -319,7 +273,7 @@ impl SharedReplica {
         }
         let frames = std::mem::take(&mut local.frames);
         let bytes: usize = frames.iter().chain(&messages).map(Vec::len).sum();
-        if let Some(linked) = state.link_mut(peer) {
+        if let Some(linked) = state.links.get_mut(peer) {
             linked.bytes_out += bytes as u64;
         }
         Poll::Ready(Some((frames, messages)))
@@ -339,7 +293,7 @@ impl SharedReplica {
     /// continues the work.
     fn deliver(&self, peer: Peer, bytes: usize, handle: impl FnOnce(&mut State)) {
         let mut state = self.lock();
-        let Some(linked) = state.link_mut(peer) else {
+        let Some(linked) = state.links.get_mut(peer) else {
             return;
         };
         linked.bytes_in += bytes as u64;

@@ -1,6 +1,6 @@
 //! The state that the task for mailboxes shares with the node and the status.
 
-use std::sync::Arc;
+use std::{fmt, sync::Arc};
 
 use gossipstore_core::{
     causality::VersionVector,
@@ -14,6 +14,8 @@ use crate::{
     status::{MailboxState, MailboxStatus, RelayState, RelayStatus},
     storage::{MaybeSend, MaybeSync, Pending},
 };
+
+const DISCONNECTED: &str = "the application has disconnected the store; call `reconnect`";
 
 /// The mailbox at a connected relay, for other tasks than the one that keeps it up to date.
 pub(crate) trait ConnectedMailbox: MaybeSend + MaybeSync {
@@ -36,11 +38,56 @@ pub(crate) struct MailboxReport {
     pub(crate) error: Option<String>,
 }
 
+/// The relays of a store and their mailboxes, as their tasks have last reported them.
+#[derive(Default)]
+pub(super) struct RelayView {
+    status: Vec<RelayStatus>,
+    mailboxes: Vec<MailboxReport>,
+    connected: Vec<Arc<dyn ConnectedMailbox>>,
+}
+
+impl RelayView {
+    pub(super) fn new(status: Vec<RelayStatus>) -> Self {
+        Self {
+            status,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn status(&self) -> &[RelayStatus] {
+        &self.status
+    }
+
+    pub(super) fn has_mailboxes(&self) -> bool {
+        !self.mailboxes.is_empty()
+    }
+
+    pub(super) fn connected(&self) -> &[Arc<dyn ConnectedMailbox>] {
+        &self.connected
+    }
+
+    pub(super) fn set_disconnected(&mut self, is_disconnected: bool) {
+        for relay in &mut self.status {
+            relay.fail(DISCONNECTED);
+            if !is_disconnected {
+                relay.state = RelayState::Connecting;
+                relay.error = None;
+            }
+        }
+    }
+}
+
+impl fmt::Debug for RelayView {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RelayView").finish_non_exhaustive()
+    }
+}
+
 impl SharedReplica {
     pub(crate) fn set_mailbox_status(&self, mailboxes: Vec<MailboxReport>) {
         let mut state = self.lock();
-        if state.phase == Phase::Open && state.mailboxes != mailboxes {
-            state.mailboxes = mailboxes;
+        if state.phase == Phase::Open && state.relays.mailboxes != mailboxes {
+            state.relays.mailboxes = mailboxes;
             state.subscribers.notify(&NodeEvent::StatusChanged);
         }
     }
@@ -48,10 +95,10 @@ impl SharedReplica {
     pub(crate) fn set_connected_mailboxes(&self, mailboxes: Vec<Arc<dyn ConnectedMailbox>>) {
         let mut state = self.lock();
         if state.phase == Phase::Open {
-            state.files.mailboxes = mailboxes;
+            state.relays.connected = mailboxes;
             state.files.last_source = None;
             state.files.notify();
-            state.members_waiter = None;
+            state.waiters.members.notify();
             state.subscribers.notify(&NodeEvent::StatusChanged);
         }
     }
@@ -59,7 +106,7 @@ impl SharedReplica {
     /// Returns the number of mailboxes, and those that are connected.
     pub(crate) fn connected_mailboxes(&self) -> (usize, Vec<Arc<dyn ConnectedMailbox>>) {
         let state = self.lock();
-        (state.mailboxes.len(), state.files.mailboxes.clone())
+        (state.relays.mailboxes.len(), state.relays.connected.clone())
     }
 
     /// Returns whether the first attempt to reach the relay of a mailbox is under way.
@@ -69,10 +116,12 @@ impl SharedReplica {
             mailbox.error.is_some()
                 && !state
                     .relays
+                    .status
                     .iter()
                     .any(|relay| relay.address == mailbox.relay && relay.state == RelayState::Connected)
         };
-        state.mailboxes.len() > state.files.mailboxes.len() + state.mailboxes.iter().filter(is_failed).count()
+        state.relays.mailboxes.len()
+            > state.relays.connected.len() + state.relays.mailboxes.iter().filter(is_failed).count()
             && !state.network.settings.is_disconnected
             && state.phase == Phase::Open
     }
@@ -80,16 +129,21 @@ impl SharedReplica {
     /// Notes that a mailbox is being read, or not any more. Readers wait for the values that it
     /// has.
     pub(crate) fn set_reading_mailbox(&self, is_reading: bool) {
-        let mut state = self.lock();
-        state.mailbox_reads = state
-            .mailbox_reads
-            .saturating_add_signed(if is_reading { 1 } else { -1 });
-        state.wake_value_waiters();
+        let state = &mut *self.lock();
+        state.waiters.set_reading_mailbox(is_reading, &state.replica);
     }
 
     /// Returns the status of the relays.
     pub(crate) fn relays(&self) -> Vec<RelayStatus> {
-        self.lock().relays.clone()
+        self.lock().relays.status.clone()
+    }
+
+    pub(crate) fn set_relay_status(&self, relays: Vec<RelayStatus>) {
+        let mut state = self.lock();
+        if state.relays.status != relays && !state.network.settings.is_disconnected && state.phase != Phase::Closed {
+            state.relays.status = relays;
+            state.subscribers.notify(&NodeEvent::StatusChanged);
+        }
     }
 
     /// Changes the status of a relay, for a visitor.
@@ -104,13 +158,17 @@ impl SharedReplica {
     /// Returns whether a writer is linked.
     pub(crate) fn has_writers(&self) -> bool {
         let state = self.lock();
-        state.peers.keys().any(|peer| state.is_writer(*peer))
+        state.links.peers().keys().any(|peer| state.is_writer(*peer))
     }
 
     /// Returns whether a session with a member is bringing data.
     pub(crate) fn is_receiving(&self) -> bool {
         let state = self.lock();
-        state.peers.keys().any(|peer| state.replica.staged_bytes(*peer) > 0)
+        state
+            .links
+            .peers()
+            .keys()
+            .any(|peer| state.replica.staged_bytes(*peer) > 0)
     }
 }
 
@@ -131,13 +189,17 @@ impl State {
             },
             error: mailbox.error.clone(),
         };
-        self.mailboxes.iter().map(status).collect()
+        self.relays.mailboxes.iter().map(status).collect()
     }
 
     /// Returns the number of this device's events that no mailbox holds. Until a mailbox has been
     /// read, these are the events that neither a mailbox nor a member has ever confirmed.
     pub(super) fn uncopied_count(&self) -> usize {
-        let lists = self.mailboxes.iter().filter_map(|mailbox| mailbox.stored.as_ref());
+        let lists = self
+            .relays
+            .mailboxes
+            .iter()
+            .filter_map(|mailbox| mailbox.stored.as_ref());
         let missing = |author: AuthorId| {
             let stored = lists.clone().map(|stored| stored.get(&author)).max()?;
             Some(self.replica.vector().get(&author).saturating_sub(stored))

@@ -8,6 +8,7 @@ mod commands;
 pub(crate) mod events;
 pub(crate) mod files;
 pub(crate) mod import;
+mod links;
 pub(crate) mod loads;
 pub(crate) mod local_peers;
 pub(crate) mod mailboxes;
@@ -20,30 +21,25 @@ mod roster;
 pub(crate) mod simulated_node;
 mod status;
 pub(crate) mod trace;
+mod waiters;
 
 use std::{
-    collections::{HashMap, VecDeque},
-    future::Future,
-    sync::{Arc, Mutex, MutexGuard, atomic::AtomicBool},
+    sync::{Mutex, MutexGuard, atomic::AtomicBool},
     task::Context,
     time::Duration,
 };
 
-use futures::{channel::oneshot, task::AtomicWaker};
+use futures::{FutureExt as _, future::OptionFuture, task::AtomicWaker};
 use gossipstore_core::{
-    disk::Preview,
-    id::Peer,
-    ordered::OrderedMap,
-    replica::{BatchId, CommandId, Input, Replica, StorageFailure},
+    replica::{Input, Replica},
     roster::Roster,
-    store::Batch,
     time::Timestamp,
 };
 
 pub use self::commands::Executed;
 use self::{
-    commands::Caller, files::FileState, loads::Awaited, local_peers::LocalPeer, mailboxes::MailboxReport,
-    network::NetworkState, outgoing::OutgoingQueue, trace::Trace,
+    files::FileState, links::Links, mailboxes::RelayView, network::NetworkState, outgoing::OutgoingQueue,
+    persistence::DiskState, trace::Trace, waiters::Waiters,
 };
 pub(crate) use self::{
     outgoing::Outgoing,
@@ -51,11 +47,10 @@ pub(crate) use self::{
 };
 use crate::{
     error::StoreError,
-    gossip::SeenCache,
     replica::events::{Events, NodeEvent, Subscribers, WatchedPrefixes},
     runtime::{clock::Clock, environment::Environment},
-    status::{Refusals, RelayStatus, Status, StorageKind},
-    storage::{Pending, Storage, StorageReader, reads::Load},
+    status::{RelayStatus, Status},
+    storage::{Pending, Storage},
 };
 
 /// The life cycle of an open store.
@@ -81,78 +76,24 @@ pub(crate) struct SharedReplica {
     is_driver_woken: AtomicBool,
 }
 
-/// The access to the storage, which holds the values that are not in memory.
-#[derive(Debug)]
-pub(crate) struct StorageAccess {
-    pub(crate) kind: StorageKind,
-    pub(crate) reader: Arc<dyn StorageReader>,
-}
-
-impl StorageAccess {
-    pub(crate) fn new(storage: &dyn Storage) -> Self {
-        Self {
-            kind: storage.kind(),
-            reader: storage.reader().into(),
-        }
-    }
-}
-
 #[derive(Debug)]
 struct State {
     replica: Replica,
     roster: Roster,
     clock: Clock,
-    /// The storage. `None` if the data is in memory only.
-    storage: Option<StorageAccess>,
-    /// Batches for the storage writer.
-    batches: Vec<(BatchId, Batch)>,
-    /// A preview for the storage writer.
-    preview: Option<Preview>,
-    /// Values that have to be read from the storage.
-    loads: VecDeque<Load>,
-    /// Readers that wait for values to be fetched from peers.
-    value_waiters: Vec<(Awaited, oneshot::Sender<()>)>,
-    /// How many mailboxes are being read. They may bring values that readers wait for.
-    mailbox_reads: usize,
-    files: FileState,
-    /// Callers that wait until a batch is durable, oldest first.
-    durable_waiters: VecDeque<(BatchId, oneshot::Sender<()>)>,
-    /// Why nothing can be stored at present, or why the data is in memory only.
-    storage_problem: Option<StorageFailure>,
-    last_batch: Option<BatchId>,
     phase: Phase,
-    next_command: u64,
-    replies: HashMap<CommandId, Caller>,
-    /// Readers that wait until all commands are executed.
-    execution_waiters: Vec<oneshot::Sender<()>>,
-    close_waiters: Vec<oneshot::Sender<()>>,
+    disk: DiskState,
+    files: FileState,
+    links: Links,
     outgoing: OutgoingQueue,
+    relays: RelayView,
+    network: NetworkState,
+    waiters: Waiters,
     subscribers: Subscribers,
     /// How often visible data has changed.
     revision: u64,
-    /// The links that the roster has authorized.
-    peers: OrderedMap<Peer, LinkedPeer>,
-    /// The other links, and when they are closed.
-    candidates: OrderedMap<Peer, (LinkedPeer, Timestamp)>,
-    /// When gossip was last signed.
-    signed_at: Timestamp,
-    /// The task that closes finished invitations.
-    members_waiter: Option<oneshot::Sender<()>>,
     /// Whether the writers lack own writes that this device may no longer send.
     has_rejected_writes: bool,
-    /// The replicas in this process that are linked without a network.
-    locals: OrderedMap<Peer, LocalPeer>,
-    last_local: Peer,
-    /// The gossip messages that these have got.
-    seen_by_locals: SeenCache,
-    relays: Vec<RelayStatus>,
-    mailboxes: Vec<MailboxReport>,
-    network: NetworkState,
-    refused: Refusals,
-    /// The senders of refused frames, until the driver takes them with
-    /// [`SharedReplica::take_violations`]. At most one entry for each frame received between two
-    /// calls.
-    violations: Vec<Peer>,
     /// The tick of the replica for which the node's timer is set.
     armed_timeout: Option<Timestamp>,
     /// `None` while nobody listens.
@@ -165,7 +106,7 @@ impl SharedReplica {
         replica: Replica,
         roster: Roster,
         clock: Clock,
-        storage: Option<StorageAccess>,
+        storage: Option<&dyn Storage>,
         relays: Vec<RelayStatus>,
     ) -> Self {
         let has_relays = !relays.is_empty();
@@ -175,37 +116,17 @@ impl SharedReplica {
                 replica,
                 roster,
                 clock,
-                storage,
-                batches: Vec::new(),
-                preview: None,
-                loads: VecDeque::new(),
-                value_waiters: Vec::new(),
-                mailbox_reads: 0,
-                files: FileState::default(),
-                durable_waiters: VecDeque::new(),
-                storage_problem: None,
-                last_batch: None,
                 phase: Phase::Open,
-                next_command: 0,
-                replies: HashMap::new(),
-                execution_waiters: Vec::new(),
-                close_waiters: Vec::new(),
+                disk: DiskState::new(storage),
+                files: FileState::default(),
+                links: Links::default(),
                 outgoing: OutgoingQueue::default(),
+                relays: RelayView::new(relays),
+                network: NetworkState::default(),
+                waiters: Waiters::default(),
                 subscribers: Subscribers::default(),
                 revision: 0,
-                peers: OrderedMap::new(),
-                candidates: OrderedMap::new(),
-                signed_at: Timestamp::default(),
-                members_waiter: None,
                 has_rejected_writes: false,
-                locals: OrderedMap::new(),
-                last_local: Peer(u64::MAX),
-                seen_by_locals: SeenCache::default(),
-                refused: Refusals::default(),
-                violations: Vec::new(),
-                relays,
-                mailboxes: Vec::new(),
-                network: NetworkState::default(),
                 armed_timeout: None,
                 trace: None,
             }),
@@ -250,6 +171,31 @@ impl SharedReplica {
         Ok(())
     }
 
+    /// Resolves when the replica has handled its next input, or when the node ends.
+    pub(crate) fn next_input(&self) -> impl Future<Output = ()> + Unpin + use<> {
+        self.lock().waiters.input.wait()
+    }
+
+    /// Waits until a condition holds. Fails if the store is closed first.
+    pub(crate) async fn until(&self, holds: impl Fn(&Replica) -> bool) -> Result<(), StoreError> {
+        self.until_decided(|state| holds(&state.replica).then_some(Ok(())))
+            .await
+    }
+
+    async fn until_decided(&self, check: impl Fn(&State) -> Option<Result<(), StoreError>>) -> Result<(), StoreError> {
+        loop {
+            let input = {
+                let mut state = self.lock();
+                match check(&state) {
+                    Some(result) => return result,
+                    None if state.phase != Phase::Open => return Err(StoreError::Closed),
+                    None => state.waiters.input.wait(),
+                }
+            };
+            input.await;
+        }
+    }
+
     pub(crate) fn revision(&self) -> u64 {
         self.lock().revision
     }
@@ -268,22 +214,15 @@ impl SharedReplica {
     }
 
     pub(crate) fn close(&self) -> impl Future<Output = ()> + 'static {
-        let (waiter, closed) = oneshot::channel();
-        {
-            let mut state = self.lock();
-            if state.phase == Phase::Open {
-                state.phase = Phase::Closing;
-                state.locals.values_mut().for_each(LocalPeer::wake);
-            }
-            if state.phase != Phase::Closed {
-                state.close_waiters.push(waiter);
-            }
+        let mut state = self.lock();
+        if state.phase == Phase::Open {
+            state.phase = Phase::Closing;
+            state.links.wake_locals();
         }
+        let closed = (state.phase != Phase::Closed).then(|| state.waiters.closed.wait());
+        drop(state);
         self.wake_all();
-        async move {
-            // An error means that the sender was dropped: the store is closed.
-            let _ = closed.await;
-        }
+        OptionFuture::from(closed).map(drop)
     }
 
     /// Ends the node at once because another process has taken over the storage. Pending writes
@@ -295,14 +234,10 @@ impl SharedReplica {
                 return;
             }
             state.phase = Phase::Superseded;
-            state.locals.values_mut().for_each(LocalPeer::wake);
+            state.links.wake_locals();
             state.outgoing.clear();
             state.files.end();
-            state.value_waiters.clear();
-            state.execution_waiters.clear();
-            for (_, caller) in state.replies.drain() {
-                caller.reply(Err(StoreError::Superseded));
-            }
+            state.waiters.supersede();
         }
         self.wake_all();
     }
@@ -370,17 +305,11 @@ impl SharedReplica {
     pub(crate) fn on_node_ended(&self) {
         let mut state = self.lock();
         state.phase = Phase::Closed;
-        state.peers.clear();
-        state.candidates.clear();
-        state.relays.clear();
-        state.mailboxes.clear();
+        state.links.clear();
+        state.relays = RelayView::default();
         state.outgoing.clear();
         state.files.end();
-        state.replies.clear();
-        state.execution_waiters.clear();
-        state.value_waiters.clear();
-        state.durable_waiters.clear();
-        state.close_waiters.clear();
+        state.waiters = Waiters::default();
         state.subscribers.notify(&NodeEvent::StatusChanged);
         state.subscribers.end();
         drop(state);
@@ -398,11 +327,7 @@ impl State {
     /// Returns whether there is something to do for the node.
     fn has_work(&self) -> bool {
         // A long command may leave work even if no peer is linked.
-        self.outgoing.has_new()
-            || !self.batches.is_empty()
-            || self.preview.is_some()
-            || !self.loads.is_empty()
-            || self.replica.has_work()
+        self.outgoing.has_new() || self.disk.has_work() || self.replica.has_work()
     }
 
     fn needs_earlier_tick(&self) -> bool {

@@ -13,13 +13,11 @@ use web_time::Instant;
 
 use super::{Outgoing, Phase, SharedReplica, State, events::NodeEvent, peer_numbers::PeerNumbers};
 use crate::{
-    link::rate_limit::Cost, options::Token, runtime::pace::Pace, status::RelayState, transport::address::RelayAddress,
+    link::rate_limit::Cost, options::Token, runtime::pace::Pace, status::Refusals, transport::address::RelayAddress,
 };
 
 /// A relay reports whole seconds, and its answer takes time. A smaller difference is no difference.
 const CLOCK_TOLERANCE_MS: u64 = 5_000;
-
-const DISCONNECTED: &str = "the application has disconnected the store; call `reconnect`";
 
 /// How a store wants to use the network.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -50,8 +48,7 @@ pub(super) struct NetworkState {
     work_source: Option<Peer>,
     /// The time of that work, until the driver has charged it to the peer's rate limit.
     uncharged: Option<(Peer, Duration)>,
-    /// The members whose links have waited too long for their authorization.
-    pub(super) overdue: Vec<PeerId>,
+    pub(super) refused: Refusals,
     /// The times of the relays, and the own uptime at that moment.
     relay_times: Vec<Timestamp>,
     relay_times_at: Duration,
@@ -85,11 +82,8 @@ impl SharedReplica {
             let was_disconnected = std::mem::replace(&mut state.network.settings.is_disconnected, is_disconnected);
             // At once, so that no upload begins while the connections close, and so that a call
             // right after the end waits for the relays.
-            for relay in state.relays.iter_mut().filter(|_| was_disconnected != is_disconnected) {
-                relay.fail(DISCONNECTED);
-                if !is_disconnected {
-                    (relay.state, relay.error) = (RelayState::Connecting, None);
-                }
+            if was_disconnected != is_disconnected {
+                state.relays.set_disconnected(is_disconnected);
             }
         }
         self.update_settings(|settings| settings.network_changes += 1);
@@ -187,16 +181,13 @@ impl SharedReplica {
 
     /// Returns the members whose links have waited too long for their authorization.
     pub(crate) fn take_overdue_links(&self) -> Vec<PeerId> {
-        std::mem::take(&mut self.lock().network.overdue)
+        self.lock().links.take_overdue()
     }
 
     /// Returns the sender of each frame that the replica has refused since the last call. The
     /// replica may refuse an input long after it was given.
     pub(crate) fn take_violations(&self) -> Vec<Peer> {
-        let state = &mut *self.lock();
-        let locals = &state.locals;
-        let from_members = state.violations.extract_if(.., |peer| !locals.contains_key(peer));
-        from_members.collect()
+        self.lock().links.take_violations()
     }
 
     /// Returns the next frame or message to send.
@@ -223,10 +214,7 @@ impl SharedReplica {
 
 impl State {
     pub(super) fn has_work_for_driver(&self) -> bool {
-        !self.outgoing.is_empty()
-            || !self.violations.is_empty()
-            || !self.network.overdue.is_empty()
-            || self.network.uncharged.is_some()
+        !self.outgoing.is_empty() || self.links.has_work_for_driver() || self.network.uncharged.is_some()
     }
 
     /// Tells the replica the time of the relay whose clock is nearest to its own.

@@ -1,11 +1,15 @@
 //! The frames and gossip messages that wait for the driver to send them.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, time::Duration};
 
 use gossipstore_core::{
     id::Peer,
     roster::{Envelope, Roster},
+    time::Timestamp,
 };
+
+/// The shortest time between two signatures of gossip. Messages that wait share the next one.
+const SIGN_INTERVAL: Duration = Duration::from_millis(1);
 
 /// How many bytes of gossip messages may wait for the driver: tens of thousands of small writes, or
 /// about a hundred of the largest ones that are gossiped at all. Further messages are dropped.
@@ -29,6 +33,7 @@ pub(super) struct OutgoingQueue {
     unsigned: VecDeque<Vec<u8>>,
     /// Whether the node has yet to learn that there are some.
     has_new: bool,
+    signed_at: Timestamp,
     /// The total length of the waiting gossip messages and envelopes.
     broadcast_bytes: usize,
 }
@@ -51,6 +56,15 @@ impl OutgoingQueue {
 
     pub(super) fn has_unsigned(&self) -> bool {
         !self.unsigned.is_empty()
+    }
+
+    /// Returns when the waiting messages are to be signed.
+    pub(super) fn sign_at(&self) -> Option<Timestamp> {
+        self.has_unsigned().then(|| self.signed_at + SIGN_INTERVAL)
+    }
+
+    pub(super) fn on_signed(&mut self, now: Timestamp) {
+        self.signed_at = now;
     }
 
     /// Takes as many messages of the replica as fit an envelope, and signs them.
@@ -101,10 +115,7 @@ impl OutgoingQueue {
 
 #[cfg(test)]
 mod tests {
-    use gossipstore_core::{
-        membership::{Membership, Secret},
-        time::Timestamp,
-    };
+    use gossipstore_core::membership::{Membership, Secret};
 
     use super::*;
 

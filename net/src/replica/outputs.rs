@@ -8,7 +8,7 @@ use gossipstore_core::{
     sync::SessionError,
 };
 
-use super::{Executed, Outgoing, State, events::NodeEvent, local_peers::LocalPeer, trace::MessageDirection};
+use super::{Executed, Outgoing, State, events::NodeEvent, trace::MessageDirection};
 use crate::error::StoreError;
 
 impl State {
@@ -27,46 +27,32 @@ impl State {
                 match output {
                     Output::Send { peer, frame } => self.send(peer, frame),
                     // Peers that are linked later receive the transaction in a session.
-                    Output::Broadcast { .. } if self.peers.is_empty() => {}
+                    Output::Broadcast { .. } if self.links.peers().is_empty() => {}
                     Output::Broadcast { message } => {
                         self.outgoing.push_unsigned(message);
-                        self.locals.values_mut().for_each(LocalPeer::wake);
+                        self.links.wake_locals();
                     }
-                    Output::Persist { id, batch } => {
-                        self.last_batch = Some(id);
-                        match self.storage {
-                            Some(_) => self.batches.push((id, batch)),
-                            None => inputs.push_back(Input::Persisted { id }),
-                        }
-                    }
-                    Output::Load { peer, evicted } => self.load(peer, evicted),
+                    Output::Persist { id, batch } => inputs.extend(self.disk.persist(id, batch)),
+                    Output::Load { peer, evicted } => self.disk.load(peer, evicted),
                     Output::Emit(event) => self.emit(event),
-                    Output::Reply { id, result } => {
-                        if let Some(caller) = self.replies.remove(&id) {
-                            caller.reply(result.map_err(StoreError::from));
-                        }
-                    }
+                    Output::Reply { id, result } => self.waiters.reply(id, result.map_err(StoreError::from)),
                 }
             }
         }
         if self.replica.pending() != pending {
             self.subscribers.notify(&NodeEvent::StatusChanged);
         }
-        if !self.replica.is_executing() {
-            self.execution_waiters.clear();
-        }
-        self.wake_value_waiters();
-        self.wake_durable_waiters();
+        self.waiters.after_input(&self.replica, self.disk.problem().is_some());
         self.notice_references();
     }
 
     pub(super) fn send(&mut self, peer: Peer, frame: Vec<u8>) {
         self.trace(peer, MessageDirection::Sent, &frame);
-        match self.locals.get_mut(&peer) {
-            Some(local) => local.send(frame),
-            // The replica may not know yet that the link has ended.
-            None if !self.peers.contains_key(&peer) && !self.candidates.contains_key(&peer) => {}
-            None => self.outgoing.push(Outgoing::Send { peer, frame }),
+        // The replica may not know yet that the link has ended.
+        if let Some(local) = self.links.local(peer) {
+            local.send(frame);
+        } else if self.links.get_mut(peer).is_some() {
+            self.outgoing.push(Outgoing::Send { peer, frame });
         }
     }
 
@@ -79,12 +65,11 @@ impl State {
                 Some(NodeEvent::Changed { revision, changes })
             }
             Event::Progress { peer, done, expected } => {
-                let guest = || self.locals.get(&peer)?.name.clone();
-                let peer = self.peer_name(peer).or_else(guest);
+                let peer = self.peer_name(peer).or_else(|| self.links.local(peer)?.name.clone());
                 peer.map(|peer| NodeEvent::Progress { peer, done, expected })
             }
             Event::Received { peer } | Event::SyncChanged { peer } => {
-                if self.peers.contains_key(&peer) {
+                if self.links.peers().contains_key(&peer) {
                     tracing::debug!(
                         member = self.peer_name(peer),
                         in_sync = self.replica.in_sync(peer),
@@ -94,12 +79,8 @@ impl State {
                 Some(NodeEvent::StatusChanged)
             }
             Event::Executed { id, outcome } => {
-                if let Some(caller) = self.replies.get_mut(&id) {
-                    caller.on_executed(Executed {
-                        revision: self.revision,
-                        outcome,
-                    });
-                }
+                let revision = self.revision;
+                self.waiters.on_executed(id, Executed { revision, outcome });
                 None
             }
             Event::SiblingsDropped { key, values } => {
@@ -119,13 +100,13 @@ impl State {
             Event::SessionFailed { peer, error } => {
                 tracing::warn!(member = self.peer_name(peer), %error, "a session failed");
                 if error != SessionError::Timeout {
-                    self.violations.push(peer);
+                    self.links.record_violation(peer);
                 }
                 self.peer_name(peer)
                     .map(|peer| NodeEvent::SessionFailed { peer, error })
             }
             Event::GossipRefused { peer, error } => {
-                self.refused.messages += 1;
+                self.network.refused.messages += 1;
                 self.peer_name(peer)
                     .map(|peer| NodeEvent::SessionFailed { peer, error })
             }
@@ -136,6 +117,6 @@ impl State {
     }
 
     fn peer_name(&self, peer: Peer) -> Option<String> {
-        self.peers.get(&peer).map(|linked| linked.id.to_string())
+        self.links.peers().get(&peer).map(|linked| linked.id.to_string())
     }
 }

@@ -1,25 +1,92 @@
 //! Batches for the storage writer, and the results of its transactions.
 
+use std::{collections::VecDeque, sync::Arc};
+
 use futures::channel::oneshot;
 use gossipstore_core::{
     disk::{Preview, PreviewStamp},
-    replica::{BatchId, Input, StorageFailure},
+    id::Peer,
+    replica::{BatchId, CommandError, Input, Replica, StorageFailure, ValueRef},
     store::{Batch, Store},
 };
 
-use super::{Phase, SharedReplica, State};
+use super::{Phase, SharedReplica};
 use crate::{
     error::StoreError,
     replica::events::NodeEvent,
-    storage::{StorageError, writer::StorageEvent},
+    status::StorageKind,
+    storage::{Storage, StorageError, StorageReader, reads::Load, writer::StorageEvent},
 };
 
+/// The work that waits for the storage, and the storage's health.
+#[derive(Debug, Default)]
+pub(super) struct DiskState {
+    /// `None` if the data is in memory only.
+    storage: Option<(StorageKind, Arc<dyn StorageReader>)>,
+    batches: Vec<(BatchId, Batch)>,
+    last_batch: Option<BatchId>,
+    preview: Option<Preview>,
+    loads: VecDeque<Load>,
+    problem: Option<StorageFailure>,
+}
+
+impl DiskState {
+    pub(super) fn new(storage: Option<&dyn Storage>) -> Self {
+        Self {
+            storage: storage.map(|storage| (storage.kind(), storage.reader().into())),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn has_storage(&self) -> bool {
+        self.storage.is_some()
+    }
+
+    pub(super) fn kind(&self) -> StorageKind {
+        self.storage.as_ref().map_or(StorageKind::Memory, |(kind, _)| *kind)
+    }
+
+    pub(super) fn reader(&self) -> Option<Arc<dyn StorageReader>> {
+        self.storage.as_ref().map(|(_, reader)| Arc::clone(reader))
+    }
+
+    /// Returns why nothing can be stored at present, or why the data is in memory only.
+    pub(super) fn problem(&self) -> Option<&StorageFailure> {
+        self.problem.as_ref()
+    }
+
+    pub(super) fn has_work(&self) -> bool {
+        !self.batches.is_empty() || self.preview.is_some() || !self.loads.is_empty()
+    }
+
+    /// Queues a batch. Without a storage, returns the answer for the replica at once.
+    pub(super) fn persist(&mut self, id: BatchId, batch: Batch) -> Option<Input> {
+        self.last_batch = Some(id);
+        if !self.has_storage() {
+            return Some(Input::Persisted { id });
+        }
+        self.batches.push((id, batch));
+        None
+    }
+
+    /// Queues a read of the values that a peer needs.
+    pub(super) fn load(&mut self, peer: Peer, refs: Vec<ValueRef>) {
+        let reader = self.reader();
+        self.loads.push_back(Load { peer, refs, reader });
+    }
+}
+
 impl SharedReplica {
+    /// Takes the requested loads, for the node to run.
+    pub(crate) fn take_loads(&self) -> VecDeque<Load> {
+        std::mem::take(&mut self.lock().disk.loads)
+    }
+
     /// Passes the batches made since the last call to `plan`, with the store that contains their
     /// changes.
     pub(crate) fn persist<T>(&self, plan: impl FnOnce(Vec<(BatchId, Batch)>, &Store) -> T) -> T {
         let state = &mut *self.lock();
-        plan(std::mem::take(&mut state.batches), state.replica.store())
+        plan(std::mem::take(&mut state.disk.batches), state.replica.store())
     }
 
     /// See [`Handle::save_preview`](crate::Handle::save_preview).
@@ -30,24 +97,42 @@ impl SharedReplica {
             return;
         }
         let stamp = PreviewStamp::new(state.replica.vector(), state.replica.store().totals());
-        state.preview = Some(Preview::new(stamp, bytes));
+        state.disk.preview = Some(Preview::new(stamp, bytes));
         self.node.wake();
     }
 
     /// Takes the preview that waits for the storage writer.
     pub(crate) fn take_preview(&self) -> Option<Preview> {
-        self.lock().preview.take()
+        self.lock().disk.preview.take()
     }
 
     /// See [`Handle::durable`](crate::Handle::durable).
     pub(crate) fn durable(&self) -> Option<impl Future<Output = Result<(), StoreError>> + use<>> {
         let mut state = self.lock();
-        let batch = state.replica.last_change().filter(|batch| !state.is_settled(*batch))?;
+        let is_pending = |batch: &BatchId| !state.replica.has_persisted(*batch) && state.disk.problem.is_none();
+        let batch = state.replica.last_change().filter(is_pending)?;
         let (waiter, settled) = oneshot::channel();
         if state.phase != Phase::Closed {
-            state.durable_waiters.push_back((batch, waiter));
+            state.waiters.add_durable(batch, waiter);
         }
         Some(async move { settled.await.map_err(|_| StoreError::Superseded) })
+    }
+
+    /// Like [`Self::until`], for a condition that the disk has to fulfil. Fails if that is failing.
+    pub(crate) async fn until_stored(&self, holds: impl Fn(&Replica) -> bool) -> Result<(), StoreError> {
+        self.until_decided(|state| match holds(&state.replica) {
+            true => Some(Ok(())),
+            false => Some(Err(CommandError::NotDurable(state.disk.problem.clone()?).into())),
+        })
+        .await
+    }
+
+    /// Fails if there is a storage, and it is failing. A store that has lost its storage goes on in
+    /// memory.
+    pub(crate) fn check_disk(&self, error: fn(StorageFailure) -> CommandError) -> Result<(), StoreError> {
+        let disk = &self.lock().disk;
+        let failure = disk.problem.clone().filter(|_| disk.has_storage());
+        failure.map_or(Ok(()), |failure| Err(error(failure).into()))
     }
 
     /// Handles an event of the storage writer.
@@ -56,7 +141,7 @@ impl SharedReplica {
             StorageEvent::Written { last, values: dots } => {
                 tracing::debug!("a storage transaction is durable");
                 let mut state = self.lock();
-                if state.storage_problem.take().is_some() {
+                if state.disk.problem.take().is_some() {
                     state.feed(Input::StorageRecovered);
                     state.subscribers.notify(&NodeEvent::StatusChanged);
                 }
@@ -92,15 +177,15 @@ impl SharedReplica {
             reason: format!("{error}{retry_note}").into(),
             is_full: matches!(error, StorageError::Full { .. }),
         };
-        let is_first = state.storage_problem.replace(failure.clone()).is_none();
+        let is_first = state.disk.problem.replace(failure.clone()).is_none();
         state.feed(Input::PersistFailed {
             failure: failure.clone(),
         });
         if is_gone {
-            state.storage = None;
-            state.batches.clear();
+            state.disk.storage = None;
+            state.disk.batches.clear();
             state.files.on_storage_gone();
-            if let Some(id) = state.last_batch {
+            if let Some(id) = state.disk.last_batch {
                 state.feed(Input::Persisted { id });
             }
         }
@@ -108,24 +193,5 @@ impl SharedReplica {
             state.subscribers.notify(&NodeEvent::StorageFailed(failure));
         }
         state.subscribers.notify(&NodeEvent::StatusChanged);
-    }
-}
-
-impl State {
-    pub(super) fn wake_durable_waiters(&mut self) {
-        while self
-            .durable_waiters
-            .front()
-            .is_some_and(|(batch, _)| self.is_settled(*batch))
-            && let Some((_, waiter)) = self.durable_waiters.pop_front()
-        {
-            // An error means that the caller has dropped its future.
-            let _ = waiter.send(());
-        }
-    }
-
-    /// Whether a batch is durable, or waiting for that is pointless because the storage fails.
-    fn is_settled(&self, batch: BatchId) -> bool {
-        self.replica.has_persisted(batch) || self.storage_problem.is_some()
     }
 }

@@ -1,9 +1,6 @@
 //! The roster in front of the replica: it decides which links become peers, and signs and verifies
 //! gossip.
 
-use std::time::Duration;
-
-use futures::{FutureExt as _, channel::oneshot};
 use gossipstore_core::{
     id::Peer,
     membership::{Credential, Role},
@@ -16,12 +13,6 @@ use libp2p::PeerId;
 
 use super::{LinkedPeer, Outgoing, Phase, SharedReplica, State, events::NodeEvent, trace::MessageDirection};
 use crate::error::StoreError;
-
-/// How long a link may stay without being authorized. Merging the longest logs takes seconds.
-const AUTHORIZATION_TIMEOUT: Duration = Duration::from_secs(15);
-
-/// The shortest time between two signatures of gossip. Messages that wait share the next one.
-const SIGN_INTERVAL: Duration = Duration::from_millis(1);
 
 impl SharedReplica {
     /// Calls `read` with the roster and the time.
@@ -50,10 +41,7 @@ impl SharedReplica {
 
     /// Resolves at the next change of the log, the peers or the connected mailboxes.
     pub(crate) fn members_changed(&self) -> impl Future<Output = ()> + Unpin + use<> {
-        let (waiter, changed) = oneshot::channel();
-        self.lock().members_waiter = Some(waiter);
-        // The sender is dropped when the wait is over.
-        changed.map(drop)
+        self.lock().waiters.members.wait()
     }
 
     pub(crate) fn notify_members_changed(&self) {
@@ -73,9 +61,7 @@ impl SharedReplica {
     /// members.
     pub(crate) fn add_link(&self, peer: Peer, linked: LinkedPeer) {
         let state = &mut *self.lock();
-        state
-            .candidates
-            .insert(peer, (linked, state.clock.now() + AUTHORIZATION_TIMEOUT));
+        state.links.add(peer, linked, state.clock.now());
     }
 
     /// Takes the key that a peer has proved to have. Returns `false` if it has done so before.
@@ -94,41 +80,40 @@ impl SharedReplica {
         let mut state = self.lock();
         state.roster.disconnect(peer, has_left);
         state.drain_roster();
-        state.candidates.remove(&peer);
+        state.links.remove(peer);
     }
 
     /// Tells the driver about network links that have waited too long for their authorization.
     pub(crate) fn find_overdue_links(&self, now: Timestamp) {
-        let state = &mut *self.lock();
-        for (peer, (linked, until)) in state.candidates.iter_mut().filter(|(_, (_, until))| *until <= now) {
-            *until = now + AUTHORIZATION_TIMEOUT;
-            state
-                .network
-                .overdue
-                .extend((!state.locals.contains_key(peer)).then_some(linked.id));
-        }
+        self.lock().links.find_overdue(now);
     }
 
     /// Returns when [`Self::find_overdue_links`] or [`Self::sign_due`] has work.
     pub(crate) fn roster_timeout(&self) -> Option<Timestamp> {
         let state = self.lock();
-        let sign_at = state.outgoing.has_unsigned().then(|| state.signed_at + SIGN_INTERVAL);
-        state.candidates.values().map(|(_, until)| *until).chain(sign_at).min()
+        state
+            .links
+            .poll_timeout()
+            .into_iter()
+            .chain(state.outgoing.sign_at())
+            .min()
     }
 
     /// Returns the authorized peers that are linked over the network.
     pub(crate) fn network_peers(&self) -> Vec<(Peer, PeerId)> {
-        let state = self.lock();
-        let remote = state.peers.iter().filter(|(peer, _)| !state.locals.contains_key(peer));
-        remote.map(|(peer, linked)| (*peer, linked.id)).collect()
+        self.lock().links.network_peers().collect()
     }
 
     /// Signs the waiting gossip messages, unless others were signed a moment ago.
     pub(crate) fn sign_due(&self, now: Timestamp) {
         let mut state = self.lock();
         state.outgoing.mark_noticed();
-        if state.outgoing.has_unsigned() && (state.signed_at + SIGN_INTERVAL <= now || state.phase != Phase::Open) {
-            state.signed_at = now;
+        if state
+            .outgoing
+            .sign_at()
+            .is_some_and(|at| at <= now || state.phase != Phase::Open)
+        {
+            state.outgoing.on_signed(now);
             state.sign_gossip();
         }
     }
@@ -149,17 +134,27 @@ impl SharedReplica {
         is_forwarded: bool,
     ) -> Result<(Vec<Gossip>, Vec<u8>), EnvelopeError> {
         let mut state = self.lock();
-        let messages = state
-            .roster
-            .open_envelope(peer, envelope, is_forwarded || state.has_local_members())?;
-        let mut bytes = bytes.to_vec();
-        state.roster.stamp(&mut bytes);
-        state.gossip_to_locals(None, &bytes);
-        Ok((messages, bytes))
+        let is_forwarded = is_forwarded || state.links.has_local_members();
+        state.open_envelope(peer, envelope, bytes, is_forwarded)
     }
 }
 
 impl State {
+    /// See [`SharedReplica::open_envelope`]. All gossip passes here, also that of this process.
+    pub(super) fn open_envelope(
+        &mut self,
+        peer: Peer,
+        envelope: &Envelope<'_>,
+        bytes: &[u8],
+        is_forwarded: bool,
+    ) -> Result<(Vec<Gossip>, Vec<u8>), EnvelopeError> {
+        let messages = self.roster.open_envelope(peer, envelope, is_forwarded)?;
+        let mut bytes = bytes.to_vec();
+        self.roster.stamp(&mut bytes);
+        self.gossip_to_locals(Some(peer), &bytes);
+        Ok((messages, bytes))
+    }
+
     /// Handles an input. Frames of links go through [`Self::receive`] instead.
     pub(super) fn feed(&mut self, input: Input) {
         if let Input::RelayClock { ahead_ms } = input {
@@ -194,13 +189,13 @@ impl State {
                 }
                 RosterOutput::Send(peer, frame) => self.send(peer, frame),
                 RosterOutput::Changed => {
-                    self.members_waiter = None;
+                    self.waiters.members.notify();
                     self.files.notify();
                     self.subscribers.notify(&NodeEvent::MembersChanged);
                     self.subscribers.notify(&NodeEvent::StatusChanged);
                 }
 
-                RosterOutput::Violation(peer) => self.violations.push(peer),
+                RosterOutput::Violation(peer) => self.links.record_violation(peer),
             }
         }
     }
@@ -214,7 +209,7 @@ impl State {
     }
 
     pub(super) fn gossip_to_network(&mut self, envelope: Vec<u8>) {
-        if self.peers.keys().any(|peer| !self.locals.contains_key(peer)) {
+        if self.links.network_peers().next().is_some() {
             self.outgoing.push(Outgoing::Broadcast { envelope });
         }
     }
@@ -226,17 +221,11 @@ impl State {
     /// Follows the authorization of a link, and its end.
     fn update_peers(&mut self, input: &Input) {
         match input {
-            Input::PeerUp { peer, .. } => self
-                .peers
-                .extend(self.candidates.remove(peer).map(|(linked, _)| (*peer, linked))),
-            Input::PeerDown { peer } | Input::PeerLeft { peer } => {
-                let until = self.clock.now() + AUTHORIZATION_TIMEOUT;
-                self.candidates
-                    .extend(self.peers.remove(peer).map(|linked| (*peer, (linked, until))));
-            }
+            Input::PeerUp { peer, .. } => self.links.authorize(*peer),
+            Input::PeerDown { peer } | Input::PeerLeft { peer } => self.links.revoke(*peer, self.clock.now()),
             _ => return,
         }
-        self.members_waiter = None;
+        self.waiters.members.notify();
         self.subscribers.notify(&NodeEvent::StatusChanged);
     }
 }

@@ -56,8 +56,6 @@ impl SimulatedNode {
         while state.replica.has_work() {
             state.feed(Input::Tick);
         }
-        // Nobody is disconnected for them.
-        state.violations.clear();
         let timer = self.system.next_timer().map(|left| now + left);
         state.replica.poll_timeout().into_iter().chain(timer).min()
     }
@@ -89,8 +87,8 @@ impl SimulatedNode {
     pub fn send(&self, peer: Peer) -> Option<(TracedMessage, Vec<u8>)> {
         let mut state = self.store.lock();
         state.sign_gossip();
-        let (bytes, is_drained) = state.locals.get_mut(&peer)?.pop()?;
-        state.link_mut(peer)?.bytes_out += bytes.len() as u64;
+        let (bytes, is_drained) = state.links.local(peer)?.pop()?;
+        state.links.get_mut(peer)?.bytes_out += bytes.len() as u64;
         let message = state.describe(peer, MessageDirection::Sent, &bytes);
         if is_drained {
             state.feed(Input::Drained { peer });
@@ -101,7 +99,7 @@ impl SimulatedNode {
     /// Delivers a message that [`Self::send`] of a linked member has returned.
     pub fn receive(&self, peer: Peer, bytes: Vec<u8>) {
         match Envelope::is_envelope(&bytes) {
-            true => self.store.receive_gossip(peer, bytes),
+            true => self.store.receive_gossip(peer, &bytes),
             false => self.store.receive_frame(peer, &bytes),
         }
     }

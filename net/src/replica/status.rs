@@ -5,12 +5,12 @@ use std::time::Duration;
 use gossipstore_core::{id::Peer, replica::Event, wire::WireError};
 use libp2p::PeerId;
 
-use super::{Phase, SharedReplica, State};
+use super::{SharedReplica, State};
 use crate::{
     member_list::MemberRole,
     replica::events::NodeEvent,
     status,
-    status::{PeerPath, PeerStatus, Refusals, RelayStatus, Status, StorageKind, StorageStatus, SyncState, TabRole},
+    status::{PeerPath, PeerStatus, Refusals, Status, StorageStatus, SyncState, TabRole},
 };
 
 /// The facts about the path to a peer.
@@ -57,16 +57,16 @@ impl LinkedPeer {
 impl SharedReplica {
     /// Updates the status of a peer without an event.
     pub(crate) fn update_peer(&self, peer: Peer, update: impl FnOnce(&mut LinkedPeer)) {
-        if let Some(linked) = self.lock().link_mut(peer) {
+        if let Some(linked) = self.lock().links.get_mut(peer) {
             update(linked);
         }
     }
 
     pub(crate) fn count_refusals(&self, update: impl FnOnce(&mut Refusals)) {
         let mut state = self.lock();
-        let before = state.refused;
-        update(&mut state.refused);
-        if state.refused != before {
+        let before = state.network.refused;
+        update(&mut state.network.refused);
+        if state.network.refused != before {
             state.subscribers.notify(&NodeEvent::StatusChanged);
         }
     }
@@ -77,17 +77,9 @@ impl SharedReplica {
         self.lock().emit(Event::GossipRefused { peer, error });
     }
 
-    pub(crate) fn set_relay_status(&self, relays: Vec<RelayStatus>) {
-        let mut state = self.lock();
-        if state.relays != relays && !state.network.settings.is_disconnected && state.phase != Phase::Closed {
-            state.relays = relays;
-            state.subscribers.notify(&NodeEvent::StatusChanged);
-        }
-    }
-
     pub(crate) fn set_path(&self, peer: Peer, report: PathReport) {
         let mut state = self.lock();
-        if let Some(linked) = state.link_mut(peer)
+        if let Some(linked) = state.links.get_mut(peer)
             && linked.report != report
         {
             linked.report = report;
@@ -97,25 +89,23 @@ impl SharedReplica {
 }
 
 impl State {
-    /// Returns a link, whether it is authorized or not.
-    pub(super) fn link_mut(&mut self, peer: Peer) -> Option<&mut LinkedPeer> {
-        self.peers
-            .get_mut(&peer)
-            .or(self.candidates.get_mut(&peer).map(|(linked, _)| linked))
-    }
-
     pub(super) fn status(&self) -> Status {
-        let responsive = self.peers.values().filter(|linked| !linked.report.is_unresponsive);
+        let responsive = self
+            .links
+            .peers()
+            .values()
+            .filter(|linked| !linked.report.is_unresponsive);
         let status = Status {
             sync: SyncState::Checking,
             role: TabRole::Leader,
             access: self.roster.access().into(),
             invitation_refused: self.roster.refusal().map(Into::into),
             writes_rejected: self.has_rejected_writes,
-            network: status::network(responsive.map(|linked| linked.report.path), &self.relays),
+            network: status::network(responsive.map(|linked| linked.report.path), self.relays.status()),
             disconnected: self.network.settings.is_disconnected,
             peers: self
-                .peers
+                .links
+                .peers()
                 .iter()
                 .map(|(peer, linked)| PeerStatus {
                     id: linked.id.to_string(),
@@ -135,19 +125,16 @@ impl State {
                 })
                 .collect(),
             storage: StorageStatus {
-                kind: self
-                    .storage
-                    .as_ref()
-                    .map_or(StorageKind::Memory, |storage| storage.kind),
+                kind: self.disk.kind(),
                 persisted: false,
                 used_bytes: self.replica.store().totals().bytes,
                 missing: self.replica.store().deferred_count(),
                 unsaved: self.replica.pending(),
                 quota_bytes: None,
-                problem: self.storage_problem.as_ref().map(|failure| failure.reason.to_string()),
+                problem: self.disk.problem().map(|failure| failure.reason.to_string()),
                 lost: None,
             },
-            relays: self.relays.clone(),
+            relays: self.relays.status().to_vec(),
             mailboxes: self.mailbox_status(),
             files: self.files_status(),
             pending: self
@@ -158,9 +145,9 @@ impl State {
             refused: Refusals {
                 transactions: self.replica.dropped_txns(),
                 presences: self.replica.presences().rejected(),
-                ..self.refused
+                ..self.network.refused
             },
         };
-        status.with_sync(self.storage.is_some() && self.storage_problem.is_some())
+        status.with_sync(self.disk.has_storage() && self.disk.problem().is_some())
     }
 }

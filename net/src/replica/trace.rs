@@ -141,7 +141,7 @@ impl State {
         envelope: &[u8],
         length: usize,
     ) -> bool {
-        let Some(linked) = self.peers.get_mut(&peer) else {
+        let Some(linked) = self.links.peer_mut(peer) else {
             return false;
         };
         match direction {

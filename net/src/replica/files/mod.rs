@@ -17,7 +17,7 @@ use gossipstore_core::{
 };
 
 use self::exchange::Exchange;
-use super::{Phase, SharedReplica, State, events::NodeEvent, mailboxes::ConnectedMailbox};
+use super::{Phase, SharedReplica, State, events::NodeEvent, mailboxes::ConnectedMailbox, waiters::Signal};
 use crate::{
     error::StoreError,
     options::FileLimit,
@@ -50,11 +50,10 @@ pub(crate) struct FileState {
     /// The records of a store that has no storage.
     memory: OrderedMap<Vec<u8>, Vec<u8>>,
     exchange: Exchange,
-    pub(super) mailboxes: Vec<Arc<dyn ConnectedMailbox>>,
     /// Why a mailbox does not take files, by the URL of its relay.
     problems: OrderedMap<String, String>,
     /// The tasks that wait for any change.
-    waiters: Vec<oneshot::Sender<()>>,
+    changed: Signal,
     /// The [`Store::files_version`] that they know of.
     version: u64,
 }
@@ -68,7 +67,7 @@ impl fmt::Debug for FileState {
 impl FileState {
     /// Wakes all tasks.
     pub(crate) fn notify(&mut self) {
-        self.waiters.clear();
+        self.changed.notify();
     }
 
     /// Returns whether the storage writer has something to take.
@@ -100,12 +99,7 @@ impl SharedReplica {
 
     /// Resolves at the next change of references, parts, members or mailboxes.
     pub(crate) fn files_changed(&self) -> impl Future<Output = ()> + Unpin + use<> {
-        let (waiter, changed) = oneshot::channel();
-        let waiters = &mut self.lock().files.waiters;
-        waiters.retain(|waiter| !waiter.is_canceled());
-        waiters.push(waiter);
-        // The sender is dropped when the wait is over.
-        changed.map(drop)
+        self.lock().files.changed.wait()
     }
 
     /// Writes updates, and all changes of the catalog. The future resolves when they are durable.
@@ -119,7 +113,7 @@ impl SharedReplica {
                 .into_iter()
                 .for_each(|(update, bytes)| records.push(update, bytes));
             callers.push(caller);
-            if state.storage.is_none()
+            if !state.disk.has_storage()
                 && let Some(transaction) = state.take_file_transaction()
             {
                 transaction.apply(&mut state.files.memory);
@@ -153,16 +147,16 @@ impl SharedReplica {
     /// Reads a part from the storage, without verifying it.
     pub(crate) fn load_part(&self, id: FileId, part: u32) -> Pending<Result<Option<Vec<u8>>, StorageError>> {
         let (state, key) = (self.lock(), FileRecords::part_key(id, part));
-        let Some(storage) = &state.storage else {
+        let Some(reader) = state.disk.reader() else {
             return Box::pin(std::future::ready(Ok(state.files.memory.get(&key).cloned())));
         };
-        let last = storage.reader.last(&key);
+        let last = reader.last(&key);
         Box::pin(async move { Ok(last.await?.filter(|(found, _)| *found == key).map(|(_, bytes)| bytes)) })
     }
 
     /// Returns whether parts and long packs are kept outside the memory.
     pub(crate) fn has_storage(&self) -> bool {
-        self.lock().storage.is_some()
+        self.lock().disk.has_storage()
     }
 
     /// Returns the sources in the order in which they are asked: members with a direct connection,
@@ -171,14 +165,16 @@ impl SharedReplica {
         let state = self.lock();
         let is_near = |peer: &Peer| {
             let is_direct = state
-                .peers
+                .links
+                .peers()
                 .get(peer)
                 .is_some_and(|linked| linked.report.path != PeerPath::Relayed);
             is_direct && !state.files.exchange.is_suspect(*peer)
         };
         let members = |near| {
             state
-                .peers
+                .links
+                .peers()
                 .keys()
                 .filter(move |peer| is_near(peer) == near)
                 .map(|peer| Source::Member(*peer))
@@ -189,13 +185,14 @@ impl SharedReplica {
             .iter()
             .filter(|(last, _)| *last == id)
             .map(|(_, source)| source.clone());
-        let mailboxes = state.files.mailboxes.iter().cloned().map(Source::Mailbox);
+        let mailboxes = state.relays.connected().iter().cloned().map(Source::Mailbox);
         let sources: Vec<_> = last
             .chain(members(true))
             .chain(mailboxes)
             .chain(members(false))
             .collect();
-        let is_alone = state.peers.is_empty() && (state.relays.is_empty() || state.network.settings.is_disconnected);
+        let is_alone = state.links.peers().is_empty()
+            && (state.relays.status().is_empty() || state.network.settings.is_disconnected);
         (state.phase == Phase::Open && !is_alone).then_some(sources)
     }
 
@@ -203,7 +200,7 @@ impl SharedReplica {
     pub(crate) fn request_part(&self, peer: Peer, file: &Reference, part: u32) -> oneshot::Receiver<Vec<u8>> {
         let (reply, answer) = oneshot::channel();
         let mut state = self.lock();
-        if state.peers.contains_key(&peer) && state.files.exchange.request(peer, file, part, reply) {
+        if state.links.peers().contains_key(&peer) && state.files.exchange.request(peer, file, part, reply) {
             state.send(peer, FileFrame::Fetch(file.id(), part).encode());
         }
         drop(state);
@@ -232,7 +229,8 @@ impl SharedReplica {
     pub(crate) fn send_file_frames<'a>(&self, to: Option<Peer>, frames: impl Iterator<Item = FileFrame<'a>>) {
         let mut state = self.lock();
         let peers = state
-            .peers
+            .links
+            .peers()
             .keys()
             .copied()
             .filter(|peer| to.is_none_or(|to| to == *peer));
@@ -295,12 +293,12 @@ impl State {
                 match files.exchange.on_fetch(peer, id, part, has_part) {
                     Some(true) => files.notify(),
                     Some(false) => self.send(peer, FileFrame::Missing(id, part).encode()),
-                    None => self.violations.push(peer),
+                    None => self.links.record_violation(peer),
                 }
             }
             FileFrame::Piece(id, part, offset, bytes) => files.exchange.on_piece(peer, (id, part), offset, bytes),
             FileFrame::Missing(id, part) => files.exchange.on_missing(peer, (id, part)),
-            FileFrame::Held(id) if self.mailboxes.is_empty() => {
+            FileFrame::Held(id) if !self.relays.has_mailboxes() => {
                 files.catalog.on_held(id, self.clock.now());
                 files.notify();
                 self.subscribers.notify(&NodeEvent::StatusChanged);
@@ -359,9 +357,9 @@ impl State {
             .collect();
         let problem = match self.files.problems.values().next() {
             _ if pending.is_empty() => None,
-            _ if self.mailboxes.is_empty() && !self.peers.is_empty() => Some(NO_MAILBOX.into()),
+            _ if !self.relays.has_mailboxes() && !self.links.peers().is_empty() => Some(NO_MAILBOX.into()),
             problem => problem
-                .filter(|_| self.files.problems.len() >= self.files.mailboxes.len())
+                .filter(|_| self.files.problems.len() >= self.relays.connected().len())
                 .cloned(),
         };
         FilesStatus {

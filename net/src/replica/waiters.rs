@@ -1,0 +1,147 @@
+//! The callers and tasks that wait for the replica. Dropping a sender ends its wait.
+
+use std::collections::{HashMap, VecDeque};
+
+use futures::{FutureExt as _, channel::oneshot};
+use gossipstore_core::{
+    id::Dot,
+    replica::{BatchId, CommandId, Replica},
+};
+
+use super::Executed;
+use crate::error::StoreError;
+
+#[derive(Debug, Default)]
+pub(super) struct Waiters {
+    next_command: u64,
+    commands: HashMap<CommandId, Caller>,
+    /// Callers that wait until a batch is durable, oldest first.
+    durable: VecDeque<(BatchId, oneshot::Sender<()>)>,
+    /// Readers that wait for values from peers or mailboxes.
+    values: Vec<(Awaited, oneshot::Sender<()>)>,
+    /// How many mailboxes are being read.
+    mailbox_reads: usize,
+    /// The replica has handled an input.
+    pub(super) input: Signal,
+    /// All commands are executed.
+    pub(super) executed: Signal,
+    /// The log, the peers or the connected mailboxes have changed.
+    pub(super) members: Signal,
+    /// The node has ended.
+    pub(super) closed: Signal,
+}
+
+/// The caller of a command that is not answered yet. Sending fails only if it has dropped its
+/// future.
+#[derive(Debug)]
+pub(super) struct Caller {
+    pub(super) executed: Option<oneshot::Sender<Executed>>,
+    pub(super) reply: oneshot::Sender<Result<(), StoreError>>,
+}
+
+/// The values that a reader waits for.
+#[derive(Debug)]
+pub(super) enum Awaited {
+    /// The values of these entries.
+    Some(Vec<Dot>),
+    /// All values that are being fetched.
+    All,
+}
+
+/// An event that any number of tasks can wait for.
+#[derive(Debug, Default)]
+pub(super) struct Signal(Vec<oneshot::Sender<()>>);
+
+impl Signal {
+    /// Resolves at the first [`Self::notify`] after this call, or when the signal is dropped.
+    pub(super) fn wait(&mut self) -> impl Future<Output = ()> + Unpin + use<> {
+        // Only before the list grows, so that many waiters do not cost quadratic time.
+        if self.0.len() == self.0.capacity() {
+            self.0.retain(|waiter| !waiter.is_canceled());
+        }
+        let (waiter, notified) = oneshot::channel();
+        self.0.push(waiter);
+        notified.map(drop)
+    }
+
+    pub(super) fn notify(&mut self) {
+        self.0.clear();
+    }
+}
+
+impl Waiters {
+    pub(super) fn add_command(&mut self, caller: Caller) -> CommandId {
+        let id = CommandId(self.next_command);
+        self.next_command += 1;
+        self.commands.insert(id, caller);
+        id
+    }
+
+    pub(super) fn on_executed(&mut self, id: CommandId, executed: Executed) {
+        if let Some(sender) = self.commands.get_mut(&id).and_then(|caller| caller.executed.take()) {
+            let _ = sender.send(executed);
+        }
+    }
+
+    pub(super) fn reply(&mut self, id: CommandId, result: Result<(), StoreError>) {
+        if let Some(caller) = self.commands.remove(&id) {
+            let _ = caller.reply.send(result);
+        }
+    }
+
+    /// The waiter gets a message when the batch is durable or the disk fails.
+    pub(super) fn add_durable(&mut self, batch: BatchId, waiter: oneshot::Sender<()>) {
+        self.durable.push_back((batch, waiter));
+    }
+
+    /// Resolves when the values have arrived, or when no linked peer or mailbox has them.
+    pub(super) fn values(&mut self, awaited: Awaited, replica: &Replica) -> impl Future<Output = ()> + use<> {
+        let (waiter, arrived) = oneshot::channel();
+        self.values.push((awaited, waiter));
+        self.wake_readers(replica);
+        arrived.map(drop)
+    }
+
+    pub(super) fn set_reading_mailbox(&mut self, is_reading: bool, replica: &Replica) {
+        self.mailbox_reads = self
+            .mailbox_reads
+            .saturating_add_signed(if is_reading { 1 } else { -1 });
+        self.wake_readers(replica);
+    }
+
+    /// Ends the waits that the last input has fulfilled.
+    pub(super) fn after_input(&mut self, replica: &Replica, is_disk_failing: bool) {
+        if !replica.is_executing() {
+            self.executed.notify();
+        }
+        self.wake_readers(replica);
+        while self
+            .durable
+            .front()
+            .is_some_and(|(batch, _)| is_disk_failing || replica.has_persisted(*batch))
+            && let Some((_, waiter)) = self.durable.pop_front()
+        {
+            let _ = waiter.send(());
+        }
+        self.input.notify();
+    }
+
+    /// Fails the commands and ends the reads, because another process has taken over.
+    pub(super) fn supersede(&mut self) {
+        self.values.clear();
+        self.executed.notify();
+        for (_, caller) in self.commands.drain() {
+            let _ = caller.reply.send(Err(StoreError::Superseded));
+        }
+    }
+
+    fn wake_readers(&mut self, replica: &Replica) {
+        let is_reading = self.mailbox_reads > 0;
+        self.values.retain(|(awaited, _)| match awaited {
+            Awaited::Some(dots) => dots
+                .iter()
+                .any(|dot| replica.is_awaited(dot) || is_reading && replica.store().is_deferred(dot)),
+            Awaited::All => replica.is_fetching() || is_reading && replica.store().deferred_count() > 0,
+        });
+    }
+}
