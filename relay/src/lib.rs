@@ -49,7 +49,7 @@ pub use cluster::ClusterOptions;
 pub use identity::{Identity, IdentityError};
 pub use limits::Limits;
 pub use listener::{AddressRange, InvalidRange};
-pub use mailboxes::MailboxOptions;
+pub use mailboxes::{MailboxOptions, SimulatedMailboxes};
 pub use options::{Options, StartError};
 pub use server::Relay;
 pub use storage::Storage;

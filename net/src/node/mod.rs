@@ -14,8 +14,8 @@ use crate::{
     endpoint::Endpoints,
     files::Files,
     handle::Handle,
-    replica::{Phase, SharedReplica},
-    runtime::{clock::Clock, timer::Timer, yield_now::YieldNow},
+    replica::{Phase, SharedReplica, simulated_node::SimulatedNode},
+    runtime::{clock::Clock, simulated_system::SimulatedSystem, timer::Timer, yield_now::YieldNow},
     storage::{
         reads::Loads,
         writer::{StorageEvent, StorageWriter},
@@ -114,6 +114,13 @@ impl Node {
     pub fn sharing(mut self, endpoints: &Endpoints) -> Self {
         self.attachment.endpoints = endpoints.clone();
         self
+    }
+
+    /// Takes the node off the network. The result carries its messages, and reports on its relays.
+    /// `system` is that of [`Options::environment`](crate::Options::environment).
+    pub fn simulate(&mut self, system: Arc<SimulatedSystem>) -> SimulatedNode {
+        self.attachment = Attachment::new(Vec::new(), None);
+        SimulatedNode::new(Arc::clone(&self.replica), system)
     }
 
     /// Runs the node until the store is closed.

@@ -4,14 +4,20 @@
 use std::{future::poll_fn, sync::Arc, task::Poll, time::Duration};
 
 use gossipstore_core::{id::Peer, membership::Credential, replica::Input, roster::Envelope, time::Timestamp};
+use libp2p::PeerId;
 
 use super::{
     Phase, SharedReplica,
     trace::{MessageDirection, TracedMessage},
 };
-use crate::{error::StoreError, runtime::simulated_system::SimulatedSystem};
+use crate::{
+    error::StoreError,
+    runtime::simulated_system::SimulatedSystem,
+    status::{RelayState, Services},
+};
 
-/// The links and the clock of a store that [`open_simulated`](crate::open_simulated) has opened.
+/// The links and the clock of a store that [`open_simulated`](crate::open_simulated) has opened,
+/// or of one after [`Node::simulate`](crate::Node::simulate).
 #[derive(Clone, Debug)]
 pub struct SimulatedNode {
     store: Arc<SharedReplica>,
@@ -60,6 +66,27 @@ impl SimulatedNode {
         state.replica.poll_timeout().into_iter().chain(timer).min()
     }
 
+    /// Reports a connection to a relay with mailboxes, whose clock shows `time`.
+    pub fn connect_relay(&self, address: &str, peer: PeerId, time: Timestamp) {
+        self.store.set_relay_times(vec![time]);
+        self.store.update_relay(address, |relay| {
+            relay.state = RelayState::Connected;
+            relay.error = None;
+            relay.peer = Some(peer);
+            relay.services = Some(Services {
+                has_mailboxes: true,
+                ..Services::default()
+            });
+        });
+        self.store.wake_node();
+    }
+
+    /// Reports that a relay cannot be reached.
+    pub fn disconnect_relay(&self, address: &str) {
+        self.store
+            .update_relay(address, |relay| relay.fail("the connection has failed"));
+    }
+
     /// Returns what another node needs for a link to this one.
     pub fn credential(&self) -> Credential {
         self.store.credential()
@@ -92,6 +119,7 @@ impl SimulatedNode {
         let message = state.describe(peer, MessageDirection::Sent, &bytes);
         if is_drained {
             state.feed(Input::Drained { peer });
+            self.store.wake_node();
         }
         Some((message, bytes))
     }

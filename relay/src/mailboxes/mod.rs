@@ -19,6 +19,7 @@ mod options;
 mod quota;
 mod refusal;
 mod reply;
+mod simulated;
 mod sweep;
 #[cfg(test)]
 mod tests;
@@ -31,7 +32,6 @@ use gossipstore_relay_protocol::mailbox::{Action, Request};
 use libp2p::PeerId;
 use tokio::sync::Semaphore;
 
-pub use self::options::MailboxOptions;
 use self::{
     blob::Blobs,
     locks::Locks,
@@ -41,6 +41,7 @@ use self::{
     reply::Content,
     visit::{MERGE_TIME, Visit},
 };
+pub use self::{options::MailboxOptions, simulated::SimulatedMailboxes};
 pub(crate) use self::{
     quota::Payer,
     refusal::Refusal,
@@ -94,17 +95,7 @@ impl Mailboxes {
     ) -> io::Result<Self> {
         let storage = options.storage.clone();
         let storage = tokio::task::spawn_blocking(move || storage.open(peer)).await??;
-        let shared = Arc::new(Shared {
-            quota: Quota::new(options.clone(), Arc::clone(&storage), metrics),
-            storage,
-            peer: peer.to_bytes(),
-            cluster,
-            options,
-            locks: Locks::default(),
-            logs: Logs::default(),
-            merge_time: SiteBuckets::new(MERGE_TIME),
-            tasks: Arc::new(Semaphore::new(STORAGE_TASKS_MAX as usize)),
-        });
+        let shared = Arc::new(Shared::new(options, storage, peer.to_bytes(), cluster, metrics));
         tokio::spawn(sweep::run(Arc::downgrade(&shared)));
         Ok(Self(shared))
     }
@@ -135,25 +126,7 @@ impl Mailboxes {
     }
 
     async fn respond_from_storage(&self, name: Name, request: Vec<u8>, payer: Payer) -> Result<Reply, Refusal> {
-        let respond = move |shared: &Shared| {
-            // The request borrows from its bytes, so it cannot be passed from outside.
-            let (decoded, signature) = Request::decode(&request)?;
-            let content = shared.update(name, &payer.subject, |mailbox| {
-                let payer = Payer {
-                    is_guest: mailbox.size() > 0 && *mailbox.index().creator != *payer.subject,
-                    ..payer.clone()
-                };
-                Visit {
-                    shared,
-                    request: &decoded,
-                    signature: &signature,
-                    payer: &payer,
-                    now: seconds_now(),
-                }
-                .execute(mailbox)
-            })?;
-            Ok(Reply::new(&request, content)?)
-        };
+        let respond = move |shared: &Shared| shared.respond(&request, &payer, seconds_now());
         self.0.with_lock(name, respond).await
     }
 
@@ -182,7 +155,7 @@ impl Mailboxes {
                         Ok(0)
                     }
                 };
-                shared.update(name, "", delete)
+                shared.update(name, "", seconds_now(), delete)
             };
             count += self.0.with_lock(name, delete).await?;
         }
@@ -199,6 +172,51 @@ impl Mailboxes {
 }
 
 impl Shared {
+    fn new(
+        options: MailboxOptions,
+        storage: Arc<dyn Objects>,
+        peer: Vec<u8>,
+        cluster: Option<Cluster>,
+        metrics: Arc<Metrics>,
+    ) -> Self {
+        Self {
+            quota: Quota::new(options.clone(), Arc::clone(&storage), metrics),
+            storage,
+            peer,
+            cluster,
+            options,
+            locks: Locks::default(),
+            logs: Logs::default(),
+            merge_time: SiteBuckets::new(MERGE_TIME),
+            tasks: Arc::new(Semaphore::new(STORAGE_TASKS_MAX as usize)),
+        }
+    }
+
+    /// Executes a request. Blocks. The caller holds the mailbox's lock.
+    fn respond(&self, bytes: &[u8], payer: &Payer, now: u64) -> Result<Reply, Refusal> {
+        let (request, signature) = &Request::decode(bytes)?;
+        let content = self.update(
+            Name::of(&request.access, request.store),
+            &payer.subject,
+            now,
+            |mailbox| {
+                let payer = &Payer {
+                    is_guest: mailbox.size() > 0 && *mailbox.index().creator != *payer.subject,
+                    ..payer.clone()
+                };
+                Visit {
+                    shared: self,
+                    request,
+                    signature,
+                    payer,
+                    now,
+                }
+                .execute(mailbox)
+            },
+        )?;
+        Ok(Reply::new(bytes, content)?)
+    }
+
     /// Runs work that blocks, with the lock of a mailbox.
     async fn with_lock<T: Send + 'static>(
         self: &Arc<Self>,
@@ -223,6 +241,7 @@ impl Shared {
         &self,
         name: Name,
         subject: &str,
+        now: u64,
         change: impl Fn(&mut Mailbox) -> Result<T, Refusal>,
     ) -> Result<T, Refusal> {
         let report = |mailbox: &Mailbox| {
@@ -235,7 +254,7 @@ impl Shared {
                 storage: Arc::clone(&self.storage),
                 name,
             };
-            let mut mailbox = Mailbox::open(blobs, seconds_now())?;
+            let mut mailbox = Mailbox::open(blobs, now)?;
             report(&mailbox);
             let result = change(&mut mailbox);
             if result.as_ref().is_err_and(Refusal::is_failure) {

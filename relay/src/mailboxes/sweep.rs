@@ -14,6 +14,7 @@ use super::{
     MailboxOptions, Shared,
     mailbox::{GARBAGE_RETENTION, Mailbox},
     refusal::Refusal,
+    seconds_now,
 };
 use crate::storage::ObjectId;
 
@@ -73,7 +74,7 @@ async fn sweep(shared: Weak<Shared>, first_byte: u8) -> Result<(), Refusal> {
     let mut result = Ok(());
     for (name, objects) in found.map_err(io::Error::other)?? {
         let sweep = move |shared: &Shared| {
-            shared.update(name, "", |mailbox| {
+            shared.update(name, "", seconds_now(), |mailbox| {
                 sweep_one(&shared.options, mailbox, &objects)?;
                 if let (Some(cluster), Some(locator)) = (&shared.cluster, mailbox.locator())
                     && !shared.quota.usage.is_complete()

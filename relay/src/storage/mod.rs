@@ -7,6 +7,7 @@
 #[cfg(feature = "s3")]
 mod bucket;
 mod folder;
+pub(crate) mod memory;
 mod name;
 
 use std::{

@@ -1,0 +1,96 @@
+//! A device: its clocks, its disk, and the real node that runs while the app is open.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, mpsc},
+    time::Duration,
+};
+
+use futures::{
+    FutureExt as _,
+    channel::oneshot,
+    executor::{LocalPool, block_on},
+    task::LocalSpawnExt as _,
+};
+use gossipstore_core::time::Timestamp;
+use gossipstore_net::{
+    Handle, Options, SimulatedNode, SimulatedSystem,
+    mailbox::{HttpClient, HttpError, Mailboxes, Referrals},
+    open_stored,
+    storage::Pending,
+};
+
+use crate::disk::Disk;
+
+pub struct Device {
+    pub options: Options,
+    pub system: Arc<SimulatedSystem>,
+    pub disk: Disk,
+    pub is_online: bool,
+    /// `None` while the app is closed. Dropping it is a crash.
+    pub app: Option<App>,
+}
+
+pub struct App {
+    pub tasks: LocalPool,
+    pub store: Handle,
+    pub node: SimulatedNode,
+    pub mailboxes: Mailboxes,
+    pub requests: mpsc::Receiver<Request>,
+    /// Its relays, each with the time since which it is connected.
+    pub relays: BTreeMap<usize, Option<u64>>,
+}
+
+pub struct Request {
+    pub relay: usize,
+    pub body: Vec<u8>,
+    pub reply: oneshot::Sender<Result<Vec<u8>, HttpError>>,
+}
+
+impl Device {
+    pub fn new(options: Options, seed: [u8; 32], now: u64) -> Self {
+        let system = SimulatedSystem::new(seed, Timestamp(now));
+        Self {
+            options: Options {
+                environment: Arc::clone(&system).into(),
+                ..options
+            },
+            system,
+            disk: Disk::default(),
+            is_online: true,
+            app: None,
+        }
+    }
+
+    pub fn open(&mut self, relays: &[usize]) {
+        let options = self.options.clone().relays(relays.iter().copied().map(address_of));
+        let (mut node, store) = block_on(open_stored(options, self.disk.clone())).expect("the store opens");
+        let (sender, requests) = mpsc::channel();
+        let app = App {
+            tasks: LocalPool::new(),
+            node: node.simulate(Arc::clone(&self.system)),
+            mailboxes: store.mailboxes(Http(sender), Referrals::default()),
+            store,
+            requests,
+            relays: relays.iter().map(|relay| (*relay, None)).collect(),
+        };
+        app.tasks.spawner().spawn_local(node.run()).unwrap();
+        app.tasks.spawner().spawn_local(app.mailboxes.clone().run()).unwrap();
+        self.app = Some(app);
+    }
+}
+
+pub fn address_of(relay: usize) -> String {
+    format!("wss://{relay}.relay.test")
+}
+
+struct Http(mpsc::Sender<Request>);
+
+impl HttpClient for Http {
+    fn post(&self, url: &str, body: Vec<u8>, _: usize, _: Duration) -> Pending<Result<Vec<u8>, HttpError>> {
+        let relay = url.split(['/', '.']).find_map(|part| part.parse().ok()).unwrap();
+        let (reply, answer) = oneshot::channel();
+        self.0.send(Request { relay, body, reply }).unwrap();
+        Box::pin(answer.map(|answer| answer.map_err(HttpError::no_response)?))
+    }
+}

@@ -1,0 +1,71 @@
+//! A disk that can be full.
+
+use std::{
+    collections::BTreeMap,
+    future::ready,
+    sync::{Arc, Mutex},
+};
+
+use gossipstore_core::disk::Transaction;
+use gossipstore_net::{
+    StorageKind,
+    storage::{MemoryStorage, Pending, Record, Storage, StorageError, StorageReader},
+};
+
+/// Clones share their records and their quota.
+#[derive(Clone, Debug, Default)]
+pub struct Disk {
+    records: MemoryStorage,
+    usage: Arc<Mutex<Usage>>,
+}
+
+#[derive(Debug, Default)]
+struct Usage {
+    lengths: BTreeMap<Vec<u8>, usize>,
+    quota: Option<usize>,
+}
+
+impl Disk {
+    /// Leaves room for so many more bytes, or with `None` for any number.
+    pub fn set_room(&self, room: Option<usize>) {
+        let mut usage = self.usage.lock().unwrap();
+        usage.quota = room.map(|room| room + usage.lengths.values().sum::<usize>());
+    }
+
+    pub fn has_quota(&self) -> bool {
+        self.usage.lock().unwrap().quota.is_some()
+    }
+}
+
+impl Storage for Disk {
+    fn kind(&self) -> StorageKind {
+        StorageKind::File
+    }
+
+    fn read(&mut self, after: Option<&[u8]>) -> Pending<Result<Vec<Record>, StorageError>> {
+        self.records.read(after)
+    }
+
+    fn write(&mut self, transaction: Arc<Transaction>) -> Pending<Result<(), StorageError>> {
+        let mut usage = self.usage.lock().unwrap();
+        let mut lengths = usage.lengths.clone();
+        for (key, record) in &transaction.changes {
+            match record {
+                Some(record) => lengths.insert(key.clone(), record.len()),
+                None => lengths.remove(key),
+            };
+        }
+        if usage.quota.is_some_and(|quota| lengths.values().sum::<usize>() > quota) {
+            return Box::pin(ready(Err(StorageError::Full {
+                used: None,
+                quota: None,
+            })));
+        }
+        usage.lengths = lengths;
+        self.records.write(transaction)
+    }
+
+    fn reader(&self) -> Box<dyn StorageReader> {
+        self.records.reader()
+    }
+}

@@ -1,0 +1,238 @@
+//! Carries requests and frames between devices and relays, and moves their clocks. It takes the
+//! place of libp2p and HTTP, and of nothing else.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use futures::{FutureExt as _, task::LocalSpawnExt as _};
+use gossipstore_core::{id::Peer, sim::Random, time::Timestamp};
+use gossipstore_net::mailbox::HttpError;
+use gossipstore_relay::{MailboxOptions, SimulatedMailboxes};
+use libp2p::PeerId;
+
+use crate::device::{App, Device, Request, address_of};
+
+pub const SECOND: u64 = 1_000;
+pub const MINUTE: u64 = 60 * SECOND;
+pub const DAY: u64 = 24 * 60 * MINUTE;
+
+/// After this time, a call counts as endless.
+const CALL_TIMEOUT: u64 = 10 * MINUTE;
+
+pub struct Network {
+    /// The true time, in milliseconds since 1970.
+    pub now: u64,
+    pub devices: Vec<Device>,
+    pub relays: Vec<Relay>,
+    /// Whether devices at one relay link with each other.
+    pub has_links: bool,
+    /// The hash of all bytes that have arrived.
+    pub traffic: blake3::Hasher,
+    random: Random,
+    /// The delay from one device to another, while they are linked.
+    links: BTreeMap<(usize, usize), u64>,
+    /// By their time of arrival.
+    messages: Vec<(u64, Message)>,
+}
+
+#[derive(Clone)]
+pub struct Relay {
+    pub mailboxes: SimulatedMailboxes,
+    pub is_up: bool,
+    peer: PeerId,
+}
+
+enum Message {
+    Request(usize, Request),
+    Answer(usize, Request, Result<Vec<u8>, HttpError>),
+    Frame { from: usize, to: usize, bytes: Vec<u8> },
+}
+
+impl Relay {
+    pub fn new(number: usize) -> Self {
+        let peer = PeerId::from_bytes(&[0, 1, number as u8]).unwrap();
+        let mailboxes = SimulatedMailboxes::new(MailboxOptions::new("".into()), peer);
+        Self {
+            mailboxes,
+            is_up: true,
+            peer,
+        }
+    }
+}
+
+impl Network {
+    pub fn new(seed: u64, now: u64, relays: Vec<Relay>) -> Self {
+        Self {
+            now,
+            devices: Vec::new(),
+            relays,
+            has_links: true,
+            traffic: blake3::Hasher::new(),
+            random: Random::new(seed),
+            links: BTreeMap::new(),
+            messages: Vec::new(),
+        }
+    }
+
+    pub fn app(&self, device: usize) -> &App {
+        self.devices[device].app.as_ref().expect("the app is open")
+    }
+
+    pub fn open_devices(&self) -> Vec<usize> {
+        (0..self.devices.len())
+            .filter(|device| self.devices[*device].app.is_some())
+            .collect()
+    }
+
+    pub fn reaches(&self, device: usize, relay: usize) -> bool {
+        let Device { app, is_online, .. } = &self.devices[device];
+        *is_online && self.relays[relay].is_up && app.as_ref().is_some_and(|app| app.relays.contains_key(&relay))
+    }
+
+    /// Makes and ends connections, after a device or a relay has come or gone.
+    pub fn update_connections(&mut self) {
+        for device in self.open_devices() {
+            for (relay, since) in self.app(device).relays.clone() {
+                let is_reached = self.reaches(device, relay);
+                let app = self.devices[device].app.as_mut().unwrap();
+                app.relays.insert(relay, is_reached.then(|| since.unwrap_or(self.now)));
+                if !is_reached {
+                    app.node.disconnect_relay(&address_of(relay));
+                } else if since.is_none() {
+                    app.node
+                        .connect_relay(&address_of(relay), self.relays[relay].peer, Timestamp(self.now));
+                }
+            }
+        }
+        // A node hears of its relay before it meets members there.
+        self.run_tasks();
+        let count = self.devices.len();
+        (0..count * count).for_each(|pair| self.update_link(pair / count, pair % count));
+        let mut messages = std::mem::take(&mut self.messages);
+        messages.retain(|(_, message)| match message {
+            Message::Request(device, request) | Message::Answer(device, request, _) => {
+                self.reaches(*device, request.relay)
+            }
+            Message::Frame { from, to, .. } => self.links.contains_key(&(*from, *to)),
+        });
+        self.messages = messages;
+        self.run_tasks();
+    }
+
+    pub fn wait(&mut self, duration: u64) {
+        let end = self.now + duration;
+        self.run_tasks();
+        while self.step(end) {}
+    }
+
+    /// Lets time pass until a call on a device has ended. `None` if it does not end.
+    pub fn call<T: 'static>(&mut self, device: usize, call: impl Future<Output = T> + 'static) -> Option<T> {
+        let mut result = self.app(device).tasks.spawner().spawn_local_with_handle(call).unwrap();
+        let end = self.now + CALL_TIMEOUT;
+        self.run_tasks();
+        loop {
+            let result = (&mut result).now_or_never();
+            if result.is_some() || !self.step(end) {
+                return result;
+            }
+        }
+    }
+
+    /// Lets all nodes work until they wait, and takes their messages.
+    pub fn run_tasks(&mut self) {
+        loop {
+            let mut sent = Vec::new();
+            for (from, device) in self.devices.iter_mut().enumerate() {
+                let Some(app) = &mut device.app else { continue };
+                app.tasks.run_until_stalled();
+                for request in app.requests.try_iter() {
+                    if device.is_online && self.relays[request.relay].is_up {
+                        sent.push((delay(&mut self.random), Message::Request(from, request)));
+                    }
+                }
+                for (&(_, to), delay) in self.links.range((from, 0)..(from + 1, 0)) {
+                    while let Some((_, bytes)) = app.node.send(Peer(to as u64)) {
+                        sent.push((*delay, Message::Frame { from, to, bytes }));
+                    }
+                }
+            }
+            if sent.is_empty() {
+                return;
+            }
+            sent.into_iter().for_each(|(delay, message)| self.send(delay, message));
+        }
+    }
+
+    fn update_link(&mut self, from: usize, to: usize) {
+        let is_shared = |relay| self.reaches(from, relay) && self.reaches(to, relay);
+        let is_linked = self.has_links && from != to && (0..self.relays.len()).any(is_shared);
+        if is_linked && !self.links.contains_key(&(from, to)) {
+            self.links.insert((from, to), delay(&mut self.random));
+            self.app(from)
+                .node
+                .link(Peer(to as u64), self.app(to).node.credential())
+                .unwrap();
+        } else if !is_linked
+            && self.links.remove(&(from, to)).is_some()
+            && let Some(app) = &self.devices[from].app
+        {
+            app.node.unlink(Peer(to as u64));
+        }
+    }
+
+    fn send(&mut self, delay: u64, message: Message) {
+        let position = self.messages.partition_point(|(at, _)| *at <= self.now + delay);
+        self.messages.insert(position, (self.now + delay, message));
+    }
+
+    /// Goes on to the next timer or message, or else to `end`. Returns whether there was one.
+    fn step(&mut self, end: u64) -> bool {
+        let timers = self.devices.iter().filter_map(|device| device.system.next_timer());
+        let arrival = self.messages.first().map(|(at, _)| *at);
+        let next = timers
+            .map(|left| self.now + left.as_millis() as u64)
+            .chain(arrival)
+            .min()
+            .filter(|at| *at <= end);
+        let elapsed = next.unwrap_or(end) - self.now;
+        self.now += elapsed;
+        self.devices
+            .iter()
+            .for_each(|device| device.system.advance(Duration::from_millis(elapsed)));
+        if arrival == Some(self.now) {
+            let (_, message) = self.messages.remove(0);
+            self.deliver(message);
+        }
+        self.run_tasks();
+        next.is_some()
+    }
+
+    fn deliver(&mut self, message: Message) {
+        match message {
+            Message::Request(device, request) => {
+                self.traffic.update(&request.body);
+                let answer = self.relays[request.relay]
+                    .mailboxes
+                    .respond(&request.body, self.now / SECOND);
+                let answer = answer.map_err(|(status, reason)| HttpError {
+                    status: Some(status),
+                    reason,
+                });
+                let delay = delay(&mut self.random);
+                self.send(delay, Message::Answer(device, request, answer));
+            }
+            Message::Answer(_, request, answer) => {
+                self.traffic.update(answer.as_deref().unwrap_or_default());
+                // The node may have given up.
+                let _ = request.reply.send(answer);
+            }
+            Message::Frame { from, to, bytes } => {
+                self.traffic.update(&bytes);
+                self.app(to).node.receive(Peer(from as u64), bytes);
+            }
+        }
+    }
+}
+
+fn delay(random: &mut Random) -> u64 {
+    random.pick(&[5, 10, 20, 40, 150])
+}

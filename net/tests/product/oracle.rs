@@ -1,0 +1,295 @@
+//! The promises of the docs, checked against the calls that people made and the status they saw.
+//!
+//! A promise about copies is tested as a person would: a new device is alone with a copy of the
+//! relay, and reads everything.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use gossipstore_core::causality::VersionVector;
+use gossipstore_net::{Access, FileLimit, Handle, MailboxState, Options, Status, SyncState};
+
+use crate::{
+    cell::Cell,
+    device::{Device, address_of},
+    history::{Time, ValueId},
+    network::{MINUTE, Network, SECOND},
+    world::{OWNER, RELAYS, World},
+    writes::readable,
+};
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Promise {
+    /// A key or a row shows the values that nobody has replaced, until they expire.
+    Values,
+    /// Each increment counts once, also beside a restore.
+    Counts,
+    /// "Updates expire with the row."
+    RowExpiry,
+    /// An undo reverses its write, and "does nothing to a field that somebody else has set since".
+    Undo,
+    /// A device keeps a file for ten minutes after its last reference.
+    UndoKeepsFiles,
+    /// A write that has resolved survives a crash.
+    Durable,
+    /// A mailbox that was `saved` has all writes of that moment, until its relay loses data.
+    MailboxHasWrites,
+    /// The same for the files that the device or another mailbox had.
+    MailboxHasFiles,
+    /// If `status.sync` is `saved`, the loss of the device loses none of its writes and files.
+    Saved,
+    /// A member keeps its role until an admin changes it.
+    Membership,
+    /// Work ends once the faults have ended, or the status says why it cannot.
+    Progress,
+}
+
+/// The contents of a mailbox, by the word of devices.
+#[derive(Clone, Default)]
+pub struct Contents {
+    vector: VersionVector,
+    /// The references whose bytes it has, and since when.
+    files: BTreeMap<ValueId, u64>,
+    pub reported_at: u64,
+}
+
+impl World {
+    /// Records the first violation of a promise. The schedule goes on, so one hides no other.
+    pub fn report(&self, promise: Promise, details: String) {
+        self.violations
+            .borrow_mut()
+            .entry(promise)
+            .or_insert(format!("after line {}: {details}", self.log.len()));
+    }
+
+    /// Checks all open devices, and records their promises.
+    pub fn check(&mut self) {
+        self.excuse_expired_votes();
+        for device in self.network.open_devices() {
+            self.people[device].vector = self.vector(device);
+        }
+        self.excuse_expired_votes();
+        for device in self.network.open_devices() {
+            let store = self.store(device);
+            let status = store.status();
+            self.check_values(&store, &self.time(device), &format!("device {device}"));
+            self.people[device].has_joined |= status.access.is_writer();
+            let person = &self.people[device];
+            if person.has_joined && !person.was_demoted && matches!(status.access, Access::Removed | Access::Refused) {
+                self.report(Promise::Membership, format!("{device} is {:?}", status.access));
+            }
+            if let Some(call) = self.first_missing(device, &person.vector) {
+                self.report(Promise::Durable, format!("{device} has lost its call {call}"));
+            }
+            for mailbox in &status.mailboxes {
+                if mailbox.state == MailboxState::Saved && status.access.is_writer() {
+                    self.on_mailbox_saved(
+                        device,
+                        (0..RELAYS).find(|relay| address_of(*relay) == mailbox.relay).unwrap(),
+                    );
+                }
+            }
+        }
+    }
+
+    /// Checks that everything has come to rest, some minutes after the last fault.
+    pub fn check_end(&mut self) {
+        for device in self.network.open_devices() {
+            let status = self.store(device).status();
+            if !is_at_rest(&status) {
+                let Status {
+                    sync,
+                    access,
+                    writes_rejected,
+                    mailboxes,
+                    files,
+                    pending,
+                    ..
+                } = status;
+                let details = format!(
+                    "{device}: {access:?}, {sync:?}, {pending} pending, rejected: {writes_rejected}, {files:?}, {mailboxes:?}"
+                );
+                self.report(Promise::Progress, details);
+            }
+            if let Some(call) = self
+                .first_missing(device, &self.vector(OWNER))
+                .filter(|_| status.access.is_writer())
+            {
+                self.report(Promise::Progress, format!("the call {call} has not reached the owner"));
+            }
+        }
+        (0..RELAYS).for_each(|relay| drop(self.check_mailbox(relay)))
+    }
+
+    /// Checks that a device which says `saved` could be destroyed now.
+    pub fn check_copies(&mut self, device: usize) {
+        let store = self.store(device);
+        let status = store.status();
+        if status.sync != SyncState::Saved || self.people[device].was_demoted {
+            return;
+        }
+        let mut copies = VersionVector::new();
+        let mut files = BTreeSet::new();
+        for relay in 0..RELAYS {
+            let (vector, readable) = self.check_mailbox(relay);
+            copies.merge(&vector);
+            files.extend(readable);
+        }
+        let others = self.people.iter().enumerate().filter(|(other, _)| *other != device);
+        others.for_each(|(_, other)| copies.merge(&other.vector));
+        // The device cannot know of each loss elsewhere.
+        let is_promised = |call: usize| call >= self.calls_at_loss && self.is_own(device, call);
+        let vector = self.vector(device);
+        for (at, call) in self.history.calls.iter().enumerate() {
+            if is_promised(at) && vector.covers(&call.dot) && !copies.covers(&call.dot) {
+                self.report(Promise::Saved, format!("only {device} has the call {at}"));
+            }
+        }
+        for (id, number) in self.shown_files(&store, &self.time(device)) {
+            let live = self.history.live(self.history.calls[id.0].effect.cell, &copies);
+            if is_promised(id.0) && live.iter().any(|(other, _)| *other == id) && !files.contains(&number) {
+                self.report(Promise::Saved, format!("no mailbox has the file {number} of {device}"));
+            }
+        }
+    }
+
+    /// Lets a newcomer read a copy of a relay. Returns the events and the files that it gets.
+    pub fn check_mailbox(&self, relay: usize) -> (VersionVector, BTreeSet<i64>) {
+        let promised = &self.promised[relay];
+        if self.network.relays[relay].mailboxes.is_empty() && promised.vector.is_empty() {
+            return Default::default();
+        }
+        let now = self.network.now;
+        let mut copy = Network::new(now, now, self.network.relays.clone());
+        copy.relays[relay].is_up = true;
+        let options = Options {
+            files: FileLimit::default(),
+            ..self.network.devices[OWNER].options.clone()
+        };
+        copy.devices.push(Device::new(options, [0; 32], now));
+        copy.devices[0].open(&[relay]);
+        copy.update_connections();
+        copy.wait(4 * SECOND);
+        let store = copy.app(0).store.clone();
+        let time = now..=copy.now;
+        self.check_values(&store, &time, &format!("a newcomer at relay {relay}"));
+        let vector = store.read(|replica| replica.vector().clone());
+        for (at, call) in self.history.calls.iter().enumerate() {
+            // The late writes of a member that has lost its right "stay on its device".
+            if promised.vector.covers(&call.dot) && !vector.covers(&call.dot) && !self.people[call.device].was_demoted {
+                self.report(Promise::MailboxHasWrites, format!("relay {relay} lacks the call {at}"));
+            }
+        }
+        let shown = self.shown_files(&store, &time);
+        let files = copy
+            .call(0, readable(store.files(), self.files.clone().into_iter().collect()))
+            .unwrap();
+        for (id, number) in shown {
+            if promised.files.contains_key(&id) && !files.contains(&number) {
+                self.report(
+                    Promise::MailboxHasFiles,
+                    format!("relay {relay} lacks the file {number}"),
+                );
+            }
+        }
+        (vector, files)
+    }
+
+    /// Returns the times by which a device may write and hide: "by the later" of its own clock and
+    /// that of its relay. Without a connection, it goes by an earlier difference between the two.
+    pub fn time(&self, device: usize) -> Time {
+        let own = self.network.devices[device].system.wall_time().0;
+        let later = own.max(self.network.now);
+        match (0..RELAYS).any(|relay| self.network.reaches(device, relay)) {
+            true => later..=later,
+            false => own..=later.max(own + self.people[device].lag),
+        }
+    }
+
+    pub fn vector(&self, device: usize) -> VersionVector {
+        self.store(device).read(|replica| replica.vector().clone())
+    }
+
+    /// Returns whether a call was made on the present device of a person.
+    pub fn is_own(&self, device: usize, call: usize) -> bool {
+        self.history.calls[call].device == device && call >= self.people[device].calls_before_device
+    }
+
+    /// Returns the references that a store has to show, with the numbers of their files.
+    pub fn shown_files(&self, store: &Handle, now: &Time) -> BTreeMap<ValueId, i64> {
+        let vector = store.read(|replica| replica.vector().clone());
+        let cells = self
+            .history
+            .cells()
+            .into_iter()
+            .filter(|cell| matches!(cell, Cell::Key(_) | Cell::Photo(_)));
+        let live = cells.flat_map(|cell| self.history.live(cell, &vector));
+        let files = live.filter(|(_, value)| value.is_required(now) && self.files.contains_key(&value.number));
+        files.map(|(id, value)| (id, value.number)).collect()
+    }
+
+    fn check_values(&self, store: &Handle, now: &Time, name: &str) {
+        for cell in self.history.cells() {
+            let promise = match cell {
+                Cell::Key(_) | Cell::Photo(_) => Promise::Values,
+                Cell::Counter | Cell::Likes => Promise::Counts,
+                // The history does not know which votes a restore takes back.
+                Cell::Poll if self.has_restored => continue,
+                Cell::Poll => Promise::RowExpiry,
+            };
+            let checked = store.read(|replica| self.history.check(cell, replica.vector(), now, &cell.read(replica)));
+            if let Err(details) = checked {
+                self.report(promise, format!("{name}: {details}"));
+            }
+        }
+    }
+
+    /// A device for which the poll has expired deletes it, with the votes that it knows.
+    fn excuse_expired_votes(&mut self) {
+        for device in self.network.open_devices() {
+            let inserts = self.history.live(Cell::Poll, &self.people[device].vector);
+            if !inserts.iter().any(|(_, insert)| insert.is_required(&self.time(device))) {
+                let vector = self.vector(device);
+                let known = self.history.calls.iter_mut().filter(|call| vector.covers(&call.dot));
+                known.for_each(|call| call.effect.may_be_gone = true);
+            }
+        }
+    }
+
+    /// Returns an acknowledged call of a device that a vector lacks.
+    fn first_missing(&self, device: usize, vector: &VersionVector) -> Option<usize> {
+        let mut calls = self.history.calls.iter().enumerate();
+        calls.position(|(at, call)| call.is_acknowledged && self.is_own(device, at) && !vector.covers(&call.dot))
+    }
+
+    fn on_mailbox_saved(&mut self, device: usize, relay: usize) {
+        let store = self.store(device);
+        let now = self.network.now;
+        let count = self.promised[relay].files.len();
+        for (id, number) in self.shown_files(&store, &self.time(device)) {
+            let is_elsewhere = self.network.app(device).relays.iter().any(|(other, connected_at)| {
+                let times = self.promised[*other].files.get(&id).zip(*connected_at);
+                times.is_some_and(|(since, connected_at)| *since < connected_at.max(now - 2 * MINUTE))
+            });
+            if is_elsewhere || store.files().has_all(&self.files[&number]) {
+                self.promised[relay].files.entry(id).or_insert(now);
+            }
+        }
+        self.promised[relay].vector.merge(&self.people[device].vector);
+        self.promised[relay].reported_at = now;
+        if self.promised[relay].files.len() > count && self.random.chance(30) {
+            self.check_mailbox(relay);
+        }
+    }
+}
+
+fn is_at_rest(status: &Status) -> bool {
+    if status.access.is_writer() {
+        let are_saved = status
+            .mailboxes
+            .iter()
+            .all(|mailbox| mailbox.state == MailboxState::Saved);
+        return status.sync == SyncState::Saved && are_saved && !status.writes_rejected;
+    }
+    let has_reason = status.writes_rejected || status.access != Access::Reader;
+    status.sync == SyncState::Saved || status.sync == SyncState::Blocked && has_reason
+}

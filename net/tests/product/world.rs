@@ -1,0 +1,374 @@
+//! One schedule: people, their devices and the relays, and the faults that happen to them.
+
+use std::{cell::RefCell, collections::BTreeMap};
+
+use gossipstore_core::{causality::VersionVector, files::Reference, id::MemberId, sim::Random, time::Timestamp};
+use gossipstore_net::{FileLimit, Handle, Invitation, InviteOptions, MemberRole, Options, Secret};
+
+use crate::{
+    device::Device,
+    history::History,
+    network::{DAY, MINUTE, Network, Relay, SECOND},
+    oracle::{Contents, Promise},
+    writes::{Backup, UndoStep},
+};
+
+/// 1 January 2030.
+const START: u64 = 1_893_456_000_000;
+
+const STEPS: usize = 60;
+pub const RELAYS: usize = 3;
+pub const OWNER: usize = 0;
+
+/// A step that concerns one device, whose app is open.
+type Step = fn(&mut World, usize);
+
+/// Each schedule leaves out some of these, so that the others meet more often (swarm
+/// testing: Groce and others, 2012). The number is the weight of the step.
+const KINDS: &[(&str, usize, Step)] = &[
+    ("set", 4, World::set_key),
+    ("add a photo", 4, World::add_photo),
+    ("delete", 3, World::delete),
+    ("count", 4, World::count),
+    ("set the likes", 2, World::set_likes),
+    ("vote", 4, World::vote),
+    ("undo", 4, World::undo),
+    ("read the files", 2, World::read_files),
+    ("export", 2, World::export),
+    ("restore", 2, World::restore),
+    ("upload", 2, World::upload),
+    ("change a role", 2, World::change_role),
+    ("close", 4, World::close),
+    ("crash", 1, World::crash),
+    ("switch the network", 3, World::switch_network),
+    ("fill or free the disk", 1, World::switch_disk),
+    ("set the clock", 1, World::set_clock),
+    ("destroy the device", 1, World::destroy),
+    ("stop or start a relay", 2, World::switch_relay),
+    ("lose a mailbox", 1, World::lose_mailbox),
+    ("back up or roll back a relay", 1, World::roll_back),
+    ("add or drop a relay", 1, World::move_relays),
+    ("wait for minutes", 2, World::pause),
+    ("stay away", 1, World::stay_away),
+];
+
+#[derive(Clone, Copy, Default, Debug)]
+pub struct Setup {
+    /// Whether invitations end after seven days, as they do by default.
+    pub invitations_expire: bool,
+}
+
+pub struct World {
+    pub random: Random,
+    pub network: Network,
+    pub history: History,
+    /// Each has one device at a time, at the same position.
+    pub people: Vec<Person>,
+    /// The relays that the app names at present.
+    pub relays: Vec<usize>,
+    /// The contents that devices have reported for each mailbox.
+    pub promised: [Contents; RELAYS],
+    /// The number of calls at the last fault that may have destroyed a copy.
+    pub calls_at_loss: usize,
+    pub files: BTreeMap<i64, Reference>,
+    pub backups: Vec<Backup>,
+    pub has_restored: bool,
+    pub log: Vec<String>,
+    pub violations: RefCell<BTreeMap<Promise, String>>,
+    relay_backup: Option<(usize, Relay, Contents)>,
+}
+
+#[derive(Default)]
+pub struct Person {
+    pub id: MemberId,
+    pub has_joined: bool,
+    /// Whether the owner has ever taken its right to write.
+    pub was_demoted: bool,
+    /// The number of calls when it got its present device.
+    pub calls_before_device: usize,
+    /// The events that its device had when it was last open.
+    pub vector: VersionVector,
+    /// The most that its clock has been behind, in milliseconds.
+    pub lag: u64,
+    pub undo_steps: Vec<UndoStep>,
+}
+
+impl World {
+    pub fn new(seed: u64) -> Self {
+        let mut random = Random::new(seed);
+        Self {
+            network: Network::new(random.next_u64(), START, (0..RELAYS).map(Relay::new).collect()),
+            history: History::default(),
+            people: Vec::new(),
+            relays: (0..=random.below(2)).collect(),
+            promised: Default::default(),
+            calls_at_loss: 0,
+            files: BTreeMap::new(),
+            backups: Vec::new(),
+            has_restored: false,
+            log: Vec::new(),
+            violations: RefCell::default(),
+            relay_backup: None,
+            random,
+        }
+    }
+
+    pub fn run(&mut self, setup: Setup) {
+        self.begin(setup);
+        let share = self.random.pick(&[35, 50, 80]);
+        let kinds = KINDS.iter().filter(|kind| {
+            self.random.chance(share)
+                && !std::env::var("NO")
+                    .unwrap_or_default()
+                    .split(',')
+                    .any(|no| no == kind.0)
+        });
+        let kinds = Vec::from_iter(
+            kinds
+                .flat_map(|kind| std::iter::repeat_n(kind, kind.1))
+                .chain(&KINDS[..1]),
+        );
+        let mut device = OWNER;
+        for _ in 0..STEPS {
+            if self.random.chance(50) {
+                device = self.random.below(self.people.len());
+            }
+            self.open(device);
+            let (name, _, step) = self.random.pick(&kinds);
+            self.note(format!("device {device}: {name}"));
+            step(self, device);
+            self.network.update_connections();
+            self.check();
+            let pause = self
+                .random
+                .pick(&[0, 0, 50, 300, 1_200, 3 * SECOND, 3 * SECOND, 20 * SECOND]);
+            self.wait(pause);
+        }
+        self.heal();
+        self.check_end()
+    }
+
+    pub fn store(&self, device: usize) -> Handle {
+        self.network.app(device).store.clone()
+    }
+
+    pub fn call<T: 'static>(&mut self, device: usize, call: impl Future<Output = T> + 'static) -> T {
+        self.network.call(device, call).expect("each call ends")
+    }
+
+    pub fn note(&mut self, text: String) {
+        self.log.push(format!(
+            "{:>3} {:>12.3} s  {text}",
+            self.log.len() + 1,
+            (self.network.now - START) as f64 / 1e3
+        ));
+    }
+
+    pub fn wait(&mut self, duration: u64) {
+        if duration == 0 {
+            return;
+        }
+        self.network.wait(duration);
+        self.check()
+    }
+
+    fn begin(&mut self, setup: Setup) {
+        self.network.has_links = self.random.chance(60);
+        for device in 0..2 + self.random.below(3) {
+            let mut options = Options::new("store").secret(Secret::new(self.random.bytes()));
+            options.files = self.random.pick(&[
+                FileLimit::Bytes(0),
+                FileLimit::Bytes(5_000),
+                FileLimit::default(),
+                FileLimit::All,
+            ]);
+            if device != OWNER {
+                let expires = (!setup.invitations_expire).then_some(u64::MAX);
+                let terms = InviteOptions {
+                    uses: Some(9),
+                    expires,
+                    ..InviteOptions::default()
+                };
+                let members = self.store(OWNER).members();
+                let invitation = self.call(OWNER, async move { members.invite(terms).await });
+                options.invitation = Some(Invitation::decode(&invitation.unwrap()).unwrap());
+            }
+            self.note(format!(
+                "device {device} keeps {:?}; links: {}",
+                options.files, self.network.has_links
+            ));
+            self.network
+                .devices
+                .push(Device::new(options, self.random.bytes(), START));
+            self.people.push(Person::default());
+            self.open(OWNER);
+        }
+        self.create_counts();
+        self.wait(5 * SECOND)
+    }
+
+    fn heal(&mut self) {
+        self.note("all faults end".into());
+        self.network.relays.iter_mut().for_each(|relay| relay.is_up = true);
+        for device in 0..self.people.len() {
+            let Device {
+                is_online, disk, app, ..
+            } = &mut self.network.devices[device];
+            *is_online = true;
+            disk.set_room(None);
+            if app.as_ref().is_some_and(|app| !app.relays.keys().eq(&self.relays)) {
+                self.close(device);
+            }
+            self.open(device);
+        }
+        self.network.update_connections();
+        self.wait(4 * MINUTE)
+    }
+
+    fn open(&mut self, device: usize) {
+        if self.network.devices[device].app.is_some() {
+            return;
+        }
+        self.note(format!("device {device} opens with the relays {:?}", self.relays));
+        self.network.devices[device].open(&self.relays);
+        self.people[device].id = self.store(device).me();
+        self.network.update_connections();
+        self.check()
+    }
+
+    fn close(&mut self, device: usize) {
+        self.call(device, self.store(device).close());
+        self.crash(device)
+    }
+
+    fn crash(&mut self, device: usize) {
+        self.network.devices[device].app = None;
+        self.people[device].undo_steps.clear();
+        self.network.update_connections();
+    }
+
+    /// Its owner comes back on a new device, with the same secret.
+    fn destroy(&mut self, device: usize) {
+        self.check_copies(device);
+        self.crash(device);
+        let options = self.network.devices[device].options.clone();
+        self.network.devices[device] = Device::new(options, self.random.bytes(), self.network.now);
+        self.calls_at_loss = self.history.calls.len();
+        self.people[device].calls_before_device = self.calls_at_loss;
+        self.people[device].vector = VersionVector::new();
+    }
+
+    fn upload(&mut self, device: usize) {
+        let mailboxes = self.network.app(device).mailboxes.clone();
+        self.call(device, async move { mailboxes.flush().await });
+        self.check();
+        self.check_copies(device)
+    }
+
+    fn change_role(&mut self, device: usize) {
+        self.open(OWNER);
+        let role = self
+            .random
+            .pick(&[None, Some(MemberRole::Reader), Some(MemberRole::Writer)]);
+        let members = self.store(OWNER).members();
+        let id = self.people[device].id;
+        let result = self.call(OWNER, async move { members.set_role(id, role, false).await });
+        self.note(format!("to {role:?}: {result:?}"));
+        if device != OWNER && role != Some(MemberRole::Writer) {
+            self.people[device].was_demoted = true;
+            self.calls_at_loss = self.history.calls.len();
+        }
+        if self.random.chance(30) {
+            self.switch_network(OWNER);
+        }
+    }
+
+    fn switch_network(&mut self, device: usize) {
+        self.network.devices[device].is_online ^= true;
+        self.note(format!(
+            "{device} is online: {}",
+            self.network.devices[device].is_online
+        ));
+    }
+
+    fn switch_disk(&mut self, device: usize) {
+        let disk = &self.network.devices[device].disk;
+        let room = (!disk.has_quota()).then(|| self.random.pick(&[0, 500, 5_000]));
+        disk.set_room(room);
+        self.note(format!("room: {room:?}"));
+        // The node retries within five seconds.
+        self.wait(if room.is_none() { 6 * SECOND } else { 0 })
+    }
+
+    fn set_clock(&mut self, device: usize) {
+        let system = &self.network.devices[device].system;
+        let error = match system.wall_time().0 == self.network.now {
+            true => self.random.pick(&[5 * MINUTE, DAY]) as i64 * self.random.pick(&[-1, 1]),
+            false => 0,
+        };
+        system.set_wall_time(Timestamp(self.network.now.saturating_add_signed(error)));
+        let person = &mut self.people[device];
+        person.lag = person.lag.max(error.min(0).unsigned_abs());
+        person.undo_steps.iter_mut().for_each(|step| step.keeps_files_until = 0);
+        self.note(format!("ahead by {error} ms"));
+    }
+
+    fn switch_relay(&mut self, _: usize) {
+        let relay = self.random.pick(&self.relays);
+        self.network.relays[relay].is_up ^= true;
+        self.note(format!("relay {relay} is up: {}", self.network.relays[relay].is_up));
+    }
+
+    fn lose_mailbox(&mut self, _: usize) {
+        let relay = self.random.pick(&self.relays);
+        self.replace_relay(relay, Relay::new(relay), Contents::default())
+    }
+
+    fn roll_back(&mut self, _: usize) {
+        if let Some((relay, backup, promised)) = self.relay_backup.take() {
+            return self.replace_relay(relay, backup, promised);
+        }
+        let relay = self.random.pick(&self.relays);
+        self.relay_backup = Some((relay, self.network.relays[relay].clone(), self.promised[relay].clone()));
+    }
+
+    fn replace_relay(&mut self, relay: usize, next: Relay, promised: Contents) {
+        self.check_mailbox(relay);
+        self.note(format!("relay {relay} loses data"));
+        self.network.relays[relay].is_up = false;
+        self.network.update_connections();
+        self.network.relays[relay] = next;
+        self.promised[relay] = promised;
+        self.calls_at_loss = self.history.calls.len();
+    }
+
+    /// A store moves to another relay by way of naming both.
+    fn move_relays(&mut self, device: usize) {
+        match self.relays[..] {
+            [only] => self.relays.extend((only + 1 < RELAYS).then_some(only + 1)),
+            _ => drop(self.relays.remove(0)),
+        }
+        self.close(device)
+    }
+
+    fn pause(&mut self, _: usize) {
+        let minutes = self.random.pick(&[2, 2, 11]);
+        self.wait(minutes * MINUTE)
+    }
+
+    fn stay_away(&mut self, _: usize) {
+        self.network
+            .open_devices()
+            .into_iter()
+            .for_each(|device| self.close(device));
+        let days = self.random.pick(&[2, 8, 91, 365]);
+        self.network.wait(days * DAY);
+        for (relay, promised) in self.network.relays.iter().zip(&mut self.promised) {
+            relay.mailboxes.sweep(self.network.now / SECOND);
+            if relay.mailboxes.is_empty() && promised.reported_at + 89 * DAY < self.network.now {
+                *promised = Contents::default();
+                self.calls_at_loss = self.history.calls.len();
+            }
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! The mailboxes of a relay in memory, without a server, threads or a clock.
+
+use std::sync::Arc;
+
+use libp2p::PeerId;
+
+use super::{MailboxOptions, Payer, Refusal, Shared, sweep::sweep_one};
+use crate::{
+    source::Source,
+    storage::{Objects as _, memory::Memory},
+};
+
+/// Mailboxes for a simulation, with the rules of a real relay. Times are seconds since 1970. A
+/// clone is a relay that has started on a copy of the storage.
+#[derive(Debug)]
+pub struct SimulatedMailboxes {
+    shared: Shared,
+    storage: Arc<Memory>,
+}
+
+impl SimulatedMailboxes {
+    /// Returns empty mailboxes. [`MailboxOptions::storage`] is not used.
+    pub fn new(options: MailboxOptions, relay: PeerId) -> Self {
+        Self::empty(options, relay.to_bytes())
+    }
+
+    /// Answers the body of a request.
+    ///
+    /// # Errors
+    /// Returns the HTTP status and the text of a refusal.
+    pub fn respond(&self, request: &[u8], now: u64) -> Result<Vec<u8>, (u16, String)> {
+        let payer = Payer {
+            source: Source::subject(""),
+            subject: Arc::default(),
+            is_guest: false,
+        };
+        let respond = || {
+            let mut reply = self.shared.respond(request, &payer, now)?;
+            let mut answer = reply.first.to_vec();
+            while let Some(rest) = reply.rest {
+                (reply.first, reply.rest) = rest.next()?;
+                answer.extend_from_slice(&reply.first);
+            }
+            Ok(answer)
+        };
+        respond().map_err(|refusal: Refusal| (refusal.status().as_u16(), refusal.to_string()))
+    }
+
+    /// Deletes expired data, as a relay does regularly.
+    pub fn sweep(&self, now: u64) {
+        for (name, objects) in (0..=u8::MAX).flat_map(|byte| self.storage.list(byte)).flatten() {
+            // Memory does not fail.
+            let _ = self.shared.update(name, "", now, |mailbox| {
+                Ok(sweep_one(&self.shared.options, mailbox, &objects)?)
+            });
+        }
+    }
+
+    /// Returns whether there is no mailbox.
+    pub fn is_empty(&self) -> bool {
+        self.storage.lock().indexes.is_empty()
+    }
+
+    fn empty(options: MailboxOptions, relay: Vec<u8>) -> Self {
+        let storage = Arc::<Memory>::default();
+        let shared = Shared::new(options, storage.clone(), relay, None, Arc::default());
+        Self { shared, storage }
+    }
+}
+
+impl Clone for SimulatedMailboxes {
+    fn clone(&self) -> Self {
+        let copy = Self::empty(self.shared.options.clone(), self.shared.peer.clone());
+        copy.storage.lock().clone_from(&self.storage.lock());
+        copy
+    }
+}
