@@ -11,7 +11,7 @@ import type { Settings } from './world.ts';
  */
 const smokeOnly = isLong() ? {} : { grep: /@smoke/ };
 const LONG = isLong() ? [] : [/@long/];
-const IN_NAMESPACES = ['deploy.spec.ts', 'routers.spec.ts'];
+const IN_NAMESPACES = ['full-disk.spec.ts', 'deploy.spec.ts', 'routers.spec.ts'];
 
 // No screenshots in Firefox: Playwright would insert a style for them, and the page's Content
 // Security Policy reports that as an error.

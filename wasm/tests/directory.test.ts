@@ -184,3 +184,9 @@ describe('`list` with a directory', () => {
     }
   });
 });
+
+it('lists a store whose marker is damaged', async () => {
+  visit();
+  writeFileSync(join(directory, 'a%2Fb', 'GOSSIPSTORE'), '');
+  expect(await GossipStore.list({ storage: { directory } })).toMatchObject([{ name: 'a/b', pending: 1 }]);
+});

@@ -39,7 +39,7 @@ describe('`synced` waits for', () => {
     await ada.set('k', 1);
     const synced = vi.fn();
     const waiting = ada.synced().then(synced);
-    await expect.poll(() => ben.status.storage.problem).toContain('No space');
+    await expect.poll(() => ben.status.storage.problem).toContain('the storage is full');
     expect([synced.mock.calls, ada.status.pending]).toEqual([[], 1]);
     full.mockRestore();
     await waiting;

@@ -4,7 +4,7 @@ use std::{
     io::{self, ErrorKind},
     ops::Bound,
     path::Path,
-    sync::Arc,
+    sync::{Arc, PoisonError, RwLock},
 };
 
 use gossipstore_core::disk::Transaction;
@@ -20,7 +20,9 @@ const RECORDS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("records
 /// A storage in a file. Only one process can open the file at a time.
 #[derive(Clone)]
 pub struct RedbStorage {
-    database: Arc<Database>,
+    path: Arc<Path>,
+    /// `None` after an I/O error: redb refuses all work from then on, until it is opened again.
+    database: Arc<RwLock<Option<Database>>>,
 }
 
 impl std::fmt::Debug for RedbStorage {
@@ -40,20 +42,21 @@ impl RedbStorage {
             reason: format!("{} cannot be used: {error}", path.display()),
         })?;
         Ok(Self {
-            database: Arc::new(database),
+            path: path.into(),
+            database: Arc::new(Some(database).into()),
         })
     }
 
     /// Returns a snapshot of the records. `None` before the first write.
-    fn table(&self) -> Result<Option<Table>, redb::Error> {
-        match self.database.begin_read()?.open_table(RECORDS) {
+    fn table(database: &Database) -> Result<Option<Table>, redb::Error> {
+        match database.begin_read()?.open_table(RECORDS) {
             Err(TableError::TableDoesNotExist(_)) => Ok(None),
             table => Ok(Some(table?)),
         }
     }
 
-    fn read_after(&self, after: Option<&[u8]>) -> Result<Vec<Record>, redb::Error> {
-        let Some(table) = self.table()? else {
+    fn read_after(database: &Database, after: Option<&[u8]>) -> Result<Vec<Record>, redb::Error> {
+        let Some(table) = Self::table(database)? else {
             return Ok(Vec::new());
         };
         let (mut records, mut bytes) = (Vec::new(), 0);
@@ -70,8 +73,10 @@ impl RedbStorage {
         Ok(records)
     }
 
-    fn last_upto(&self, upto: &[u8]) -> Result<Option<Record>, redb::Error> {
-        let Some(table) = self.table()? else { return Ok(None) };
+    fn last_upto(database: &Database, upto: &[u8]) -> Result<Option<Record>, redb::Error> {
+        let Some(table) = Self::table(database)? else {
+            return Ok(None);
+        };
         let mut before = table.range::<&[u8]>((Bound::Unbounded, Bound::Included(upto)))?;
         let Some(last) = before.next_back() else {
             return Ok(None);
@@ -81,8 +86,8 @@ impl RedbStorage {
     }
 
     /// Applies a transaction. Returns `false` if its guard key exists, and then changes nothing.
-    fn apply(&self, transaction: &Transaction) -> Result<bool, redb::Error> {
-        let write = self.database.begin_write()?;
+    fn apply(database: &Database, transaction: &Transaction) -> Result<bool, redb::Error> {
+        let write = database.begin_write()?;
         {
             let mut table = write.open_table(RECORDS)?;
             if let Some(guard) = &transaction.guard
@@ -101,14 +106,34 @@ impl RedbStorage {
         Ok(true)
     }
 
+    fn with_database<T>(&self, work: impl FnOnce(&Database) -> Result<T, redb::Error>) -> Result<T, redb::Error> {
+        let shared = || self.database.read().unwrap_or_else(PoisonError::into_inner);
+        if shared().is_none() {
+            self.reopen()?;
+        }
+        let result = shared().as_ref().map_or(Err(redb::Error::PreviousIo), work);
+        if matches!(result, Err(redb::Error::Io(_) | redb::Error::PreviousIo)) {
+            // At once, so that the file stays locked. If this fails, the next call tries again.
+            let _ = self.reopen();
+        }
+        result
+    }
+
+    fn reopen(&self) -> Result<(), redb::Error> {
+        let mut database = self.database.write().unwrap_or_else(PoisonError::into_inner);
+        *database = None;
+        *database = Some(Database::open(&self.path)?);
+        Ok(())
+    }
+
     /// Runs blocking work on one of tokio's threads for blocking tasks.
     fn run<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&Self) -> Result<T, redb::Error> + Send + 'static,
+        work: impl FnOnce(&Database) -> Result<T, redb::Error> + Send + 'static,
     ) -> Pending<Result<T, StorageError>> {
         let storage = self.clone();
         Box::pin(async move {
-            let result = tokio::task::spawn_blocking(move || work(&storage)).await;
+            let result = tokio::task::spawn_blocking(move || storage.with_database(work)).await;
             let failed = |reason: String| StorageError::Failed { reason };
             match result {
                 Ok(Err(redb::Error::Io(error))) if is_full(&error) => Err(StorageError::Full {
@@ -133,11 +158,11 @@ impl Storage for RedbStorage {
 
     fn read(&mut self, after: Option<&[u8]>) -> Pending<Result<Vec<Record>, StorageError>> {
         let after = after.map(<[u8]>::to_vec);
-        self.run(move |storage| storage.read_after(after.as_deref()))
+        self.run(move |database| Self::read_after(database, after.as_deref()))
     }
 
     fn write(&mut self, transaction: Arc<Transaction>) -> Pending<Result<(), StorageError>> {
-        let applied = self.run(move |storage| storage.apply(&transaction));
+        let applied = self.run(move |database| Self::apply(database, &transaction));
         Box::pin(async move {
             let is_applied = applied.await?;
             is_applied.then_some(()).ok_or(StorageError::Superseded)
@@ -152,6 +177,6 @@ impl Storage for RedbStorage {
 impl StorageReader for RedbStorage {
     fn last(&self, upto: &[u8]) -> Pending<Result<Option<Record>, StorageError>> {
         let upto = upto.to_vec();
-        self.run(move |storage| storage.last_upto(&upto))
+        self.run(move |database| Self::last_upto(database, &upto))
     }
 }

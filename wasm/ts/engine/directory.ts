@@ -5,6 +5,7 @@
 import { invalidOptions } from '../check.js';
 import { isStore, prepareFolder, removeFolder } from './folder.js';
 import type { Failure } from './host.js';
+import { type Level, LevelRecords } from './level-records.js';
 import { importOnServer } from './server.js';
 
 /** A map from byte keys to byte records, in the order of the keys. */
@@ -26,18 +27,6 @@ export interface RecordStore {
     records: readonly (Uint8Array | undefined)[],
   ): Promise<boolean>;
   close(): void;
-}
-
-/** The part of `classic-level` that is used here. */
-interface Level {
-  open(): Promise<void>;
-  close(): Promise<void>;
-  get(key: Uint8Array): Promise<Uint8Array | undefined>;
-  batch(changes: readonly object[], options: { sync: boolean }): Promise<void>;
-  iterator(range: { gt?: Uint8Array; lte?: Uint8Array; reverse?: boolean }): {
-    next(): Promise<[Uint8Array, Uint8Array] | undefined>;
-    close(): Promise<void>;
-  };
 }
 
 /** Databases that are open or being closed. Each promise resolves when its database is closed. */
@@ -86,38 +75,8 @@ export async function removeDirectory(path: string, store: string): Promise<void
 function toRecordStore(path: string, level: Level): RecordStore {
   let resolveClosed = () => {};
   openDatabases.set(path, new Promise<void>((resolve) => (resolveClosed = resolve)));
-  return {
-    async read(after, bytes) {
-      const records: [Uint8Array, Uint8Array][] = [];
-      const iterator = level.iterator(after ? { gt: after } : {});
-      for (let length = 0; length < bytes; ) {
-        const record = await iterator.next();
-        if (!record) break;
-        records.push(record);
-        length += record[0].length + record[1].length;
-      }
-      await iterator.close();
-      return records;
-    },
-    async last(upto) {
-      const iterator = level.iterator({ lte: upto, reverse: true });
-      const record = await iterator.next();
-      await iterator.close();
-      return record;
-    },
-    async write(guard, keys, values) {
-      if (guard && (await level.get(guard)) !== undefined) return false;
-      const toOperation = (key: Uint8Array, i: number) =>
-        values[i] ? { type: 'put', key, value: values[i] } : { type: 'del', key };
-      await level.batch(keys.map(toOperation), { sync: true });
-      return true;
-    },
-    close() {
-      const onClosed = () => {
-        openDatabases.delete(path);
-        resolveClosed();
-      };
-      level.close().then(onClosed, onClosed);
-    },
-  };
+  return new LevelRecords(level, path, () => {
+    openDatabases.delete(path);
+    resolveClosed();
+  });
 }

@@ -13,7 +13,9 @@ interface NodeModules {
   readFile(path: string, encoding: 'utf8'): Promise<string>;
   realpath(path: string): Promise<string>;
   rm(path: string, options: object): Promise<void>;
-  writeFile(path: string, text: string, options: object): Promise<void>;
+  stat(path: string): Promise<{ size: number }>;
+  randomBytes(size: number): Uint8Array;
+  writeFile(path: string, data: string | Uint8Array, options: object): Promise<void>;
   basename(path: string): string;
   dirname(path: string): string;
   join(...parts: string[]): string;
@@ -30,6 +32,9 @@ const PRIVATE_MODE = 0o700;
 /** The longest name of a folder. Most file systems allow 255 bytes, and Windows limits the path. */
 const NAME_LENGTH_MAX = 120;
 const HASH_LENGTH = 32;
+
+/** The room for the small files that LevelDB writes when it opens. */
+const SPARE_BYTES = 64 * 1024;
 
 /** Names of devices on Windows. */
 const RESERVED = /^(con|prn|aux|nul|com\d|lpt\d)$/;
@@ -57,8 +62,11 @@ export async function storesIn(directory: string): Promise<string[]> {
   const node = await importNode();
   const names: string[] = [];
   for (const entry of await filesIn(directory)) {
-    const name = await markedName(node.join(directory, entry));
-    if (name && folderName(name, node) === entry) names.push(name);
+    const marked = await markedName(node.join(directory, entry));
+    // If the marker is damaged, the folder tells the name, unless that was shortened.
+    const candidates = marked === undefined ? [] : [marked, new URLSearchParams(`=${entry}`).get('')];
+    const name = candidates.find((name) => name && folderName(name, node) === entry);
+    if (name) names.push(name);
   }
   return names;
 }
@@ -77,6 +85,18 @@ export async function prepareFolder(folder: string, store: string): Promise<void
   });
   if ((await markedName(folder)) === store) return;
   await writeFile(join(folder, MARKER), store, { flush: true }).catch(unusable(folder));
+}
+
+/** Rejects if LevelDB has no room for a copy of its log and its manifest. */
+export async function checkRoomForLog(folder: string): Promise<void> {
+  const { join, randomBytes, rm, stat, writeFile } = await importNode();
+  let bytes = SPARE_BYTES;
+  for (const file of await filesIn(folder)) {
+    if (/\.log$|^MANIFEST/.test(file)) bytes += (await stat(join(folder, file))).size;
+  }
+  // Only a write shows a quota, and only random bytes take their room on each file system.
+  const probe = join(folder, 'PROBE');
+  await writeFile(probe, randomBytes(bytes), { flush: true }).finally(() => rm(probe, { force: true }));
 }
 
 /**

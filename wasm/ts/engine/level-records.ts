@@ -1,0 +1,102 @@
+/**
+ * The records of a store in LevelDB.
+ *
+ * A failed write may leave half a record at the end of the log. LevelDB 1.20 would append later
+ * writes behind it, and drop all of them at the next opening. So the database is opened again
+ * before the next write, which begins a new log.
+ */
+import { checkRoomForLog } from './folder.js';
+
+/** The part of `classic-level` that is used here. */
+export interface Level {
+  readonly status: string;
+  open(): Promise<void>;
+  close(): Promise<void>;
+  get(key: Uint8Array): Promise<Uint8Array | undefined>;
+  batch(changes: readonly object[], options: { sync: boolean }): Promise<void>;
+  iterator(range: Range): { next(): Promise<Entry | undefined>; close(): Promise<void> };
+}
+
+type Range = { gt?: Uint8Array; lte?: Uint8Array; reverse?: boolean };
+type Entry = [key: Uint8Array, record: Uint8Array];
+
+/** LevelDB reports only the system's text of an error. */
+const NO_SPACE = /no space left|quota exceeded|not enough space/i;
+
+/** Implements `RecordStore`. */
+export class LevelRecords {
+  readonly #level: Level;
+  readonly #path: string;
+  readonly #onClosed: () => void;
+  #hasFailed = false;
+  /** Reads wait for a reopening, and that waits for the earlier reads. */
+  #reopening: Promise<unknown> = Promise.resolve();
+  readonly #reads = new Set<Promise<unknown>>();
+
+  constructor(level: Level, path: string, onClosed: () => void) {
+    this.#level = level;
+    this.#path = path;
+    this.#onClosed = onClosed;
+  }
+
+  read(after: Uint8Array | undefined, bytes: number): Promise<Entry[]> {
+    return this.#scan(after ? { gt: after } : {}, bytes);
+  }
+
+  async last(upto: Uint8Array): Promise<Entry | undefined> {
+    return (await this.#scan({ lte: upto, reverse: true }, 1))[0];
+  }
+
+  async write(
+    guard: Uint8Array | undefined,
+    keys: readonly Uint8Array[],
+    values: readonly (Uint8Array | undefined)[],
+  ): Promise<boolean> {
+    try {
+      if (this.#hasFailed) await this.#reopen();
+      if (guard && (await this.#level.get(guard)) !== undefined) return false;
+      const toOperation = (key: Uint8Array, i: number) =>
+        values[i] ? { type: 'put', key, value: values[i] } : { type: 'del', key };
+      await this.#level.batch(keys.map(toOperation), { sync: true });
+      return true;
+    } catch (error) {
+      this.#hasFailed = true;
+      const cause = ((error as Error).cause ?? error) as Error;
+      throw NO_SPACE.test(cause.message) ? Object.assign(cause, { code: 'ENOSPC' }) : cause;
+    }
+  }
+
+  close(): void {
+    this.#reopening.then(() => this.#level.close()).then(this.#onClosed, this.#onClosed);
+  }
+
+  async #reopen(): Promise<void> {
+    // Opening writes the log to a table. Without room for that, not even reads would work.
+    const reopened = Promise.allSettled(this.#reads).then(async () => {
+      await checkRoomForLog(this.#path);
+      await this.#level.close();
+      await this.#level.open();
+    });
+    this.#reopening = reopened.catch(() => {});
+    await reopened;
+    this.#hasFailed = false;
+  }
+
+  #scan(range: Range, bytes: number): Promise<Entry[]> {
+    const read = this.#reopening.then(async () => {
+      if (this.#hasFailed && this.#level.status !== 'open') await this.#level.open();
+      const records: Entry[] = [];
+      const iterator = this.#level.iterator(range);
+      for (let length = 0; length < bytes; ) {
+        const record = await iterator.next();
+        if (!record) break;
+        records.push(record);
+        length += record[0].length + record[1].length;
+      }
+      await iterator.close();
+      return records;
+    });
+    this.#reads.add(read);
+    return read.finally(() => this.#reads.delete(read));
+  }
+}
