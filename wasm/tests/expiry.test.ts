@@ -55,8 +55,10 @@ it('tells views and `changes` without another call', async () => {
   await view.ready;
   store.collection('cards').insert({}, { ttl: 20 });
   await new Promise((resolve) => view.subscribe((rows) => rows.length === 0 && resolve(rows)));
+  // Read first: a value that has expired before it is read is no change.
+  const both = Promise.all([changes.next(), changes.next()]);
   await store.set('a', 1, { ttl: 20 });
-  for await (const { value } of changes) if (value === undefined) break;
+  expect((await both).map((change) => change.value?.value)).toEqual([1, undefined]);
 });
 
 /** Opens a store whose key `a` expired while it was closed. It has `lasting` other keys. */
