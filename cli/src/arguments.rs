@@ -156,6 +156,9 @@ pub(crate) enum Command {
         /// Leaves the keys and rows that the backup lacks.
         #[arg(long)]
         keep_new_keys: bool,
+        /// Takes the backup of another store, although this one has data.
+        #[arg(long)]
+        from_other_store: bool,
     },
     /// Prints members, relays, mailboxes and storage as JSON.
     Status,

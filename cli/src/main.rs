@@ -19,7 +19,7 @@ use std::{
 use clap::Parser as _;
 use futures::StreamExt as _;
 use gossipstore_core::replica::{Key, Operation, Restored, Scan, Write};
-use gossipstore_net::{Handle, NodeEvent, is_watched};
+use gossipstore_net::{Handle, NodeEvent, RestoreOptions, is_watched};
 
 use crate::{
     arguments::{Arguments, Command, RowsCommand},
@@ -139,11 +139,20 @@ async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
             backup.add_files(store).await?;
             member.sync_after_write().await?;
         }
-        Command::Restore { backup, keep_new_keys } => {
+        Command::Restore {
+            backup,
+            keep_new_keys,
+            from_other_store,
+        } => {
             let mut backup = Backup::open(&backup)?;
             member.sync_before_write().await?;
             backup.add_files(store).await?;
-            let Restored { written, deleted } = store.restore(backup.snapshot()?, keep_new_keys).await?;
+            let options = RestoreOptions {
+                keeps_new: keep_new_keys,
+                accepts_other_store: from_other_store,
+                began: None,
+            };
+            let Restored { written, deleted } = store.restore(backup.snapshot()?, options).await?;
             backup.add_files(store).await?;
             writeln!(
                 io::stdout(),

@@ -264,12 +264,13 @@ fn open_private_file(path: &Path) -> io::Result<File> {
     options.create(true).write(true).truncate(false).open(path)
 }
 
+/// Returns whether a mailbox has all writes. Files have a wait of their own.
 fn is_saved(status: &Status) -> bool {
     writers(status).next().is_none()
         && status
             .mailboxes
             .iter()
-            .any(|mailbox| mailbox.state == MailboxState::Saved)
+            .any(|mailbox| mailbox.state == MailboxState::Saved || mailbox.missing_files > 0)
 }
 
 /// Returns why nobody exchanges data with this member.

@@ -135,6 +135,26 @@ pub enum Mutation {
     LockedPackReplaced,
     /// A removal does not list the packs whose keys this device lacks.
     LockedPackUnlisted,
+    /// A mailbox counts as saved although it lacks files.
+    SavedWithoutFiles,
+    /// A mailbox gets only the files that are on the device.
+    FilesNotCopied,
+    /// The ten minutes of a file without a reference count from its last use.
+    GarbageAgedByUse,
+    /// A pack of a few new events replaces the packs of other members.
+    ForeignPacksRepeated,
+    /// A restore replaces the subtotals of a row by those of the backup.
+    RestoreCopiesSubtotals,
+    /// A restore ignores that events of its backup have yet to arrive.
+    RestoreBeforeMerge,
+    /// An increment is undone although its field was set since.
+    UndoIgnoresAssignment,
+    /// Each entry of a row expires by itself.
+    RowExpiresInPart,
+    /// The files of a former writer count as being on their way.
+    FormerWriterKeepsSaving,
+    /// Entries stay hidden when a clock that was ahead is corrected.
+    ClockKeepsJump,
 }
 
 impl Mutation {
@@ -235,13 +255,15 @@ impl Mutated {
         Self { mutation }
     }
 
+    /// Returns whether this is the selected bug.
     #[cfg(feature = "mutations")]
-    pub(crate) fn is(self, mutation: Mutation) -> bool {
+    pub fn is(self, mutation: Mutation) -> bool {
         self.mutation == Some(mutation)
     }
 
+    /// Returns `false`, because this build has no deliberate bugs.
     #[cfg(not(feature = "mutations"))]
-    pub(crate) fn is(self, _: Mutation) -> bool {
+    pub fn is(self, _: Mutation) -> bool {
         false
     }
 }

@@ -194,6 +194,8 @@ pub enum ImportError {
         /// The system's error message.
         reason: String,
     },
+    /// The file is the backup of another store, and this one has data. Nothing was changed.
+    OtherStore,
     /// The file was read, but merging it into the store failed.
     Store(StoreError),
 }
@@ -208,6 +210,8 @@ impl fmt::Display for ImportError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::File(error) => error.fmt(f),
+Self::OtherStore => f.write_str(
+"this is the backup of another store, and nothing was changed; to replace the data for all members nevertheless, pass `fromOtherStore: true` (command line: --from-other-store)"),
             Self::Replica(error) => write!(f, "the file does not contain a valid replica: {error}"),
             Self::System { reason } => write!(f, "the system did not provide random bytes: {reason}"),
             Self::Store(error) => error.fmt(f),
@@ -221,7 +225,7 @@ impl Error for ImportError {
             Self::File(error) => Some(error),
             Self::Replica(error) => Some(error),
             Self::Store(error) => Some(error),
-            Self::System { .. } => None,
+            Self::System { .. } | Self::OtherStore => None,
         }
     }
 }

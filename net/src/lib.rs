@@ -70,7 +70,7 @@ pub use gossipstore_core::{
     replica::{Rescued, SkippedPart},
     roster::MemberError,
 };
-pub use handle::{Exported, Handle};
+pub use handle::{Exported, Handle, RestoreOptions};
 pub use member_list::{InvitationInfo, MemberInfo, MemberList, MemberRole};
 pub use members::{InviteOptions, Members, MembersError};
 pub use node::Node;

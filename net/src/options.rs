@@ -6,6 +6,7 @@ use gossipstore_core::{
     cache::Limits,
     id::Dot,
     membership::{Invitation, Membership, Secret},
+    mutation::Mutated,
 };
 use gossipstore_relay_protocol::admission::TOKEN_BYTES_MAX;
 
@@ -51,6 +52,8 @@ pub struct Options {
     pub needs_token: bool,
     /// The clocks and the random bytes. Only simulations replace them.
     pub environment: Environment,
+    /// A deliberate bug that a simulation has to find. Published builds have none.
+    pub mutated: Mutated,
 }
 
 /// A token by which relays admit a user of an application. It is shown to all relays of a store, so

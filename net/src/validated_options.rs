@@ -1,7 +1,8 @@
 //! The options after validation.
 
 use gossipstore_core::{
-    cache::Limits, disk::StoredMembership, id::StoreId, replica::Config, roster::Roster, time::Timestamp,
+    cache::Limits, disk::StoredMembership, id::StoreId, mutation::Mutated, replica::Config, roster::Roster,
+    time::Timestamp,
 };
 
 use crate::{
@@ -23,6 +24,7 @@ pub(crate) struct ValidatedOptions {
     pub(crate) files: FileLimit,
     pub(crate) is_disconnected: bool,
     pub(crate) needs_token: bool,
+    mutated: Mutated,
     seed: [u8; 32],
 }
 
@@ -51,6 +53,7 @@ impl ValidatedOptions {
             files: options.files,
             is_disconnected: options.is_disconnected,
             needs_token: options.needs_token,
+            mutated: options.mutated,
             seed: options
                 .environment
                 .random_bytes()
@@ -70,6 +73,7 @@ impl ValidatedOptions {
         Config {
             member: self.roster.me(),
             values: self.cache,
+            mutated: self.mutated,
             value_bytes_max: cache_bytes.clamp(SESSION_VALUE_BYTES_MIN, config.value_bytes_max),
             ..config
         }

@@ -152,7 +152,7 @@ impl From<StoreError> for Failure {
 impl From<ImportError> for Failure {
     fn from(error: ImportError) -> Self {
         let code = match error {
-            ImportError::File(_) | ImportError::Replica(_) => "InvalidFile",
+            ImportError::File(_) | ImportError::Replica(_) | ImportError::OtherStore => "InvalidFile",
             ImportError::System { .. } => "RandomUnavailable",
             ImportError::Store(error) => return error.into(),
             _ => return Self::internal(error),

@@ -159,6 +159,10 @@ pub(crate) async fn from_node(
             );
             failure("SessionFailed", message)
         }
+        NodeEvent::Fenced => failure(
+            "Superseded",
+            "another process has written to the store; open it again".into(),
+        ),
         NodeEvent::StorageFailed(error) => {
             let message = format!("writes cannot be stored: {}", error.reason);
             failure(storage_code(&error), message)

@@ -93,18 +93,37 @@ describe('restore', () => {
     ]);
     const bytes = new Uint8Array(await (await source.export()).arrayBuffer());
     await store.set('mine', 1);
+    const restore = (backup: Uint8Array) => store.restore(backup, { fromOtherStore: true });
     const [long, short] = [bytes.indexOf(120, 300_000), bytes.length - 1];
-    for (const at of [20, long, short]) await failure('InvalidFile', () => store.restore(bytes.with(at, 7)));
+    for (const at of [20, long, short]) await failure('InvalidFile', () => restore(bytes.with(at, 7)));
     // The reference of the last file, with its key.
     for (let at = bytes.length - 90; at < bytes.length; at += 1) {
-      await failure('InvalidFile', () => store.restore(bytes.with(at, (bytes[at] ?? 0) ^ 1)));
+      await failure('InvalidFile', () => restore(bytes.with(at, (bytes[at] ?? 0) ^ 1)));
     }
-    await failure('InvalidFile', () => store.restore(bytes.subarray(0, -1)));
+    await failure('InvalidFile', () => restore(bytes.subarray(0, -1)));
     expect(await collect(store.keys())).toEqual(['mine']);
-    await store.restore(bytes);
+    await restore(bytes);
     const files = await store.getMany<StoredFile>(['long', 'short']);
     expect(await Promise.all(files.map((file) => file?.text()))).toEqual(['x'.repeat(600_000), 'y']);
   });
+});
+
+it('refuses to restore the backup of another store, unless it is empty', async () => {
+  const [other, store, empty] = [await open(), await open(), await open()];
+  await other.set('unrelated', 1);
+  await store.collection('rows').insertMany([['a', {}]]);
+  const backup = await other.export();
+  for (const keepNewKeys of [false, true]) await failure('InvalidFile', () => store.restore(backup, { keepNewKeys }));
+  expect(await empty.restore(backup)).toEqual({ written: 1, deleted: 0 });
+  expect(await store.restore(backup, { fromOtherStore: true })).toEqual({ written: 1, deleted: 1 });
+});
+
+it('counts once if a backup is restored before the first sync', async () => {
+  const [ada, ben] = [await member(), await member()];
+  await ada.counter('visits').increment(5);
+  expect(await ben.restore(await ada.export())).toEqual({ written: 1, deleted: 0 });
+  await meet(ada, ben);
+  expect([await ada.get('visits'), await ben.get('visits')]).toEqual([5, 5]);
 });
 
 it('restores each entry of a row with its own expiry', async () => {

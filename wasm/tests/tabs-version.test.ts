@@ -12,6 +12,7 @@ import { TABS_VERSION } from '../ts/engine/host.js';
 /** The hash of each version. Add a line for a new version, and leave the others as they are. */
 const HASHES: Record<number, string> = {
   17: '69c73ab6ab90fa93',
+  18: 'f6c818e64e507e53',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */

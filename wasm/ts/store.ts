@@ -330,9 +330,11 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
   async restore(backup: Blob | ArrayBuffer | Uint8Array, options?: RestoreOptions): Promise<Restored> {
     const { scheduler, files, pending, views } = this.internals;
     const blob = checkFile('restore', backup);
-    const { keepNewKeys: keepsNew = false, ...rest } = checkRestore(options);
+    const { keepNewKeys: keepsNew = false, fromOtherStore = false, ...rest } = checkRestore(options);
     const apply = async (snapshot: Uint8Array) => {
-      const { revision, ...restored } = await scheduler.callNow({ call: 'restore', snapshot, keepsNew });
+      const began = await scheduler.callNow({ call: 'beginRestore' });
+      const request = { call: 'restore', snapshot, keepsNew, fromOtherStore, began } as const;
+      const { revision, ...restored } = await scheduler.callNow(request);
       views.expect(revision);
       return restored;
     };

@@ -30,8 +30,8 @@ pub const CONFIRMATION_LIFETIME: Duration = Duration::from_secs(10 * 60);
 /// How long a file stays after its last reference, for undo and for copies that were made offline.
 const GARBAGE_RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// How long a file without a reference stays after its last use, also if space is needed. It may be
-/// about to get its first one.
+/// How long a file stays after its last reference and its last use, also if space is needed. An
+/// undo may follow, or the file may be about to get its first reference.
 const GARBAGE_RETENTION_MIN: Duration = Duration::from_secs(10 * 60);
 
 /// A use is stored only if the one before is older than this.
@@ -41,7 +41,7 @@ const USE_RESOLUTION: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug, Default)]
 pub struct Catalog {
     files: OrderedMap<FileId, FileRecord>,
-    /// The files that were added here, and have no copy yet.
+    /// The files that were added or given a reference here, and have no copy yet.
     unsent: OrderedSet<FileId>,
     /// When a mailbox last said that it has the whole file. It is not stored.
     confirmed: OrderedMap<FileId, Timestamp>,
@@ -86,6 +86,11 @@ impl Catalog {
         }
     }
 
+    /// Selects a deliberate bug.
+    pub fn mutate(&mut self, mutated: Mutated) {
+        self.mutated = mutated;
+    }
+
     /// Adds the files of a stored bucket.
     ///
     /// # Errors
@@ -122,6 +127,11 @@ impl Catalog {
         self.bytes
     }
 
+    /// Returns the number of files.
+    pub fn len(&self) -> usize {
+        self.files.len()
+    }
+
     /// Returns whether no part is stored.
     pub fn is_empty(&self) -> bool {
         self.files.is_empty()
@@ -153,6 +163,11 @@ impl Catalog {
     /// Iterates over the files that were added here and have no copy, with their sizes.
     pub fn unsent(&self) -> impl Iterator<Item = (FileId, u64)> {
         self.unsent.iter().filter_map(|id| Some((*id, self.get(id)?.size)))
+    }
+
+    /// Returns whether a file is among [`Self::unsent`].
+    pub fn is_unsent(&self, id: &FileId) -> bool {
+        self.unsent.contains(id)
     }
 
     /// Iterates over the notes of all files that have one.
@@ -187,12 +202,25 @@ impl Catalog {
         }
     }
 
-    /// Notes that a mailbox lacks a file that was added here. It has lost it, if it once had it.
-    pub fn on_missing(&mut self, file: &Reference) {
+    /// Notes that no mailbox is known to have a file. One has lost it, if it was confirmed.
+    pub fn on_missing(&mut self, file: &Reference, is_own: bool) {
         let id = file.id();
-        if self.has_all(file) && !self.confirmed.contains_key(&id) {
+        self.confirmed.remove(&id);
+        if is_own && self.has_all(file) {
             self.dirty |= u64::from(self.unsent.insert(id)) << bucket_of(&id);
         }
+    }
+
+    /// Notes that this device has written a reference, perhaps without having the bytes. The file is
+    /// unsent until a mailbox confirms it anew, because it may have been deleted as garbage.
+    pub fn on_referenced(&mut self, file: &Reference) {
+        let id = file.id();
+        self.files.entry(id).or_insert_with(|| FileRecord {
+            hash: file.hash,
+            ..FileRecord::new(file.size)
+        });
+        self.confirmed.remove(&id);
+        self.dirty |= u64::from(self.unsent.insert(id)) << bucket_of(&id);
     }
 
     /// Notes that a member has the whole file. It is not unsent any more, but it stays.
@@ -244,7 +272,6 @@ impl Catalog {
         let mut bytes = self.bytes;
         for (is_referenced, used_at, id) in order {
             let Some(record) = self.files.get(&id) else { continue };
-            let is_old = |since: Timestamp| since.max(used_at) + GARBAGE_RETENTION <= now;
             let is_removed = match is_referenced {
                 true => {
                     bytes > bytes_max
@@ -253,9 +280,18 @@ impl Catalog {
                             .get(&id)
                             .is_some_and(|at| now < *at + CONFIRMATION_LIFETIME)
                 }
+                false if bytes > bytes_max && self.mutated.is(Mutation::GarbageAgedByUse) => {
+                    used_at + GARBAGE_RETENTION_MIN <= now
+                }
                 false => {
-                    record.unreferenced_at.is_some_and(is_old)
-                        || bytes > bytes_max && used_at + GARBAGE_RETENTION_MIN <= now
+                    let retention = if bytes > bytes_max {
+                        GARBAGE_RETENTION_MIN
+                    } else {
+                        GARBAGE_RETENTION
+                    };
+                    record
+                        .unreferenced_at
+                        .is_some_and(|since| since.max(used_at) + retention <= now)
                 }
             };
             if is_removed {

@@ -38,6 +38,8 @@ const ROWS_PER_SLICE: usize = 1_000;
 pub(super) struct Expiry {
     /// By how many milliseconds the clock of a relay is ahead of the own one.
     pub(super) relay_ahead_ms: i64,
+    /// See [`super::Input::ClockSetBack`].
+    set_back_ms: u64,
     /// `None` until a relay has reported its time in this opening.
     deletion: Option<Deletion>,
 }
@@ -55,11 +57,19 @@ struct Deletion {
 impl Expiry {
     /// Returns the time for writing and hiding.
     pub(super) fn later(&self, now: Timestamp) -> Timestamp {
-        Timestamp(now.0.saturating_add_signed(self.relay_ahead_ms.max(0)))
+        Timestamp(
+            now.0
+                .saturating_sub(self.set_back_ms)
+                .saturating_add_signed(self.relay_ahead_ms.max(0)),
+        )
     }
 
     fn earlier(&self, now: Timestamp) -> Timestamp {
-        Timestamp(now.0.saturating_add_signed(self.relay_ahead_ms.min(0)))
+        Timestamp(
+            now.0
+                .saturating_sub(self.set_back_ms)
+                .saturating_add_signed(self.relay_ahead_ms.min(0)),
+        )
     }
 }
 
@@ -76,6 +86,14 @@ impl Replica {
         if self.store.is_idle() && self.merge.is_none() && self.commands.job.is_none() {
             let changes = self.store.hide_until(self.upkeep.expiry.later(now), HIDDEN_PER_STEP);
             self.report_changes(changes);
+        }
+    }
+
+    /// Handles [`super::Input::ClockSetBack`].
+    pub(super) fn on_clock_set_back(&mut self, by_ms: u64, now: Timestamp) {
+        if !self.config.mutated.is(Mutation::ClockKeepsJump) {
+            self.upkeep.expiry.set_back_ms = by_ms;
+            self.hide_expired(now);
         }
     }
 
@@ -99,7 +117,10 @@ impl Replica {
     /// Returns when an entry has to be hidden or deleted next, by the own clock.
     pub(super) fn expiry_timeout(&self) -> Option<Timestamp> {
         let ahead = self.upkeep.expiry.relay_ahead_ms;
-        let own = |time: Timestamp, ahead: i64| Timestamp(time.0.saturating_add_signed(ahead.saturating_neg()));
+        let own = |time: Timestamp, ahead: i64| {
+            let wall = time.0.saturating_add_signed(ahead.saturating_neg());
+            Timestamp(wall.saturating_add(self.upkeep.expiry.set_back_ms))
+        };
         let hide_at = self.store.next_expiry().map(|at| own(at, ahead.max(0)));
         let Some(deletion) = &self.upkeep.expiry.deletion else {
             return hide_at;
@@ -128,7 +149,7 @@ impl Replica {
         };
         let mut dots = Vec::new();
         if deletion.at.take_if(|at| *at <= now).is_some() {
-            dots = self.store.expired(time, DELETED_PER_TXN);
+            dots = rows::expired_dots(&self.store, time, DELETED_PER_TXN);
             deletion.at = (dots.len() >= DELETED_PER_TXN).then_some(now);
             deletion.not_before = now + DELETE_INTERVAL;
         } else if deletion.at.is_none()

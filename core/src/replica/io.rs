@@ -139,8 +139,14 @@ pub enum Input {
     /// Reports the time of a relay. A replica deletes expired entries only after this input. The
     /// driver of a store without relays reports 0.
     RelayClock {
-        /// By how many milliseconds the relay's clock is ahead of `now`. Negative if it is behind.
+        /// By how many milliseconds the relay's clock is ahead of the device's. Negative: behind.
         ahead_ms: i64,
+    },
+    /// Reports that the device's clock is behind `now`, which never goes back. Entries expire by
+    /// the device's clock.
+    ClockSetBack {
+        /// The whole difference in milliseconds.
+        by_ms: u64,
     },
     /// Reports whether a mailbox accepts uploads. While one does, the replica is not offline.
     Mailbox {

@@ -203,6 +203,7 @@ impl Replica {
             Input::Persisted { id } => self.on_persisted(id, now),
             Input::PersistFailed { failure } => self.durability.on_failed(failure, &mut self.outputs),
             Input::Expire => {}
+            Input::ClockSetBack { by_ms } => self.on_clock_set_back(by_ms, now),
             Input::SetRights(rights) => self.commands.rights = rights,
             Input::StoreRoster(record) => self.store_roster(record),
             Input::StorageRecovered => self.durability.on_recovered(),
@@ -280,6 +281,7 @@ impl Replica {
                 | Input::Persisted { .. }
                 | Input::PersistFailed { .. }
                 | Input::Expire
+                | Input::ClockSetBack { .. }
                 | Input::SetRights(_)
                 | Input::StoreRoster(_)
                 | Input::StorageRecovered

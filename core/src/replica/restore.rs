@@ -6,8 +6,10 @@ use alloc::{sync::Arc, vec::Vec};
 
 use super::{Operation, Replica, WriteBatch, write_batch::reads_same};
 use crate::{
-    causality::{Entry, Key, VersionVector},
-    rows::{self, RowKey},
+    causality::{Entry, Key, VersionVector, counter},
+    mutation::{Mutated, Mutation},
+    ordered,
+    rows::{self, Fields, Part, Place, RowKey, Subtotal},
     store::{Scan, Store},
 };
 
@@ -20,7 +22,7 @@ const BYTES_PER_SLICE: usize = 4 * 1024 * 1024;
 pub struct Restore {
     backup: Replica,
     keeps_new: bool,
-    /// The events that were visible at the beginning. Later ones stay.
+    /// The events that were visible at the beginning, and those of the backup. Later ones stay.
     seen: Arc<VersionVector>,
     /// The first key that is not compared yet.
     next: Key,
@@ -40,13 +42,30 @@ impl Restore {
     /// Begins to restore a replica. `backup` must have all its values in memory. With `keeps_new`,
     /// keys and rows that it lacks stay.
     pub fn new(replica: &Replica, backup: Replica, keeps_new: bool) -> Self {
+        let mut seen = replica.snapshot();
+        Arc::make_mut(&mut seen).merge(backup.vector());
         Self {
             backup,
             keeps_new,
-            seen: replica.snapshot(),
+            seen,
             next: Key::new(),
             restored: Restored::default(),
         }
+    }
+
+    /// Continues an earlier attempt, which began at this vector. The writes since then stay.
+    #[must_use]
+    pub fn since(self, mut began: VersionVector) -> Self {
+        began.merge(self.backup.vector());
+        Self {
+            seen: began.into(),
+            ..self
+        }
+    }
+
+    /// Returns the backup.
+    pub fn into_backup(self) -> Replica {
+        self.backup
     }
 
     /// Returns what the batches so far change.
@@ -71,8 +90,7 @@ impl Restore {
             let row = RowKey::of(first);
             let unit = row.as_ref().map_or(first, RowKey::head).clone();
             let present = unit_of(store, &unit, row.as_ref());
-            let mut wanted = unit_of(self.backup.store(), &unit, row.as_ref());
-            wanted.retain(|entry| !store.is_expired(entry.expires));
+            let wanted = self.wanted(store, &unit, &present);
             self.next = row.as_ref().map_or_else(|| [&unit, "\0"].concat(), RowKey::end).into();
             count += 1 + present.len() + wanted.len();
             bytes += rows::stored_size(&wanted);
@@ -88,6 +106,68 @@ impl Restore {
         }
         (count > 0).then(|| WriteBatch::atomic(operations))
     }
+
+    /// Returns the entries that make a plain key or a row read like the backup.
+    fn wanted(&self, store: &Store, unit: &Key, present: &[Entry]) -> Vec<Entry> {
+        let Some(row) = RowKey::of(unit) else {
+            let siblings = self.backup.store().live_siblings(unit).map(Entry::from);
+            return siblings.filter(|entry| !store.is_expired(entry.expires)).collect();
+        };
+        let mut wanted = rows::live_entries(self.backup.store(), &row);
+        rows::take_expired(store, &row, &mut wanted, store.hidden_until());
+        let is_subtotal = |entry: &&Entry| {
+            matches!(row.place(&entry.key), Place::Field(_, Part::Subtotal))
+                && entry.value.loaded().is_some()
+                && self.seen.covers(&entry.dot)
+        };
+        let subtotals: Vec<_> = present.iter().filter(is_subtotal).cloned().collect();
+        if subtotals.is_empty() || store.mutated().is(Mutation::RestoreCopiesSubtotals) {
+            return wanted;
+        }
+        keep_subtotals(&row, &wanted, &subtotals)
+    }
+}
+
+/// Returns entries that read like `wanted`, but have the present subtotals. Their authors go on
+/// counting from those, so the value of each counted field makes up the difference.
+fn keep_subtotals(row: &RowKey, wanted: &[Entry], subtotals: &[Entry]) -> Vec<Entry> {
+    let fields = Fields::new(row, wanted, Mutated::default());
+    let mut entries = Vec::new();
+    for of_field in subtotals.chunk_by(|one, other| row.field_of(&one.key) == row.field_of(&other.key)) {
+        let name = row.field_of(&of_field[0].key).unwrap_or_default();
+        let field = fields.get(name);
+        let values = field.values().unwrap_or_default();
+        let counts: Option<Vec<_>> = values
+            .iter()
+            .map(|(value, entry)| Some((counter::decode(value)?, *entry)))
+            .collect();
+        let Some(counts) = counts.filter(|counts| !counts.is_empty()) else {
+            continue;
+        };
+        let amount = |siblings| i128::from(Subtotal::of(siblings).amount);
+        let by_author = of_field.chunk_by(|one, other| one.key == other.key);
+        let added: i128 = by_author
+            .map(|siblings| amount(siblings) - amount(field.siblings(&siblings[0].key)))
+            .sum();
+        let sum = field.sum().unwrap_or(0) + added;
+        for (count, entry) in counts.into_iter().filter(|_| added != 0) {
+            let start = (i128::from(count) - sum).clamp(i64::MIN.into(), i64::MAX.into()) as i64;
+            entries.push(Entry {
+                key: row.field(name),
+                value: counter::encode(start).into(),
+                ..entry.clone()
+            });
+        }
+        entries.extend_from_slice(of_field);
+    }
+    let others: Vec<_> = wanted
+        .iter()
+        .filter(|entry| rows::siblings_in(&entries, &entry.key).is_empty())
+        .cloned()
+        .collect();
+    entries.extend(others);
+    ordered::sort_by(&mut entries, rows::rank_order);
+    entries
 }
 
 fn unit_of(store: &Store, key: &Key, row: Option<&RowKey>) -> Vec<Entry> {

@@ -194,7 +194,10 @@ impl Replica {
             gt: after.as_deref(),
             ..Scan::default()
         };
-        for (key, ..) in self.store.scan(&scan) {
+        // Also the keys that are hidden here: this clock may be ahead.
+        let mut previous = None;
+        let keys = self.store.entries(&scan).map(|entry| entry.key);
+        for key in keys.filter(|key| previous.replace(*key) != Some(*key)) {
             let dots = self.store.live_siblings(key).map(|entry| entry.dot);
             let seen: Dots = dots.filter(|dot| writer.could_see(dot)).take(REMOVES_MAX).collect();
             job.plan.delete(&seen);

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::RowKey;
+use super::{RowKey, take_expired};
 use crate::{
     causality::{Entry, StoredValue, Value, ValueRef},
     id::Dot,
@@ -35,22 +35,29 @@ pub enum Loaded {
 /// Provides the values that are not in memory.
 pub type ValueSource<'a> = &'a mut dyn FnMut(&ValueRef) -> Loaded;
 
-/// Returns the live entries of a row: by key, and the winner of each key first.
+/// Returns the entries of a row that readers see: by key, and the winner of each key first.
 pub(crate) fn entries_of(store: &Store, row: &RowKey) -> Vec<Entry> {
+    let mut entries = live_entries(store, row);
+    take_expired(store, row, &mut entries, store.hidden_until());
+    entries
+}
+
+/// Like [`entries_of`], with those that have expired.
+pub(crate) fn live_entries(store: &Store, row: &RowKey) -> Vec<Entry> {
     let end = row.end();
     let scan = Scan {
         gte: Some(row.head()),
         lt: Some(&end),
         ..Scan::default()
     };
-    store.shown(&scan).map(Entry::from).collect()
+    store.entries(&scan).map(Entry::from).collect()
 }
 
 /// Iterates over the rows of a range of keys, each with its entries as in [`entries_of`]. That
 /// includes rows without a head.
 pub(super) fn rows_in<'a>(store: &'a Store, scan: &Scan<'_>) -> impl Iterator<Item = (RowKey, Vec<Entry>)> + use<'a> {
-    let (mut all, is_reverse) = (store.shown(scan).peekable(), scan.reverse);
-    core::iter::from_fn(move || {
+    let (mut all, is_reverse) = (store.entries(scan).peekable(), scan.reverse);
+    let rows = core::iter::from_fn(move || {
         let (row, first) = all.find_map(|entry| Some((RowKey::of(entry.key)?, entry)))?;
         let mut entries = Vec::from([Entry::from(first)]);
         entries.extend(core::iter::from_fn(|| all.next_if(|entry| row.contains(entry.key))).map(Entry::from));
@@ -60,8 +67,10 @@ pub(super) fn rows_in<'a>(store: &'a Store, scan: &Scan<'_>) -> impl Iterator<It
             let keys = entries.chunk_by_mut(|one, other| one.key == other.key);
             keys.for_each(<[Entry]>::reverse);
         }
+        take_expired(store, &row, &mut entries, store.hidden_until());
         Some((row, entries))
-    })
+    });
+    rows.filter(|(_, entries)| !entries.is_empty())
 }
 
 /// Returns the siblings of a key among entries that are sorted by key.

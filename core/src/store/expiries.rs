@@ -7,9 +7,8 @@
 use alloc::vec::Vec;
 use core::ops::Bound::{Excluded, Included, Unbounded};
 
-use super::{Change, Origin, Store, entry_slot::Slot};
+use super::{Change, EntryRef, Origin, Store, entry_slot::Slot};
 use crate::{
-    id::Dot,
     ordered::{self, OrderedMap, OrderedSet},
     time::Timestamp,
 };
@@ -64,19 +63,17 @@ impl Store {
         expires.is_some_and(|at| at <= self.expiries.hidden_until)
     }
 
-    /// Returns the dots of about `count` live entries that expire up to a time. Those of one
-    /// millisecond stay together, so no row is split.
-    pub fn expired(&self, until: Timestamp, count: usize) -> Vec<Dot> {
-        let last = self
-            .expiries
+    /// Returns the time up to which expired entries are hidden.
+    pub(crate) fn hidden_until(&self) -> Timestamp {
+        self.expiries.hidden_until
+    }
+
+    /// Iterates over the live entries that expire up to a time, the earliest first.
+    pub(crate) fn expiring_until(&self, time: Timestamp) -> impl Iterator<Item = EntryRef<'_>> {
+        self.expiries
             .by_time
-            .iter()
-            .nth(count)
-            .map_or(until, |(at, _)| until.min(*at));
-        let expired = self.expiries.by_time.range(..=(last, Slot::MAX));
-        expired
-            .map(|(_, slot)| self.authors.dot(self.slots[*slot].dot()))
-            .collect()
+            .range(..=(time, Slot::MAX))
+            .map(|(_, slot)| self.entry(*slot))
     }
 
     /// Hides the entries that expire up to `time`, and shows later ones again. It stops early after

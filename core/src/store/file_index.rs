@@ -61,8 +61,13 @@ impl Store {
 
     /// Returns the file with this id, if one of [`Self::files`] refers to it.
     pub fn file(&self, id: &FileId) -> Option<Reference> {
-        let mut entries = self.file_index.entries.range((*id, 0)..=(*id, Slot::MAX));
-        entries.find_map(|entry| Some(self.file_entry(entry)?.file))
+        self.references_to(id).next().map(|entry| entry.file)
+    }
+
+    /// Iterates over those of [`Self::files`] that refer to this file.
+    pub fn references_to(&self, id: &FileId) -> impl Iterator<Item = FileEntry<'_>> {
+        let entries = self.file_index.entries.range((*id, 0)..=(*id, Slot::MAX));
+        entries.filter_map(|entry| self.file_entry(entry))
     }
 
     /// Returns a number that changes with [`Self::files`]. It is 0 until the first file.

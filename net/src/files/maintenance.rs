@@ -43,6 +43,7 @@ impl Files {
             let is_referenced = |id: &FileId| store.refers_to(id);
             let is_referenced = (store.deferred_count() == 0).then_some(&is_referenced as _);
             let bytes_max = match files.limit {
+                FileLimit::Bytes(_) if files.full_count > 0 => 0,
                 FileLimit::Bytes(limit) => bytes_max.unwrap_or(limit),
                 FileLimit::All => u64::MAX,
             };

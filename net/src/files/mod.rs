@@ -5,7 +5,7 @@ mod fetching;
 mod maintenance;
 mod writer;
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use gossipstore_core::{
     files::{Reference, Update},
@@ -18,6 +18,10 @@ use crate::{error::StoreError, replica::SharedReplica};
 
 /// How many verified indexes stay in memory. One of a file of 1 GB has 64 KB.
 const INDEXES_MAX: usize = 8;
+
+/// The pauses before a part is written to a full disk again. A mailbox has to confirm the files
+/// that make room, and browsers free their space with a delay.
+const FULL_PAUSES_MS: [u64; 4] = [0, 500, 1_000, 3_000];
 
 /// The files of a store. Cheap to clone.
 ///
@@ -78,6 +82,19 @@ impl Files {
         self.has_all(&file).then_some(file).ok_or(StoreError::FileDamaged)
     }
 
+    /// Deletes the chunks of a file that could not be added, unless it is whole or has a reference.
+    ///
+    /// # Errors
+    /// Fails if the storage does. The chunks are garbage then, and are deleted later.
+    pub async fn abort(&self, file: Reference) -> Result<(), StoreError> {
+        if self.has_all(&file) || self.store.read(|replica| replica.store().refers_to(&file.id())) {
+            return Ok(());
+        }
+        self.store
+            .update_files(vec![(Update::Remove(file.id()), Vec::new())])
+            .await
+    }
+
     /// Returns whether all bytes of a file are on this device.
     pub fn has_all(&self, file: &Reference) -> bool {
         self.store.with_files(|files, _, _| files.catalog.has_all(file))
@@ -123,19 +140,22 @@ impl Files {
         if is_stored {
             return Ok(());
         }
-        let update = Update::Add(file, part);
-        match self.store.update_files(vec![(update.clone(), bytes.clone())]).await {
-            Err(StoreError::Command(CommandError::StorageFails(failure))) => {
-                // A lost connection to the storage is restored by a read, and a full one needs
-                // room.
+        let write = || self.store.update_files(vec![(Update::Add(file, part), bytes.clone())]);
+        let mut written = write().await;
+        for pause in FULL_PAUSES_MS.map(Duration::from_millis) {
+            let Err(StoreError::Command(CommandError::StorageFails(failure))) = &written else {
+                break;
+            };
+            if !failure.is_full {
+                // A read restores a lost connection to the storage.
                 self.store.load_part(file.id(), part).await?;
-                if failure.is_full {
-                    self.tidy(Some(0)).await?;
-                }
-                self.store.update_files(vec![(update, bytes)]).await
+                return write().await;
             }
-            written => written,
+            self.tidy(Some(0)).await?;
+            self.store.sleep(pause).await;
+            written = write().await;
         }
+        written
     }
 
     fn known_index(&self, file: &Reference) -> Option<Arc<[u8]>> {

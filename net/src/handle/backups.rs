@@ -4,8 +4,11 @@ use std::sync::Arc;
 
 use futures::TryFutureExt as _;
 use gossipstore_core::{
+    causality::VersionVector,
     disk::Export,
+    mutation::Mutation,
     replica::{Replica, Restore, Restored, Value},
+    rows::unexpired_files,
 };
 
 use super::Handle;
@@ -26,6 +29,17 @@ pub struct Exported {
     pub snapshot: Vec<u8>,
     /// A reference to each file that the snapshot refers to. Their bytes are not in it.
     pub files: Vec<Value>,
+}
+
+/// The options of [`Handle::restore`].
+#[derive(Clone, Debug, Default)]
+pub struct RestoreOptions {
+    /// Whether the keys and rows stay that the backup lacks.
+    pub keeps_new: bool,
+    /// Whether the backup of another store may replace the data. An empty store takes any backup.
+    pub accepts_other_store: bool,
+    /// The vector at the first attempt, for a caller that may repeat the call. Later writes stay.
+    pub began: Option<VersionVector>,
 }
 
 impl Handle {
@@ -77,7 +91,7 @@ impl Handle {
                 }
                 value
             });
-            let mut files: Vec<_> = replica.store().files().filter(|entry| !entry.is_expired).collect();
+            let mut files: Vec<_> = unexpired_files(replica.store()).collect();
             files.dedup_by_key(|entry| entry.id);
             let files = files.iter().map(|entry| Value::clone(entry.value)).collect();
             lost.map_or(Ok((snapshot, files)), |key| Err(StoreError::ValueLost { key }))
@@ -95,38 +109,61 @@ impl Handle {
         let replica = Arc::clone(&self.replica);
         async move {
             replica.check_rights()?;
-            Ok(import::merge(&replica, import::read(file, &replica).await?).await?)
+            Ok(import::merge(&replica, import::read(file, &replica).await?.0).await?)
         }
     }
 
     /// Makes the store read like an exported file, by writing the difference. Writes that are
-    /// concurrent with that stay, and with `keeps_new` so do all keys and rows that the file lacks.
+    /// concurrent with that stay.
     /// It may take several transactions. Resolves when the result is durable.
     ///
     /// # Errors
-    /// Fails without changing anything if the file was not made by [`Handle::export`]. After any
-    /// other error, calling it again completes it.
+    /// Fails without changing anything if the file was not made by [`Handle::export`], or is
+    /// that of another store. After any other error, calling it again completes it.
     pub fn restore(
         &self,
         file: Vec<u8>,
-        keeps_new: bool,
+        options: RestoreOptions,
     ) -> impl Future<Output = Result<Restored, ImportError>> + use<> {
         let handle = self.clone();
         async move {
             handle.replica.check_rights()?;
-            let backup = import::read(file, &handle.replica).await?;
+            let (backup, origin) = import::read(file.clone(), &handle.replica).await?;
             if let Some(executed) = handle.executed() {
                 executed.await;
             }
-            let mut restore = handle.read(|replica| Restore::new(replica, backup, keeps_new));
+            let began = options
+                .began
+                .unwrap_or_else(|| handle.read(|replica| replica.vector().clone()));
+            let is_foreign =
+                |replica: &Replica| origin != replica.id() && replica.live_dots().any(|dot| began.covers(&dot));
+            if !options.accepts_other_store && handle.read(is_foreign) {
+                return Err(ImportError::OtherStore);
+            }
+            let begin =
+                |backup| handle.read(|replica| Restore::new(replica, backup, options.keeps_new).since(began.clone()));
+            let is_behind =
+                handle.read(|replica| origin == replica.id() && !replica.vector().dominates(backup.vector()));
+            let mut restore = begin(backup);
             let mut yield_now = YieldNow::default();
+            let mut restored = None;
+            // The backup has events that are still on their way. Copies of them would count twice.
+            if is_behind && !handle.replica.mutated().is(Mutation::RestoreBeforeMerge) {
+                let (backup, _) = import::read(file, &handle.replica).await?;
+                let mut dry_run = begin(backup);
+                while handle.read(|replica| dry_run.next_batch(replica)).is_some() {
+                    yield_now.wait().await;
+                }
+                restored = Some(dry_run.restored());
+                import::merge(&handle.replica, dry_run.into_backup()).await?;
+            }
             while let Some(batch) = handle.read(|replica| restore.next_batch(replica)) {
                 if !batch.operations.is_empty() {
                     handle.write(batch).await?;
                 }
                 yield_now.wait().await;
             }
-            Ok(restore.restored())
+            Ok(restored.unwrap_or(restore.restored()))
         }
     }
 }

@@ -14,7 +14,7 @@ use gossipstore_core::{
     wire::PRESENCE_BYTES_MAX,
 };
 
-pub use self::backups::Exported;
+pub use self::backups::{Exported, RestoreOptions};
 use crate::{
     error::StoreError,
     files::Files,

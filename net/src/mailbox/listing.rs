@@ -3,7 +3,6 @@
 use gossipstore_core::{
     mailbox::{Action, ListHead, Listed, LogOffer, PART_BYTES_MAX, Packs, read_list},
     membership::LogError,
-    mutation::Mutated,
     wire::WireError,
 };
 
@@ -79,7 +78,7 @@ impl Client {
         let (log, seconds) = self
             .store
             .read_roster(|roster, now| (roster.log().clone(), roster.seconds(now)));
-        let mut packs = Packs::new(list, keyring, &log, Mutated::default());
+        let mut packs = Packs::new(list, keyring, &log, self.store.mutated());
         previous
             .into_iter()
             .flat_map(Packs::damaged)

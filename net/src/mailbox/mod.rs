@@ -8,6 +8,7 @@
 //! waits for them.
 
 mod client;
+mod connected;
 mod files;
 mod http_client;
 mod line;
@@ -31,7 +32,7 @@ use std::{
 };
 
 use futures::StreamExt as _;
-use gossipstore_core::{membership::Role, ordered::OrderedSet, replica::Input};
+use gossipstore_core::{membership::Role, ordered::OrderedSet, replica::Input, rows::unexpired_files};
 
 use self::mailbox_sync::MailboxSync;
 #[cfg(not(target_arch = "wasm32"))]
@@ -57,7 +58,7 @@ pub struct Mailboxes {
 pub enum EraseError {
     /// This member is no admin. Nothing was deleted.
     NotAnAdmin,
-    /// A relay has not answered. The other copies are deleted.
+    /// A relay has not answered. The other copies may be deleted.
     Unreachable(HttpError),
     /// The mailboxes may have the only copies of files. Nothing was deleted.
     FilesMissing {
@@ -95,8 +96,13 @@ impl Mailboxes {
     pub async fn flush(&self) {
         let mut events = self.store.subscribe(Some(WatchedPrefixes::default()));
         let is_busy = |state| matches!(state, MailboxState::Reading | MailboxState::Saving);
-        let has_work = |Status { mailboxes, files, .. }: Status| {
-            let has_files = files.pending > 0 && files.problem.is_none();
+        let has_work = |Status {
+                            mailboxes,
+                            files,
+                            access,
+                            ..
+                        }: Status| {
+            let has_files = files.pending > 0 && files.problem.is_none() && access.is_writer();
             mailboxes
                 .iter()
                 .any(|mailbox| is_busy(mailbox.state) || has_files && mailbox.state == MailboxState::Saved)
@@ -126,12 +132,17 @@ impl Mailboxes {
         if self.store.read_roster(|roster, _| roster.role()) != Some(Role::Admin) {
             return Err(EraseError::NotAnAdmin);
         }
+        // Another device may have left a file since the last poll.
+        for mailbox in self.store.connected_mailboxes().1.iter().filter(|_| !discards_files) {
+            mailbox
+                .read_packs()
+                .await
+                .map_err(|reason| EraseError::Unreachable(HttpError::no_response(reason)))?;
+        }
         // An upload in progress would bring a copy back.
         self.flush().await;
         let files = self.store.with_files(|files, store, _| {
-            let missing = store
-                .files()
-                .filter(|entry| !entry.is_expired && !files.catalog.has_all(&entry.file));
+            let missing = unexpired_files(store).filter(|entry| !files.catalog.has_all(&entry.file));
             OrderedSet::from_iter(missing.map(|entry| entry.id)).len()
         });
         if files > 0 && !discards_files {

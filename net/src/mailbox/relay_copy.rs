@@ -21,6 +21,7 @@ use rand::rngs::SmallRng;
 use super::{
     HttpError,
     client::Client,
+    files::FileSync,
     schedule::{Schedule, Step},
     sync_error::SyncError,
     uploading::Uploaded,
@@ -149,7 +150,8 @@ impl RelayCopy {
         let Some(step) = self.schedule.take_due(now) else {
             return;
         };
-        self.files.get_or_insert_with(|| Box::pin(client.clone().sync_files()));
+        self.files
+            .get_or_insert_with(|| Box::pin(FileSync::new(client.clone()).run()));
         let client = client.clone();
         let packs = self.packs.clone();
         let outcome = async move {
@@ -321,6 +323,7 @@ impl RelayCopy {
     pub(super) fn report(&self, unreachable: Option<&String>) -> MailboxReport {
         MailboxReport {
             relay: self.relay.clone(),
+            url: self.client.as_ref().map(|client| client.relay.url.clone()),
             stored: self.stored.clone(),
             log: self.log,
             error: if self.client.is_some() {

@@ -41,6 +41,8 @@ pub(super) enum SyncError {
     NoRandomness,
     /// The disk has refused or lost a pack that was waiting for its upload.
     Spool,
+    /// Another mailbox has reported a file, and does not deliver it.
+    FileUnreadable,
 }
 
 impl SyncError {
@@ -88,6 +90,7 @@ impl fmt::Display for SyncError {
             Self::Storage(error) => error.fmt(f),
             Self::Store(error) => error.fmt(f),
             Self::Spool => f.write_str("the storage cannot keep a long upload"),
+            Self::FileUnreadable => f.write_str("it lacks a file that cannot be read from the other mailbox"),
             Self::NoRandomness => f.write_str("the system provides no random bytes"),
         }
     }

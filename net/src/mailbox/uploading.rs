@@ -62,6 +62,7 @@ impl Client {
         // A pack may only seem invalid, if the relay has operations that are missing here.
         let is_covered = self.with_relay_log(|log, roster, _| log.is_covered(roster))?;
         let mut has_all_values = is_covered && self.store.read(|replica| replica.store().deferred_count() == 0);
+        let signer = self.signer();
         let (mut mode, mut is_full) = (
             Mode {
                 is_merge: false,
@@ -73,7 +74,7 @@ impl Client {
             let id = PackId(self.random_bytes()?);
             let plan = |replica: &Replica| match mode.is_merge {
                 true => packs.plan_shrink(id, replica.store()),
-                false => packs.plan(id, replica.vector(), has_all_values),
+                false => packs.plan(id, replica.vector(), has_all_values, signer),
             };
             let Some(upload) = self.store.read(plan) else {
                 return is_full.map_or(Ok(packs), Err);

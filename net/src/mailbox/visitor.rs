@@ -9,7 +9,7 @@ use futures::{
 };
 use gossipstore_core::{
     mailbox::{Action, ListHead},
-    replica::Input,
+    time::Timestamp,
 };
 use gossipstore_relay_protocol::admission::STATUS_REFUSED;
 use libp2p::PeerId;
@@ -72,9 +72,9 @@ async fn identify(client: &Client) -> Result<PeerId, HttpError> {
         .denied_by
         .and_then(|peer| PeerId::from_bytes(peer).ok())
         .ok_or_else(invalid)?;
-    client.set_time(head.time);
-    let ahead_ms = client.visits().ahead_seconds.unwrap_or(0).saturating_mul(1_000);
-    // This fails only if the store is closed.
-    let _ = client.store.try_feed(Input::RelayClock { ahead_ms });
+    client
+        .store
+        .set_relay_times(vec![Timestamp(head.time.saturating_mul(1_000))]);
+    client.store.wake_node();
     Ok(peer)
 }

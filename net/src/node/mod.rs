@@ -54,8 +54,10 @@ pub(crate) fn start(
         storage,
         initial_relay_status,
     ));
+    let mutated = replica.mutated();
     replica.with_files(|files, _, _| {
         files.catalog = catalog.unwrap_or_default();
+        files.catalog.mutate(mutated);
         files.limit = options.files;
     });
     replica.update_settings(|settings| settings.needs_token = options.needs_token);

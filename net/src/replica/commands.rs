@@ -55,6 +55,8 @@ impl SharedReplica {
         // If the store is not open, `reply` is dropped here and the caller gets
         // `StoreError::Closed`.
         if state.phase == Phase::Open {
+            // A time to live begins by the present clock.
+            state.follow_wall_clock();
             let id = state.waiters.add_command(Caller { executed, reply });
             state.feed(match request {
                 Some(request) => Input::Request { id, request, command },

@@ -67,6 +67,8 @@ pub enum NodeEvent {
     /// Nothing can be stored at present, or the stored data is lost; see
     /// [`crate::StorageStatus::problem`].
     StorageFailed(StorageFailure),
+    /// Another process has written to the storage, and so has fenced this one. The store has ended.
+    Fenced,
 }
 
 /// How many change events wait for a subscriber separately; further ones are merged into the last.
@@ -233,7 +235,10 @@ impl Queue {
                 self.progress.insert(peer.clone(), (*done, *expected));
             }
             NodeEvent::SiblingsDropped { key, values } => *self.dropped.entry(key.clone()).or_default() += values,
-            NodeEvent::Forked(_) | NodeEvent::SessionFailed { .. } | NodeEvent::StorageFailed(_) => {
+            NodeEvent::Forked(_)
+            | NodeEvent::SessionFailed { .. }
+            | NodeEvent::StorageFailed(_)
+            | NodeEvent::Fenced => {
                 if self.failures.len() == QUEUED_FAILURES_MAX {
                     self.failures.pop_front();
                 }

@@ -7,7 +7,7 @@ use futures::future::select;
 use gossipstore_core::{
     cache::Limits,
     disk::{DiskError, DiskReader, Import, Sizes, SnapshotError},
-    id::Peer,
+    id::{Peer, StoreId},
     replica::{Command, Config, Input, Opener, Output, Replica, Scan},
     time::Timestamp,
 };
@@ -36,7 +36,8 @@ struct ImportPeer {
 const READ_BYTES_PER_TURN: usize = 512 * 1024;
 
 /// Loads the replica in an exported file, to merge it into `store`. It never writes.
-pub(crate) async fn read(file: Vec<u8>, store: &SharedReplica) -> Result<Replica, ImportError> {
+/// Also returns the store that it comes from.
+pub(crate) async fn read(file: Vec<u8>, store: &SharedReplica) -> Result<(Replica, StoreId), ImportError> {
     let mut yield_now = YieldNow::default();
     let mut import = Import::new(file).map_err(ImportError::File)?;
     while !import.check(READ_BYTES_PER_TURN).map_err(ImportError::File)? {
@@ -73,7 +74,7 @@ pub(crate) async fn read(file: Vec<u8>, store: &SharedReplica) -> Result<Replica
         return Err(ImportError::File(SnapshotError::Damaged));
     }
     drop(entries);
-    Ok(opened.replica)
+    Ok((opened.replica, id))
 }
 
 /// Merges another replica into the store's replica. Resolves when the result is durable.

@@ -24,8 +24,7 @@ impl SharedReplica {
         read: &mut impl FnMut(&Replica, &mut Values) -> T,
         values: &mut Values,
     ) -> Option<T> {
-        let mut state = self.lock();
-        state.hide_expired();
+        let mut state = self.lock_for_reading();
         values.revision = state.revision;
         let result = read(&state.replica, values);
         if !values.missing.is_empty() {

@@ -19,8 +19,13 @@ const DISCONNECTED: &str = "the application has disconnected the store; call `re
 
 /// The mailbox at a connected relay, for other tasks than the one that keeps it up to date.
 pub(crate) trait ConnectedMailbox: MaybeSend + MaybeSync {
+    fn url(&self) -> &str;
+
     /// Returns the bytes that the mailbox has for a part, decrypted but not verified.
     fn read(&self, file: Reference, part: u32) -> Pending<Option<Vec<u8>>>;
+
+    /// Reads the packs that are missing here. Fails with the reason if the relay does not answer.
+    fn read_packs(&self) -> Pending<Result<(), String>>;
 
     /// Merges the logs, and returns the packs that are valid now. `None` if it does not answer.
     fn valid_packs(&self) -> Pending<Option<Vec<PackHash>>>;
@@ -31,6 +36,8 @@ pub(crate) trait ConnectedMailbox: MaybeSend + MaybeSync {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct MailboxReport {
     pub(crate) relay: String,
+    /// The URL of the mailbox, while its relay is connected.
+    pub(crate) url: Option<String>,
     /// The events in the mailbox. `None` until it has been read.
     pub(crate) stored: Option<Arc<VersionVector>>,
     /// The last log that the mailbox has got, with a key for it.
@@ -64,6 +71,14 @@ impl RelayView {
 
     pub(super) fn connected(&self) -> &[Arc<dyn ConnectedMailbox>] {
         &self.connected
+    }
+
+    /// Iterates over the URLs of the connected mailboxes whose packs have no problem.
+    pub(super) fn working_urls(&self) -> impl Iterator<Item = &str> {
+        self.mailboxes
+            .iter()
+            .filter(|mailbox| mailbox.error.is_none())
+            .filter_map(|mailbox| mailbox.url.as_deref())
     }
 
     pub(super) fn set_disconnected(&mut self, is_disconnected: bool) {
@@ -179,15 +194,22 @@ impl State {
             !self.roster.is_writer() || self.replica.pending() == 0 && stored.dominates(self.replica.vector())
         };
         let log = Some(self.roster.log().digest(Names::Included));
-        let status = |mailbox: &MailboxReport| MailboxStatus {
-            relay: mailbox.relay.clone(),
-            state: match &mailbox.stored {
-                _ if mailbox.error.is_some() => MailboxState::Waiting,
-                None => MailboxState::Reading,
-                Some(stored) if is_complete(stored) && mailbox.log == log => MailboxState::Saved,
-                Some(_) => MailboxState::Saving,
-            },
-            error: mailbox.error.clone(),
+        let status = |mailbox: &MailboxReport| {
+            let mut status = MailboxStatus {
+                relay: mailbox.relay.clone(),
+                state: match &mailbox.stored {
+                    _ if mailbox.error.is_some() => MailboxState::Waiting,
+                    None => MailboxState::Reading,
+                    Some(stored) if is_complete(stored) && mailbox.log == log => MailboxState::Saved,
+                    Some(_) => MailboxState::Saving,
+                },
+                error: mailbox.error.clone(),
+                missing_files: 0,
+            };
+            if status.state == MailboxState::Saved {
+                self.add_files_to(&mut status, mailbox.url.as_deref().unwrap_or_default());
+            }
+            status
         };
         self.relays.mailboxes.iter().map(status).collect()
     }

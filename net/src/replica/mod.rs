@@ -31,6 +31,7 @@ use std::{
 
 use futures::{FutureExt as _, future::OptionFuture, task::AtomicWaker};
 use gossipstore_core::{
+    mutation::Mutated,
     replica::{Input, Replica},
     roster::Roster,
     time::Timestamp,
@@ -145,6 +146,10 @@ impl SharedReplica {
         &self.environment
     }
 
+    pub(crate) fn mutated(&self) -> Mutated {
+        self.lock().replica.config().mutated
+    }
+
     /// See [`Environment::sleep`].
     pub(crate) fn sleep(&self, duration: Duration) -> Pending<()> {
         self.environment.sleep(duration)
@@ -153,9 +158,7 @@ impl SharedReplica {
     // Called by the handle.
 
     pub(crate) fn read<T>(&self, read: impl FnOnce(&Replica) -> T) -> T {
-        let mut state = self.lock();
-        state.hide_expired();
-        read(&state.replica)
+        read(&self.lock_for_reading().replica)
     }
 
     /// Gives the replica an input that has no reply. Fails if the store is not open.
@@ -314,6 +317,15 @@ impl SharedReplica {
         state.subscribers.end();
         drop(state);
         self.wake_driver();
+    }
+
+    fn lock_for_reading(&self) -> MutexGuard<'_, State> {
+        let mut state = self.lock();
+        if state.replica.store().first_expiry().is_some() && state.follow_wall_clock() {
+            self.node.wake();
+        }
+        state.hide_expired();
+        state
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {

@@ -112,8 +112,7 @@ impl SharedReplica {
     /// limit.
     pub(crate) fn tick(&self) {
         let mut state = self.lock();
-        // The own clock may have jumped.
-        state.report_relay_clock();
+        state.follow_wall_clock();
         let start = Instant::now();
         state.feed(Input::Tick);
         if let Some(peer) = state.network.work_source {
@@ -208,6 +207,7 @@ impl SharedReplica {
         let mut state = self.lock();
         state.network.relay_times = times;
         state.network.relay_times_at = self.environment.uptime();
+        state.follow_wall_clock();
         state.report_relay_clock();
     }
 }
@@ -217,9 +217,22 @@ impl State {
         !self.outgoing.is_empty() || self.links.has_work_for_driver() || self.network.uncharged.is_some()
     }
 
+    /// Tells the replica if the wall clock has jumped. Returns whether it has.
+    pub(super) fn follow_wall_clock(&mut self) -> bool {
+        self.clock.now();
+        let has_jumped = self.clock.take_jump() && self.phase == Phase::Open;
+        if has_jumped {
+            self.feed(Input::ClockSetBack {
+                by_ms: self.clock.set_back_ms(),
+            });
+            self.report_relay_clock();
+        }
+        has_jumped
+    }
+
     /// Tells the replica the time of the relay whose clock is nearest to its own.
     fn report_relay_clock(&mut self) {
-        let now = self.clock.now();
+        let now = self.clock.environment().wall_time();
         let elapsed = self
             .clock
             .environment()

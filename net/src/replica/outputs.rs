@@ -32,7 +32,10 @@ impl State {
                         self.outgoing.push_unsigned(message);
                         self.links.wake_locals();
                     }
-                    Output::Persist { id, batch } => inputs.extend(self.disk.persist(id, batch)),
+                    Output::Persist { id, batch } => {
+                        self.notice_own_references(&batch);
+                        inputs.extend(self.disk.persist(id, batch));
+                    }
                     Output::Load { peer, evicted } => self.disk.load(peer, evicted),
                     Output::Emit(event) => self.emit(event),
                     Output::Reply { id, result } => self.waiters.reply(id, result.map_err(StoreError::from)),

@@ -141,6 +141,7 @@ impl SharedReplica {
             StorageEvent::Written { last, values: dots } => {
                 tracing::debug!("a storage transaction is durable");
                 let mut state = self.lock();
+                state.files.full_count = 0;
                 if state.disk.problem.take().is_some() {
                     state.feed(Input::StorageRecovered);
                     state.subscribers.notify(&NodeEvent::StatusChanged);
@@ -160,7 +161,8 @@ impl SharedReplica {
             }
             StorageEvent::Files(Err(error @ StorageError::Gone { .. })) => self.on_storage_failed(&error),
             StorageEvent::Files(Err(StorageError::Superseded)) | StorageEvent::Failed(StorageError::Superseded) => {
-                self.supersede()
+                self.lock().subscribers.notify(&NodeEvent::Fenced);
+                self.supersede();
             }
             StorageEvent::Files(result) => self.lock().on_files_written(result),
             StorageEvent::Failed(error) => self.on_storage_failed(&error),
@@ -170,12 +172,16 @@ impl SharedReplica {
     /// Handles a storage failure. If the storage is gone for good, the store continues in memory.
     fn on_storage_failed(&self, error: &StorageError) {
         tracing::warn!(%error, "a storage operation failed");
-        let mut state = self.lock();
+        let state = &mut *self.lock();
+        let is_full = matches!(error, StorageError::Full { .. });
+        if is_full && state.files.make_room(state.replica.store()) && state.phase == Phase::Open {
+            return;
+        }
         let is_gone = matches!(error, StorageError::Gone { .. });
         let retry_note = if is_gone { "" } else { "; the write will be retried" };
         let failure = StorageFailure {
             reason: format!("{error}{retry_note}").into(),
-            is_full: matches!(error, StorageError::Full { .. }),
+            is_full,
         };
         let is_first = state.disk.problem.replace(failure.clone()).is_none();
         state.feed(Input::PersistFailed {

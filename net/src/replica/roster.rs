@@ -22,8 +22,7 @@ impl SharedReplica {
 
     /// Calls `read` with the replica, the roster and the time, all of one moment.
     pub(crate) fn read_with_roster<T>(&self, read: impl FnOnce(&Replica, &Roster, Timestamp) -> T) -> T {
-        let state = &mut *self.lock();
-        state.hide_expired();
+        let state = &mut *self.lock_for_reading();
         read(&state.replica, &state.roster, state.clock.now())
     }
 
@@ -158,6 +157,7 @@ impl State {
     /// Handles an input. Frames of links go through [`Self::receive`] instead.
     pub(super) fn feed(&mut self, input: Input) {
         if let Input::RelayClock { ahead_ms } = input {
+            let ahead_ms = ahead_ms.saturating_sub_unsigned(self.clock.set_back_ms());
             self.roster.set_relay_clock(ahead_ms, self.clock.now());
         }
         self.feed_replica(input);
@@ -189,6 +189,7 @@ impl State {
                 }
                 RosterOutput::Send(peer, frame) => self.send(peer, frame),
                 RosterOutput::Changed => {
+                    self.has_rejected_writes &= !self.roster.is_writer();
                     self.waiters.members.notify();
                     self.files.notify();
                     self.subscribers.notify(&NodeEvent::MembersChanged);

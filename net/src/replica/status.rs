@@ -2,7 +2,12 @@
 
 use std::time::Duration;
 
-use gossipstore_core::{id::Peer, replica::Event, wire::WireError};
+use gossipstore_core::{
+    id::Peer,
+    mutation::Mutation,
+    replica::{Event, Rights},
+    wire::WireError,
+};
 use libp2p::PeerId;
 
 use super::{SharedReplica, State};
@@ -95,12 +100,15 @@ impl State {
             .peers()
             .values()
             .filter(|linked| !linked.report.is_unresponsive);
+        let files = self.files_status();
+        let has_rejected_files = files.pending > 0 && self.roster.rights() != Rights::Write;
+        let is_hidden = has_rejected_files && self.replica.config().mutated.is(Mutation::FormerWriterKeepsSaving);
         let status = Status {
             sync: SyncState::Checking,
             role: TabRole::Leader,
             access: self.roster.access().into(),
             invitation_refused: self.roster.refusal().map(Into::into),
-            writes_rejected: self.has_rejected_writes,
+            writes_rejected: (self.has_rejected_writes || has_rejected_files) && !is_hidden,
             network: status::network(responsive.map(|linked| linked.report.path), self.relays.status()),
             disconnected: self.network.settings.is_disconnected,
             peers: self
@@ -136,7 +144,7 @@ impl State {
             },
             relays: self.relays.status().to_vec(),
             mailboxes: self.mailbox_status(),
-            files: self.files_status(),
+            files,
             pending: self
                 .replica
                 .pending()

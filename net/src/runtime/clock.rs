@@ -6,6 +6,9 @@ use gossipstore_core::time::Timestamp;
 
 use super::environment::Environment;
 
+/// A smaller change between the two clocks is noise: browsers round both.
+const JUMP_MIN: Duration = Duration::from_secs(1);
+
 /// Combines the system's wall clock and monotonic clock. The user may set back the wall clock,
 /// which would delay the replica's timers. On some systems the monotonic clock stops while the
 /// machine sleeps. So each reading is the later of two times: the wall clock, and the last reading
@@ -15,6 +18,10 @@ pub(crate) struct Clock {
     environment: Environment,
     last: Timestamp,
     last_uptime: Duration,
+    /// The wall clock at the last reading.
+    wall: Timestamp,
+    /// The difference between the two clocks when a jump was last reported, in milliseconds.
+    offset_ms: i128,
 }
 
 impl Clock {
@@ -23,6 +30,8 @@ impl Clock {
             environment: environment.clone(),
             last: environment.wall_time(),
             last_uptime: environment.uptime(),
+            wall: environment.wall_time(),
+            offset_ms: offset_ms(environment.wall_time(), environment.uptime()),
         }
     }
 
@@ -34,7 +43,23 @@ impl Clock {
         self.read(self.environment.wall_time(), self.environment.uptime())
     }
 
+    /// Returns by how many milliseconds the wall clock was behind the last reading.
+    pub(crate) fn set_back_ms(&self) -> u64 {
+        self.last.0 - self.wall.0.min(self.last.0)
+    }
+
+    /// Returns whether the readings since the last such result show that the wall clock has jumped.
+    pub(crate) fn take_jump(&mut self) -> bool {
+        let offset_ms = offset_ms(self.wall, self.last_uptime);
+        let has_jumped = offset_ms.abs_diff(self.offset_ms) > JUMP_MIN.as_millis();
+        if has_jumped {
+            self.offset_ms = offset_ms;
+        }
+        has_jumped
+    }
+
     fn read(&mut self, wall: Timestamp, uptime: Duration) -> Timestamp {
+        self.wall = wall;
         let elapsed = uptime.saturating_sub(self.last_uptime);
         let monotonic = self.last + elapsed;
         if wall.max(monotonic) > self.last {
@@ -45,6 +70,10 @@ impl Clock {
         }
         self.last
     }
+}
+
+fn offset_ms(wall: Timestamp, uptime: Duration) -> i128 {
+    i128::from(wall.0) - uptime.as_millis() as i128
 }
 
 #[cfg(test)]

@@ -36,8 +36,8 @@ pub struct Status {
     /// Why the last invitation was of no use. A member keeps its role then.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub invitation_refused: Option<InvitationRefusal>,
-    /// Whether this device has lost the right to write, and holds own writes that the writers lack.
-    /// It keeps them.
+    /// Whether this device has lost the right to write, and holds own writes or files that the
+    /// writers lack. It keeps them.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[cfg_attr(target_arch = "wasm32", tsify(optional, type = "true"))]
     pub writes_rejected: bool,
@@ -277,7 +277,7 @@ pub(crate) struct Services {
 pub struct FilesStatus {
     /// The bytes of files that are stored here, also of those that were only read.
     pub bytes: u64,
-    /// The number of files that were added here and have no copy yet.
+    /// The number of files that were added or put back here, and have no copy yet.
     pub pending: usize,
     /// The size of these files in bytes.
     pub pending_bytes: u64,
@@ -306,10 +306,16 @@ impl FilesStatus {
 pub struct MailboxStatus {
     /// The relay's address as it was given.
     pub relay: String,
-    /// `reading`: the copy has not been read yet. `saved`: it contains everything that is here.
-    /// `saving`: some writes are on the way. `waiting`: the relay cannot be reached or has refused
-    /// a request; another attempt follows after a pause.
+    /// `reading`: the copy has not been read yet. `saved`: it contains everything that is here, and
+    /// the files of the other connected mailboxes. `saving`: some writes or files are on the way.
+    /// `waiting`: the relay cannot be reached or has refused a request; another attempt follows
+    /// after a pause.
     pub state: MailboxState,
+    /// The number of files that it lacks although it has all writes. If it is `saved`, then neither
+    /// this device nor a connected mailbox has them. Absent if there are none, and for readers.
+    #[serde(skip_serializing_if = "is_zero")]
+    #[cfg_attr(target_arch = "wasm32", tsify(optional))]
+    pub missing_files: usize,
     /// Why the relay does not accept data at present.
     #[cfg_attr(target_arch = "wasm32", tsify(optional))]
     pub error: Option<String>,
@@ -365,7 +371,7 @@ impl Status {
         };
         let sync = if is_copied && self.files.pending == 0 {
             SyncState::Saved
-        } else if is_copied && self.files.problem.is_some() {
+        } else if self.writes_rejected || is_copied && self.files.problem.is_some() {
             SyncState::Blocked
         } else if !is_copied && writers.any(|peer| !peer.unresponsive) || reachable.clone().any(is_saving) {
             SyncState::Saving

@@ -38,8 +38,10 @@ pub struct Effect {
     pub adds: Vec<Written>,
     pub removes: Vec<ValueId>,
     pub amount: i64,
-    /// Whether the docs allow that its amount and its values are gone.
-    pub may_be_gone: bool,
+    /// The calls whose values the amount was added to.
+    pub bases: Vec<usize>,
+    /// Whether a device has seen the end of the row that this call has inserted.
+    pub has_expired: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -58,7 +60,8 @@ impl Effect {
             adds: Vec::new(),
             removes: Vec::new(),
             amount: 0,
-            may_be_gone: false,
+            bases: Vec::new(),
+            has_expired: false,
         }
     }
 }
@@ -128,8 +131,9 @@ impl History {
             (Cell::Poll, None) => required.is_empty(),
             // Each vote is a bit of its own.
             (Cell::Poll, Some(votes)) => {
+                let may_be_gone = |vote: &Effect| vote.bases.iter().any(|call| self.calls[*call].effect.has_expired);
                 let mut calls = self.known(cell, vector);
-                !allowed.is_empty() && calls.all(|(_, vote)| vote.may_be_gone || votes & vote.amount == vote.amount)
+                !allowed.is_empty() && calls.all(|(_, vote)| may_be_gone(vote) || votes & vote.amount == vote.amount)
             }
             _ => required.is_subset(shown) && shown.is_subset(&allowed),
         };

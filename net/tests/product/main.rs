@@ -1,7 +1,8 @@
 //! The simulation of the whole product: real nodes and the relay's real mailboxes, on virtual
 //! clocks. Each schedule mixes all features with all faults, and `oracle` checks the promises.
 //!
-//! `GOSSIPSTORE_SEED=42 cargo test --test product every_schedule` prints the steps of one schedule.
+//! `GOSSIPSTORE_SEED=42 cargo test --test product every_schedule -- --nocapture` prints the steps
+//! of one schedule.
 #![allow(unreachable_pub, reason = "a test program exports nothing")]
 
 mod cell;
@@ -13,27 +14,118 @@ mod oracle;
 mod world;
 mod writes;
 
-use self::world::{Setup, World};
+use std::{
+    env,
+    io::{Write as _, stdout},
+    panic::{AssertUnwindSafe, catch_unwind},
+};
+
+use gossipstore_core::mutation::Mutation;
+
+use self::{
+    oracle::Promise,
+    world::{Setup, World},
+};
+
+/// Each deliberate bug, the promise that it breaks, and the seed at which the search begins. That
+/// seed has found it last, which keeps the test short.
+const BUGS: [(Mutation, Promise, u64); 10] = [
+    (Mutation::SavedWithoutFiles, Promise::MailboxHasFiles, 1),
+    (Mutation::FilesNotCopied, Promise::Progress, 1),
+    (Mutation::GarbageAgedByUse, Promise::UndoKeepsFiles, 46),
+    (Mutation::ForeignPacksRepeated, Promise::RemovalKeepsWrites, 66),
+    (Mutation::RestoreCopiesSubtotals, Promise::Counts, 1),
+    (Mutation::RestoreBeforeMerge, Promise::Counts, 8),
+    (Mutation::UndoIgnoresAssignment, Promise::Undo, 624),
+    (Mutation::RowExpiresInPart, Promise::RowExpiry, 15),
+    (Mutation::FormerWriterKeepsSaving, Promise::Progress, 0),
+    (Mutation::ClockKeepsJump, Promise::Values, 0),
+];
+
+/// The number of schedules that are tried for each bug.
+const BUG_SCHEDULES_MAX: u64 = 2_000;
+
+/// The product does not keep this promise in all schedules; `docs/security.md` names the limit
+/// under "Late writes". Its violations are counted.
+const LIMITED: Promise = Promise::RemovalKeepsWrites;
 
 #[test]
-fn survey() {
-    let var = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
-    let first = var("S").unwrap_or(0);
-    for seed in first..first + var("N").unwrap_or(1) {
-        let mut world = World::new(seed);
-        let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-            world.run(Setup {
-                invitations_expire: var("X").is_some(),
-            })
-        }));
-        if var("N").is_none() {
-            println!("{}", world.log.join("\n"));
+fn every_schedule_keeps_the_promises() {
+    let seeds = match env::var("GOSSIPSTORE_SEED") {
+        Ok(seed) => seed
+            .parse()
+            .map(|seed| seed..seed + 1)
+            .expect("GOSSIPSTORE_SEED is a number"),
+        Err(_) if env::var("GOSSIPSTORE_TESTS").is_ok_and(|form| form == "long") => 0..10_000,
+        Err(_) => 0..150,
+    };
+    let mut failed = Vec::new();
+    let mut limited = 0;
+    for seed in seeds.clone() {
+        let world = run(seed, Setup::default());
+        let mut violations = world.violations.take();
+        if seeds.end - seeds.start == 1 {
+            println!("{}\n{violations:#?}", world.log.join("\n"));
         }
-        if result.is_err() {
-            println!("panic {seed}");
-        }
-        for (p, d) in world.violations.take() {
-            println!("{p:?} seed {seed} {d}");
+        limited += usize::from(violations.remove(&LIMITED).is_some());
+        if !violations.is_empty() {
+            println!("GOSSIPSTORE_SEED={seed}: {violations:?}");
+            failed.push(seed);
         }
     }
+    // Unlike `println!`, this is shown if the test passes.
+    writeln!(stdout(), "product: seeds {seeds:?}: {limited} break {LIMITED:?}").unwrap();
+    assert!(failed.is_empty(), "the schedules {failed:?} break a promise");
+}
+
+#[test]
+fn the_same_seed_gives_the_same_bytes() {
+    let traffic = |seed| run(seed, Setup::default()).network.traffic.finalize();
+    for seed in 0..10 {
+        assert_eq!(traffic(seed), traffic(seed), "seed {seed}");
+    }
+    assert_ne!(traffic(0), traffic(1));
+}
+
+#[test]
+fn the_simulation_finds_every_deliberate_bug() {
+    for (bug, promise, first) in BUGS {
+        let setup = Setup {
+            bug: Some(bug),
+            ..Setup::default()
+        };
+        println!("{bug:?}: seed {}", find(promise, setup, first));
+    }
+}
+
+/// A known defect of the membership log. The other schedules avoid it.
+#[test]
+fn the_simulation_finds_that_an_expired_invitation_can_shut_members_out() {
+    find(
+        Promise::Membership,
+        Setup {
+            invitations_expire: true,
+            bug: None,
+        },
+        0,
+    );
+}
+
+/// Returns the first seed that breaks a promise with a setup, and keeps it without.
+fn find(promise: Promise, setup: Setup, first: u64) -> u64 {
+    let breaks = |seed, setup| run(seed, setup).violations.take().contains_key(&promise);
+    let found =
+        (first..first + BUG_SCHEDULES_MAX).find(|seed| breaks(*seed, setup) && !breaks(*seed, Setup::default()));
+    found.unwrap_or_else(|| panic!("no schedule breaks {promise:?} with {setup:?}"))
+}
+
+fn run(seed: u64, setup: Setup) -> World {
+    let mut world = World::new(seed);
+    let result = catch_unwind(AssertUnwindSafe(|| world.run(setup)));
+    assert!(
+        result.is_ok(),
+        "GOSSIPSTORE_SEED={seed} panics after:\n{}",
+        world.log.join("\n")
+    );
+    world
 }

@@ -35,6 +35,8 @@ pub enum Promise {
     MailboxHasWrites,
     /// The same for the files that the device or another mailbox had.
     MailboxHasFiles,
+    /// Taking the right of one member destroys no saved write of another.
+    RemovalKeepsWrites,
     /// If `status.sync` is `saved`, the loss of the device loses none of its writes and files.
     Saved,
     /// A member keeps its role until an admin changes it.
@@ -72,6 +74,7 @@ impl World {
             let store = self.store(device);
             let status = store.status();
             self.check_values(&store, &self.time(device), &format!("device {device}"));
+            self.check_undo_files(device);
             self.people[device].has_joined |= status.access.is_writer();
             let person = &self.people[device];
             if person.has_joined && !person.was_demoted && matches!(status.access, Access::Removed | Access::Refused) {
@@ -81,7 +84,8 @@ impl World {
                 self.report(Promise::Durable, format!("{device} has lost its call {call}"));
             }
             for mailbox in &status.mailboxes {
-                if mailbox.state == MailboxState::Saved && status.access.is_writer() {
+                if mailbox.state == MailboxState::Saved && status.access.is_writer() && !self.people[device].was_demoted
+                {
                     self.on_mailbox_saved(
                         device,
                         (0..RELAYS).find(|relay| address_of(*relay) == mailbox.relay).unwrap(),
@@ -93,9 +97,15 @@ impl World {
 
     /// Checks that everything has come to rest, some minutes after the last fault.
     pub fn check_end(&mut self) {
+        // The deletion of an expired value may be on its way.
+        for _ in 0..3 {
+            if !(0..self.people.len()).all(|device| self.is_at_rest(device)) {
+                self.wait(35 * SECOND);
+            }
+        }
         for device in self.network.open_devices() {
             let status = self.store(device).status();
-            if !is_at_rest(&status) {
+            if !self.is_at_rest(device) {
                 let Status {
                     sync,
                     access,
@@ -167,6 +177,14 @@ impl World {
         };
         copy.devices.push(Device::new(options, [0; 32], now));
         copy.devices[0].open(&[relay]);
+        if let Some(owner) = &self.network.devices[OWNER].app {
+            // It knows the removals that are still on their way to the relay.
+            owner
+                .store
+                .members()
+                .exchange_logs(&copy.app(0).store.members())
+                .unwrap();
+        }
         copy.update_connections();
         copy.wait(4 * SECOND);
         let store = copy.app(0).store.clone();
@@ -176,7 +194,13 @@ impl World {
         for (at, call) in self.history.calls.iter().enumerate() {
             // The late writes of a member that has lost its right "stay on its device".
             if promised.vector.covers(&call.dot) && !vector.covers(&call.dot) && !self.people[call.device].was_demoted {
-                self.report(Promise::MailboxHasWrites, format!("relay {relay} lacks the call {at}"));
+                let has_removal = self.people.iter().any(|person| person.was_demoted);
+                let promise = if has_removal {
+                    Promise::RemovalKeepsWrites
+                } else {
+                    Promise::MailboxHasWrites
+                };
+                self.report(promise, format!("relay {relay} lacks the call {at}"));
             }
         }
         let shown = self.shown_files(&store, &time);
@@ -243,14 +267,14 @@ impl World {
         }
     }
 
-    /// A device for which the poll has expired deletes it, with the votes that it knows.
+    /// A device for which the poll has expired deletes it, or begins another one.
     fn excuse_expired_votes(&mut self) {
         for device in self.network.open_devices() {
             let inserts = self.history.live(Cell::Poll, &self.people[device].vector);
             if !inserts.iter().any(|(_, insert)| insert.is_required(&self.time(device))) {
-                let vector = self.vector(device);
+                let vector = &self.people[device].vector;
                 let known = self.history.calls.iter_mut().filter(|call| vector.covers(&call.dot));
-                known.for_each(|call| call.effect.may_be_gone = true);
+                known.for_each(|call| call.effect.has_expired = true);
             }
         }
     }
@@ -280,16 +304,30 @@ impl World {
             self.check_mailbox(relay);
         }
     }
-}
 
-fn is_at_rest(status: &Status) -> bool {
-    if status.access.is_writer() {
-        let are_saved = status
-            .mailboxes
-            .iter()
-            .all(|mailbox| mailbox.state == MailboxState::Saved);
-        return status.sync == SyncState::Saved && are_saved && !status.writes_rejected;
+    fn is_at_rest(&self, device: usize) -> bool {
+        let status = self.store(device).status();
+        if status.access.is_writer() {
+            let are_saved = status
+                .mailboxes
+                .iter()
+                .all(|mailbox| mailbox.state == MailboxState::Saved);
+            // It has put back a file whose last copy is gone, and says so.
+            let has_lost_file = status.files.problem.is_some()
+                && status
+                    .mailboxes
+                    .iter()
+                    .all(|mailbox| mailbox.missing_files >= status.files.pending);
+            return status.sync
+                == (if has_lost_file {
+                    SyncState::Blocked
+                } else {
+                    SyncState::Saved
+                })
+                && are_saved
+                && !status.writes_rejected;
+        }
+        let has_reason = status.writes_rejected || status.access != Access::Reader;
+        status.sync == SyncState::Saved || status.sync == SyncState::Blocked && has_reason
     }
-    let has_reason = status.writes_rejected || status.access != Access::Reader;
-    status.sync == SyncState::Saved || status.sync == SyncState::Blocked && has_reason
 }

@@ -2,7 +2,14 @@
 
 use std::{cell::RefCell, collections::BTreeMap};
 
-use gossipstore_core::{causality::VersionVector, files::Reference, id::MemberId, sim::Random, time::Timestamp};
+use gossipstore_core::{
+    causality::VersionVector,
+    files::Reference,
+    id::MemberId,
+    mutation::{Mutated, Mutation},
+    sim::Random,
+    time::Timestamp,
+};
 use gossipstore_net::{FileLimit, Handle, Invitation, InviteOptions, MemberRole, Options, Secret};
 
 use crate::{
@@ -56,6 +63,7 @@ const KINDS: &[(&str, usize, Step)] = &[
 pub struct Setup {
     /// Whether invitations end after seven days, as they do by default.
     pub invitations_expire: bool,
+    pub bug: Option<Mutation>,
 }
 
 pub struct World {
@@ -116,13 +124,7 @@ impl World {
     pub fn run(&mut self, setup: Setup) {
         self.begin(setup);
         let share = self.random.pick(&[35, 50, 80]);
-        let kinds = KINDS.iter().filter(|kind| {
-            self.random.chance(share)
-                && !std::env::var("NO")
-                    .unwrap_or_default()
-                    .split(',')
-                    .any(|no| no == kind.0)
-        });
+        let kinds = KINDS.iter().filter(|_| self.random.chance(share));
         let kinds = Vec::from_iter(
             kinds
                 .flat_map(|kind| std::iter::repeat_n(kind, kind.1))
@@ -144,6 +146,7 @@ impl World {
                 .pick(&[0, 0, 50, 300, 1_200, 3 * SECOND, 3 * SECOND, 20 * SECOND]);
             self.wait(pause);
         }
+        (0..RELAYS).for_each(|relay| drop(self.check_mailbox(relay)));
         self.heal();
         self.check_end()
     }
@@ -176,6 +179,7 @@ impl World {
         self.network.has_links = self.random.chance(60);
         for device in 0..2 + self.random.below(3) {
             let mut options = Options::new("store").secret(Secret::new(self.random.bytes()));
+            options.mutated = Mutated::new(setup.bug);
             options.files = self.random.pick(&[
                 FileLimit::Bytes(0),
                 FileLimit::Bytes(5_000),
@@ -260,7 +264,16 @@ impl World {
 
     fn upload(&mut self, device: usize) {
         let mailboxes = self.network.app(device).mailboxes.clone();
-        self.call(device, async move { mailboxes.flush().await });
+        if self
+            .network
+            .call(device, async move { mailboxes.flush().await })
+            .is_none()
+        {
+            self.report(
+                Promise::Progress,
+                format!("the upload does not end: {:?}", self.store(device).status()),
+            );
+        }
         self.check();
         self.check_copies(device)
     }

@@ -9,7 +9,7 @@ use gossipstore_core::{
     id::Dot,
     replica::{Operation, Replica, Value, WriteBatch},
 };
-use gossipstore_net::{FileWriter, Files, StoreError};
+use gossipstore_net::{FileWriter, Files, RestoreOptions, StoreError};
 
 use crate::{
     cell::{Cell, encode, encode_file},
@@ -136,20 +136,33 @@ impl World {
                 .all(|(_, old)| live.iter().all(|(_, new)| new.number != old.number));
         let is_untouched = self.history.known(cell, &vector).count() == self.history.known(cell, &step.vector).count()
             && adds.iter().all(|value| value.expires == NEVER);
-        let store = self.store(device);
-        let lost = step.files.iter().find(|file| !store.files().has_all(&self.files[file]));
-        if lost.is_some() && is_untouched && self.network.now < step.keeps_files_until {
-            self.report(
-                Promise::UndoKeepsFiles,
-                format!("{device} has deleted the file {lost:?}"),
-            );
-        }
         match self.write(device, Operation::Undo(vec![step.record]), effect) {
             Some(true) if is_replaced && (amount != 0 || !adds.is_empty()) => {
                 self.report(Promise::Undo, format!("{cell:?} was set since, and has changed"))
             }
             Some(false) if is_untouched => self.report(Promise::Undo, format!("{cell:?} has not changed")),
             _ => {}
+        }
+    }
+
+    /// Checks that a device has kept the files that an undo would bring back.
+    pub fn check_undo_files(&self, device: usize) {
+        for step in self.people[device]
+            .undo_steps
+            .iter()
+            .filter(|step| self.network.now < step.keeps_files_until)
+        {
+            // A file that has got another reference may be evicted.
+            let cell = self.history.calls[step.call].effect.cell;
+            let is_untouched = self.history.known(cell, &self.vector(device)).count()
+                == self.history.known(cell, &step.vector).count();
+            let lost = step
+                .files
+                .iter()
+                .find(|file| !self.store(device).files().has_all(&self.files[file]));
+            if let Some(file) = lost.filter(|_| is_untouched) {
+                self.report(Promise::UndoKeepsFiles, format!("{device} has deleted the file {file}"));
+            }
         }
     }
 
@@ -185,7 +198,9 @@ impl World {
         let mut known = self.vector(device);
         known.merge(&backup.vector);
         let now = self.time(device);
-        let restored = self.call(device, store.restore(backup.snapshot, false)).unwrap();
+        let restored = self
+            .call(device, store.restore(backup.snapshot, RestoreOptions::default()))
+            .unwrap();
         self.note(format!("{restored:?}"));
         self.has_restored = true;
         let Some(dot) = store.read(Replica::last_event).filter(|dot| Some(*dot) != before) else {
@@ -237,11 +252,15 @@ impl World {
     }
 
     fn increment(&mut self, device: usize, cell: Cell, amount: i64) {
+        let mut live = self.history.live(cell, &self.vector(device));
+        live.retain(|(_, value)| value.expires.end() > self.time(device).start());
+        let bases = live.iter().map(|(id, _)| id.0).collect();
         self.write(
             device,
             cell.increment(amount),
             Effect {
                 amount,
+                bases,
                 ..Effect::none(cell)
             },
         );

@@ -237,7 +237,7 @@ export class Workload {
         return { run: () => store.transaction(write) };
       }
       case 'restore':
-        return { run: async () => store.restore(await backupOf(id), { keepNewKeys: true }) };
+        return { run: async () => store.restore(await backupOf(id), { keepNewKeys: true, fromOtherStore: true }) };
       case 'discard': {
         const key = `discarded/${id}`;
         return {

@@ -128,3 +128,18 @@ test('a write that does not fit on the disk is retried when there is room', asyn
   expect(await keys(page, 'large/')).toHaveLength(19);
   expect(await get(page, 'later')).toBe('changed');
 });
+
+test('a file that does not fit on the disk leaves its room to the next one', async ({ join }) => {
+  const { page } = await withSmallDisk(join);
+  const addFile = (mebibytes: number) =>
+    page.evaluate(async (mebibytes) => {
+      const { store } = window.gossipstore as { store: GossipStore };
+      const parts = Array.from({ length: 16 * mebibytes }, () => crypto.getRandomValues(new Uint8Array(65_536)));
+      return store.set('file', new Blob(parts)).then(
+        () => 'stored',
+        ({ code }: GossipStoreError) => code,
+      );
+    }, mebibytes);
+  expect(await addFile(20)).toBe('QuotaExceeded');
+  expect(await addFile(2)).toBe('stored');
+});

@@ -1,5 +1,7 @@
 //! Methods that make and read snapshots. The facade adds the bytes of files to them.
 
+use gossipstore_core::id::Dot;
+use gossipstore_net::RestoreOptions;
 use js_sys::Promise;
 use serde::Serialize;
 use tsify::Tsify;
@@ -54,11 +56,46 @@ impl WasmStore {
         }))
     }
 
+    /// Resolves with the last event of each author, when these are durable: `began` of `restore`.
+    #[wasm_bindgen(js_name = beginRestore, unchecked_return_type = "Promise<string[]>")]
+    pub fn begin_restore(&self) -> Result<Promise, Failure> {
+        let handle = self.handle()?;
+        let text = |(author, n)| Dot::new(author, n).to_string();
+        let dots: Vec<_> = handle.read(|replica| replica.vector().iter().map(text).collect());
+        let durable = handle.durable();
+        Ok(promise(async move {
+            if let Some(durable) = durable {
+                durable.await?;
+            }
+            convert::to_js(&dots)
+        }))
+    }
+
     /// Makes the store read like a snapshot, by writing the difference. Resolves when that is
     /// durable.
     #[wasm_bindgen(unchecked_return_type = "Promise<Restored>")]
-    pub fn restore(&self, snapshot: Vec<u8>, keeps_new: bool) -> Result<Promise, Failure> {
-        let restored = self.handle()?.restore(snapshot, keeps_new);
+    pub fn restore(
+        &self,
+        snapshot: Vec<u8>,
+        keeps_new: bool,
+        accepts_other_store: bool,
+        began: Vec<String>,
+    ) -> Result<Promise, Failure> {
+        let began = Some(
+            began
+                .iter()
+                .filter_map(|dot| dot.parse().ok())
+                .map(|Dot { author, n }| (author, n))
+                .collect(),
+        );
+        let restored = self.handle()?.restore(
+            snapshot,
+            RestoreOptions {
+                keeps_new,
+                accepts_other_store,
+                began,
+            },
+        );
         Ok(promise(async move {
             let restored = restored.await?;
             convert::to_js(&Restored {

@@ -29,6 +29,17 @@ impl WasmStore {
         ))
     }
 
+    /// Deletes the chunks of a file that could not be added.
+    #[wasm_bindgen(js_name = abortFile, unchecked_return_type = "Promise<undefined>")]
+    pub fn abort_file(&self, file: &[u8]) -> Result<Promise, Failure> {
+        let files = self.handle()?.files();
+        let file = reference(file)?;
+        Ok(promise(async move {
+            files.abort(file).await?;
+            Ok(JsValue::UNDEFINED)
+        }))
+    }
+
     /// Returns whether all bytes of a file are on this device.
     #[wasm_bindgen(js_name = hasFile)]
     pub fn has_file(&self, file: &[u8]) -> Result<bool, Failure> {

@@ -43,7 +43,10 @@ export function increment(by = 1): FieldOperator<'increment', number> {
   throw invalidOptions('increment', `the amount is ${String(by)}; pass an integer between -(2^53 - 1) and 2^53 - 1`);
 }
 
-/** Adds texts and numbers to a `Set`. An element stays if somebody removes it at the same time. */
+/**
+ * Adds texts and numbers to a `Set`. A new element stays if somebody removes it at the same time.
+ * Adding one that the set shows already writes nothing, and so prevents no removal.
+ */
 export function add<Element extends string | number>(...elements: Element[]): FieldOperator<'add', readonly Element[]> {
   return new FieldOperator('add', checkElements('add', elements));
 }

@@ -40,7 +40,7 @@ import { everything, ofKey, ofKeys, ofPrefix, ofQuery, ofWrite, type Scope } fro
  * with different versions cannot share a store, so old tabs of an updated application have to be
  * reloaded. `wasm/tests/tabs-version.test.ts` fails if it has to be raised.
  */
-export const TABS_VERSION = 17;
+export const TABS_VERSION = 18;
 
 import type { Place } from './place.js';
 
@@ -182,12 +182,19 @@ export interface Calls {
   export: { request: object; reply: Exported };
   /** Merges a snapshot, as if a peer had sent it. The reply comes when that is durable. */
   import: { request: { snapshot: Uint8Array }; reply: number };
+  /** The state at which a restore begins. If a failover repeats that, the writes since stay. */
+  beginRestore: { request: object; reply: string[] };
   /** Makes the store read like a snapshot. The reply comes when that is durable. */
-  restore: { request: { snapshot: Uint8Array; keepsNew: boolean }; reply: Restored & { revision: number } };
-  /** Stores a chunk of a file. The reply is its hash. Like the next three, it may be repeated. */
+  restore: {
+    request: { snapshot: Uint8Array; keepsNew: boolean; fromOtherStore: boolean; began: string[] };
+    reply: Restored & { revision: number };
+  };
+  /** Stores a chunk of a file. The reply is its hash. Like the next four, it may be repeated. */
   addChunk: { request: { reference: Uint8Array; chunk: number; bytes: Uint8Array }; reply: Uint8Array };
   /** Completes a file, given the hashes of its chunks. The reply is its own hash. */
   finishFile: { request: { reference: Uint8Array; hashes: Uint8Array }; reply: Uint8Array };
+  /** Deletes the chunks of a file that could not be added. */
+  abortFile: { request: { reference: Uint8Array }; reply: undefined };
   /** How many files any tab is adding. The status counts them only when their writes arrive. */
   addingFiles: { request: object; reply: number };
   /** Whether all bytes of a file are on this device. */
@@ -241,9 +248,11 @@ const CALLS = {
   eraseMailbox: { kind: 'control' },
   export: { kind: 'read', scope: everything },
   import: { kind: 'merge', scope: everything },
+  beginRestore: { kind: 'read', scope: everything },
   restore: { kind: 'merge', scope: everything },
   addChunk: { kind: 'control' },
   finishFile: { kind: 'control' },
+  abortFile: { kind: 'control' },
   addingFiles: { kind: 'control' },
   hasFile: { kind: 'control' },
   readChunk: { kind: 'control' },

@@ -213,7 +213,7 @@ export class LocalHost implements StoreHost {
       case 'import':
         return this.#awaitWrite(store.importSnapshot(request.snapshot));
       case 'restore': {
-        const restored = store.restore(request.snapshot, request.keepsNew);
+        const restored = store.restore(request.snapshot, request.keepsNew, request.fromOtherStore, request.began);
         return restored.then(async (counts) => ({ ...counts, revision: await this.#awaitWrite(undefined) }));
       }
       case 'addChunk':
@@ -224,6 +224,9 @@ export class LocalHost implements StoreHost {
       case 'finishFile':
         files.onFinished(request.reference);
         return store.finishFile(request.reference, request.hashes);
+      case 'abortFile':
+        files.onFinished(request.reference);
+        return store.abortFile(request.reference);
       case 'hasFile':
         return store.hasFile(request.reference);
       case 'readChunk':

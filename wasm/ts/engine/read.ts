@@ -26,6 +26,8 @@ export function read(store: WasmStore, request: ReadRequest): unknown {
       return store.exportSnapshot();
     case 'expiry':
       return store.expiry(request.key);
+    case 'beginRestore':
+      return store.beginRestore();
     case 'vector':
       return store.vector();
     case 'dots':

@@ -20,6 +20,11 @@ export interface ExportOptions extends ReadOptions {
 export interface RestoreOptions extends ReadOptions {
   /** Whether keys and rows stay that the backup lacks. Default: they are deleted. */
   keepNewKeys?: boolean | undefined;
+  /**
+   * Whether the backup of another store may replace the data of this one. Default: it is refused
+   * with `InvalidFile`, unless this store is empty.
+   */
+  fromOtherStore?: boolean | undefined;
 }
 
 /** A backup that is being read. */
@@ -44,8 +49,13 @@ export function checkExport(options: ExportOptions | undefined): ExportOptions {
 }
 
 export function checkRestore(options: RestoreOptions | undefined): RestoreOptions {
-  const { keepNewKeys, ...rest } = checkOptions('restore', options, ['keepNewKeys', 'signal', 'onProgress']);
-  return { ...checkRead('restore', rest), keepNewKeys: checkFlag('restore', 'keepNewKeys', keepNewKeys) };
+  const known = ['keepNewKeys', 'fromOtherStore', 'signal', 'onProgress'] as const;
+  const { keepNewKeys, fromOtherStore, ...rest } = checkOptions('restore', options, known);
+  return {
+    ...checkRead('restore', rest),
+    keepNewKeys: checkFlag('restore', 'keepNewKeys', keepNewKeys),
+    fromOtherStore: checkFlag('restore', 'fromOtherStore', fromOtherStore),
+  };
 }
 
 /** Fetches the files of a snapshot, and returns the backup. */

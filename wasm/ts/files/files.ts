@@ -2,7 +2,7 @@
 import { rethrow } from '../engine/failure.js';
 import type { Simulation, StoreHost } from '../engine/host.js';
 import { GossipStoreError } from '../errors.js';
-import { CHUNK_BYTES, type FileContent, KEY_BYTES, type StoredFile, unlessAborted } from './stored-file.js';
+import { CHUNK_BYTES, type FileContent, KEY_BYTES, type StoredFile } from './stored-file.js';
 
 /**
  * How many chunks are on their way to the disk at once. Files take turns, so a short one is quick.
@@ -22,7 +22,9 @@ export class Files implements FileSource {
   readonly #host: StoreHost;
   readonly replica: string | object;
   readonly #simulation: Simulation | undefined;
-  readonly #closing = new AbortController();
+  /** Each rejects a read in progress. Node would warn of more than ten listeners of a signal. */
+  readonly #reads = new Set<(error: Error) => void>();
+  #closed: Error | undefined;
   /** The files whose chunks are being added. */
   readonly #adding = new Map<StoredFile, Promise<Uint8Array>>();
   /** The chunks that wait for their turn, and the number of those that have it. */
@@ -39,7 +41,11 @@ export class Files implements FileSource {
   contentOf(reference: Uint8Array, waits = true): FileContent {
     const readChunk = (chunk: number) => {
       const read = this.#host.call({ call: 'readChunk', reference, chunk, waits }).catch(rethrow);
-      return unlessAborted(this.#simulation?.run(read) ?? read, this.#closing.signal);
+      return new Promise<Awaited<typeof read>>((resolve, reject) => {
+        if (this.#closed) reject(this.#closed);
+        this.#reads.add(reject);
+        (this.#simulation?.run(read) ?? read).then(resolve, reject).finally(() => this.#reads.delete(reject));
+      });
     };
     return { replica: this.replica, offset: 0, readChunk };
   }
@@ -76,9 +82,8 @@ export class Files implements FileSource {
 
   /** Rejects the reads in progress, which might wait long for a source. */
   end(): void {
-    this.#closing.abort(
-      new GossipStoreError('Closed', 'the store of this file is closed; open it and read the value again'),
-    );
+    this.#closed = new GossipStoreError('Closed', 'the store of this file is closed; open it and read the value again');
+    for (const reject of this.#reads) reject(this.#closed);
   }
 
   async #addChunks(file: StoredFile, signal: AbortSignal | undefined): Promise<Uint8Array> {
@@ -96,11 +101,15 @@ export class Files implements FileSource {
     const work = async () => {
       while (next < count) await this.#inTurn(addNext);
     };
+    const workers = Array.from({ length: Math.min(count, CHUNKS_IN_FLIGHT_MAX) }, work);
     try {
-      await Promise.all(Array.from({ length: Math.min(count, CHUNKS_IN_FLIGHT_MAX) }, work));
+      await Promise.all(workers);
       return hashes;
     } catch (error) {
       next = count;
+      await Promise.allSettled(workers);
+      // If this fails, too, the chunks are garbage, and are deleted later.
+      await this.#host.call({ call: 'abortFile', reference: file.reference }).catch(() => {});
       signal?.throwIfAborted();
       rethrow(error);
     }

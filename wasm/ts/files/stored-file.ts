@@ -183,7 +183,7 @@ export function checkRead(method: string, options: ReadOptions | undefined): Rea
 }
 
 /** Returns a promise that also rejects when a signal aborts. */
-export function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (!signal) return promise;
   return new Promise((resolve, reject) => {
     const abort = () => reject(signal.reason);

@@ -70,6 +70,7 @@ function isSynced(status: Status, minPeers: number | undefined): boolean {
   if (peers.filter(({ inSync }) => inSync).length >= (minPeers ?? 1)) return true;
   // A linked member may have newer data than a mailbox, and so may a mailbox that is not read yet.
   if (minPeers !== undefined || peers.length > 0 || (access === 'reader' && pending > 0)) return false;
-  const states = mailboxes.map(({ state }) => state);
-  return states.includes('saved') && !states.includes('reading');
+  // A mailbox with `missingFiles` has all writes, and the files of others are no reason to wait.
+  const hasWrites = mailboxes.some(({ state, missingFiles }) => state === 'saved' || missingFiles);
+  return hasWrites && !mailboxes.some(({ state }) => state === 'reading');
 }

@@ -67,7 +67,11 @@ impl Packs {
                 .any(|(_, child, _): &(_, Header<'_>, _)| child.parent == hash);
             match is_built_on || log.vouches_for(&hash) || is_signed() {
                 true => events.push((listed, header, hash)),
-                false => packs.void.push(listed.id),
+                false => {
+                    packs.late_count +=
+                        usize::from(header.is_signed(listed.summary, listed.id, listed.parent, log, None));
+                    packs.void.push(listed.id);
+                }
             }
         }
         let mut reports = Vec::new();
@@ -119,6 +123,7 @@ impl Packs {
                     bytes: listed.pack.map(Into::into),
                     length: listed.length,
                     health: Health::Sound,
+                    signer: header.signer,
                     expected: header.bytes,
                     hash,
                     key,

@@ -56,6 +56,8 @@ pub struct Packs {
     packs: Vec<Pack>,
     /// The packs that nobody can use: they or their parents are invalid, or hold nothing.
     void: Vec<PackId>,
+    /// How many of these are late packs of former writers, and so no damage.
+    late_count: usize,
     /// The valid packs that only others can read, each with its parent: those of a newer version,
     /// those whose keys this device lacks, and those that build on them.
     unread: Vec<(PackId, Option<PackId>)>,
@@ -80,6 +82,7 @@ pub struct Pack {
     /// The length of the pack in bytes.
     pub length: u64,
     parent: Option<PackId>,
+    signer: Identity,
     health: Health,
     expected: PackBytes,
     /// The hash of its header.
@@ -136,6 +139,7 @@ pub struct Sealed {
     pub header: Vec<u8>,
     /// Its length and hash.
     pub bytes: PackBytes,
+    signer: Identity,
 }
 
 impl Upload {
@@ -165,7 +169,12 @@ impl Upload {
             contents: Contents::Events(&self.cipher().seal_summary(&summary)),
         }
         .sign(self.id, self.parent, keys, store);
-        (header.len() <= SUMMARY_BYTES_MAX).then_some(Sealed { vector, header, bytes })
+        (header.len() <= SUMMARY_BYTES_MAX).then_some(Sealed {
+            vector,
+            header,
+            bytes,
+            signer: keys.identity(),
+        })
     }
 
     fn cipher(&self) -> PackCipher {
@@ -220,7 +229,7 @@ impl Packs {
             Some(Defect::NewerVersion)
         } else if !self.unread.is_empty() {
             Some(Defect::Locked)
-        } else if self.packs.iter().any(is_missing) || !self.void.is_empty() && vector.is_empty() {
+        } else if self.packs.iter().any(is_missing) || self.void.len() > self.late_count && vector.is_empty() {
             Some(Defect::Damaged)
         } else {
             None
@@ -317,6 +326,7 @@ impl Packs {
             bytes: None,
             length: sealed.bytes.length,
             health: Health::Sound,
+            signer: sealed.signer,
             expected: sealed.bytes,
             hash: header::hash(upload.id, upload.parent, &sealed.header),
             key: upload.key,

@@ -5,7 +5,7 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{Health, Pack, PackId, Packs, Upload};
-use crate::{causality::VersionVector, ordered::OrderedSet, store::Store};
+use crate::{causality::VersionVector, membership::Identity, mutation::Mutation, ordered::OrderedSet, store::Store};
 
 /// The most bytes of the newest packs that the pack of new events repeats and replaces. That saves
 /// a request for each few writes.
@@ -32,7 +32,7 @@ impl Packs {
     /// Plans the pack of the events that the mailbox lacks, with a random id. Returns `None` if it
     /// holds all events of `vector` and needs no repair. `has_all_values` tells whether the replica
     /// has all values: if not, the new pack replaces none, because they may have missing values.
-    pub fn plan(&self, id: PackId, vector: &VersionVector, has_all_values: bool) -> Option<Upload> {
+    pub fn plan(&self, id: PackId, vector: &VersionVector, has_all_values: bool, signer: Identity) -> Option<Upload> {
         let pinned = self.pinned(vector);
         let is_replaceable = |pack: &Pack| has_all_values && !pinned.contains(&pack.id);
         // A member without data leaves the void packs, so that the loss stays visible.
@@ -46,7 +46,11 @@ impl Packs {
         if self.vector.dominates(vector) && replaces.is_empty() && !has_unreported {
             return None;
         }
-        let repeated = newest_within(&sound, REPEATED_BYTES_MAX).take_while(|pack| is_replaceable(pack));
+        // The signer may be removed already without knowing it. The new pack is void then, so it
+        // must not become the only copy of another member's writes.
+        let is_own = |pack: &Pack| pack.signer == signer || self.mutated.is(Mutation::ForeignPacksRepeated);
+        let repeated =
+            newest_within(&sound, REPEATED_BYTES_MAX).take_while(|pack| is_own(pack) && is_replaceable(pack));
         let (kept, repeated) = sound.split_at(sound.len() - repeated.count());
         replaces.extend(repeated.iter().map(|pack| pack.id));
         self.upload_after(self.nearest(kept, vector), id, replaces)

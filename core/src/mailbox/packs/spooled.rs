@@ -103,6 +103,7 @@ impl Packs {
             false => self.vector.dominates(&vector),
         };
         let sealed = Sealed {
+            signer: header.signer,
             vector,
             header: spooled.header.clone(),
             bytes: header.bytes,

@@ -113,7 +113,7 @@ pub(super) struct Draft {
     pub(super) unit: Key,
     /// By key, and the winner of each key first.
     pub(super) entries: Vec<Entry>,
-    /// The expired entries of a plain key.
+    /// The expired entries.
     pub(super) hidden: Vec<Entry>,
     /// The entries of the store that the operations have removed.
     pub(super) removed: Vec<Entry>,
@@ -127,7 +127,13 @@ impl Draft {
     /// Copies the entries of a plain key, or of the row with this head.
     pub(super) fn read(store: &Store, unit: &Key) -> Self {
         let (hidden, entries) = match RowKey::of(unit) {
-            Some(row) => (Vec::new(), rows::entries_of(store, &row)),
+            Some(row) => {
+                let mut entries = rows::live_entries(store, &row);
+                (
+                    rows::take_expired(store, &row, &mut entries, store.hidden_until()),
+                    entries,
+                )
+            }
             None => store
                 .live_siblings(unit)
                 .map(Entry::from)

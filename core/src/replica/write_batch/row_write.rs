@@ -73,7 +73,7 @@ pub(super) fn apply(
                 None => writer.could_see(&entry.dot),
             };
             let mut changes = Changes::default();
-            changes.remove(draft.entries.iter().filter(is_seen));
+            changes.remove(draft.entries.iter().chain(&draft.hidden).filter(is_seen));
             draft.apply(changes);
             Ok(())
         }
@@ -82,6 +82,8 @@ pub(super) fn apply(
 
 fn insert(draft: &mut Draft, row: &RowKey, fields: &[Pair<'_>], writer: &Writer<'_>) -> Result<(), CommandError> {
     let mut changes = Changes::default();
+    // The new head would bring back updates that outlive the row which has expired.
+    changes.remove(draft.hidden.iter().filter(|entry| writer.could_see(&entry.dot)));
     let mut initial = Vec::new();
     for &(name, value) in fields {
         let field = cbor::text(name)

@@ -135,11 +135,28 @@ impl Undo<'_> {
             }
         }
         for (name, amount) in amounts.into_iter().filter(|(_, amount)| *amount != 0) {
+            if self.was_set_since(&row.field(name), unit) {
+                continue;
+            }
             let key = row.subtotal(name, &self.writer.author);
             let added = add_to_subtotal(&fields.get(name), key, amount, &mut self.changes);
             added.ok_or_else(|| CommandError::CounterOverflow { key: name.into() })?;
         }
         Ok(())
+    }
+
+    /// Returns whether a field has only values that the unit has not met. They have replaced the
+    /// count, with the unit's increments.
+    fn was_set_since(&self, key: &Key, unit: &Unit) -> bool {
+        let known = unit
+            .get(key)
+            .into_iter()
+            .flat_map(|difference| difference.added.iter().chain(&difference.kept));
+        let is_known = |entry| known.clone().any(|known| known.matches(entry));
+        let values = self.draft.siblings(key);
+        !values.is_empty()
+            && !values.iter().any(is_known)
+            && !self.writer.store.mutated().is(Mutation::UndoIgnoresAssignment)
     }
 
     /// Replaces the values that were added under a key by those that were removed. Does nothing and

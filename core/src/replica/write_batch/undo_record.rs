@@ -6,7 +6,7 @@
 //! ```text
 //! record = to the end: flags (1 byte), key (length, text), hlc, [expiry], length of the value,
 //!          the value or its hash (32)
-//! flags  = 1 added, 2 written by this replica, 4 counter, 8 hash, 16 expires
+//! flags  = 1 added, 2 written by this replica, 4 counter, 8 hash, 16 expires, 32 kept
 //! ```
 
 use alloc::vec::Vec;
@@ -20,7 +20,7 @@ use crate::{
     id::ContentHash,
     limits::{EXPIRY_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX},
     ordered::OrderedMap,
-    rows::RowKey,
+    rows::{Part, Place, RowKey},
     time::{Hlc, Timestamp},
     wire::bytes::{DecodeError, Reader, Writer as _},
 };
@@ -30,6 +30,7 @@ const OWN: u8 = 2;
 const COUNTER: u8 = 4;
 const HASH: u8 = 8;
 const EXPIRES: u8 = 16;
+const KEPT: u8 = 32;
 
 /// A recorded entry. Entries are recognised by their values, because an undo gives them new dots.
 #[derive(Debug)]
@@ -51,6 +52,8 @@ impl Recorded {
 pub(super) struct Difference {
     pub(super) added: Vec<Recorded>,
     pub(super) removed: Vec<Recorded>,
+    /// The values of a field on top of which it was incremented.
+    pub(super) kept: Vec<Recorded>,
 }
 
 /// The differences of a plain key, or of all keys of a row.
@@ -66,14 +69,23 @@ pub(super) fn write(draft: &Draft, writer: &Writer<'_>, out: &mut Vec<u8>) {
         write_entry(entry, if writer.owns(entry) { OWN } else { 0 }, out);
     }
     draft.added().for_each(|entry| write_entry(entry, ADDED, out));
+    let Some(row) = RowKey::of(&draft.unit) else { return };
+    for entry in draft.added() {
+        if let Place::Field(name, Part::Subtotal) = row.place(&entry.key) {
+            draft
+                .siblings(&row.field(name))
+                .iter()
+                .for_each(|value| write_entry(value, KEPT, out));
+        }
+    }
 }
 
 fn write_entry(entry: &Entry, flags: u8, out: &mut Vec<u8>) {
-    // An added value only has to be recognised.
+    // An added or kept value only has to be recognised.
     let value = entry
         .value
         .loaded()
-        .filter(|_| flags != ADDED || !entry.value.is_evictable());
+        .filter(|_| flags & (ADDED | KEPT) == 0 || !entry.value.is_evictable());
     let counter = if entry.kind == Kind::Counter { COUNTER } else { 0 };
     let expires = if entry.expires.is_some() { EXPIRES } else { 0 };
     out.byte(flags | counter | expires | if value.is_none() { HASH } else { 0 });
@@ -146,19 +158,23 @@ fn read_entry(reader: &mut Reader<'_>) -> Result<(u8, Key, Recorded), DecodeErro
 impl Difference {
     /// Adds the entries of a later batch.
     fn append(&mut self, entries: Vec<(u8, Recorded)>) {
+        let count = self.added.len();
         let (mut added, mut removed) = (Vec::new(), Vec::new());
         for (flags, entry) in entries {
             let is_same = |earlier: &Recorded| earlier.kind == entry.kind && earlier.value == entry.value;
             match self.added.iter().position(is_same).filter(|_| flags & OWN != 0) {
                 Some(at) => drop(self.added.remove(at)),
+                None if flags & KEPT != 0 => self.kept.push(entry),
                 None if flags & ADDED == 0 => removed.push(entry),
                 None => added.push(entry),
             }
         }
         // An earlier value that this batch did not remove was replaced by somebody else. What that
         // value had replaced stays replaced.
-        if self.added.iter().any(|earlier| earlier.kind == Kind::Value) {
-            *self = Self::default();
+        let is_written = !added.is_empty() || !removed.is_empty() || self.added.len() < count;
+        if is_written && self.added.iter().any(|earlier| earlier.kind == Kind::Value) {
+            self.added.clear();
+            self.removed.clear();
         }
         self.added.extend(added);
         self.removed.extend(removed);

@@ -193,7 +193,7 @@ impl Member {
     /// Records the pack of new events, or else a merged one. Also returns its bytes.
     fn record(&mut self, id: PackId, bug: Option<Bug>) -> Option<(Upload, Sealed, Vec<u8>)> {
         let (packs, replica) = (&self.packs, &self.driver.replica);
-        let new = packs.plan(id, replica.vector(), true);
+        let new = packs.plan(id, replica.vector(), true, OWNER.0.keys().identity());
         let is_merge = new.is_none();
         let mut upload = new.or_else(|| packs.plan_merge(id, replica.store()))?;
         if bug == Some(Bug::ReplacesUnread) {

@@ -506,7 +506,9 @@ impl World {
         packs.choose_key(&log, self.seconds());
         let mut driver = self.hostile_driver(MemberId::of(&keys.identity()));
         driver.set(&key, "value");
-        let upload = packs.plan(self.pack_id(), driver.replica.vector(), true).unwrap();
+        let upload = packs
+            .plan(self.pack_id(), driver.replica.vector(), true, keys.identity())
+            .unwrap();
         let (bytes, sealed) = record(&upload, driver.replica.store(), &keys, self.store());
         let pack = StoredPack::new(upload.id, None, (bytes, sealed.header), Contents::Hostile(Some(key)));
         self.adversary.keys.extend(key_pack.key_ids());

@@ -310,11 +310,12 @@ impl World {
         );
         // Without the packs that it could repeat, it builds chains as long writes do.
         let plan = match is_merge {
-            true => packs.plan(id, replica.vector(), is_covered),
+            true => packs.plan(id, replica.vector(), is_covered, device.roster.keys().identity()),
             false => packs.plan(
                 id,
                 replica.vector(),
                 is_covered && packs.defect(&VersionVector::new()).is_some(),
+                device.roster.keys().identity(),
             ),
         };
         let Some(upload) = plan else { return Ok(()) };

@@ -1,5 +1,6 @@
 //! The state of files behind the replica's lock. `crate::files` has the tasks that work with it.
 
+mod copies;
 mod exchange;
 
 use std::{fmt, sync::Arc};
@@ -11,19 +12,22 @@ use gossipstore_core::{
     id::Peer,
     ordered::OrderedMap,
     replica::{CommandError, Input, StorageFailure},
-    store::Store,
+    store::{Batch, Store},
     time::Timestamp,
     wire::FileFrame,
 };
 
-use self::exchange::Exchange;
+use self::{copies::Copies, exchange::Exchange};
 use super::{Phase, SharedReplica, State, events::NodeEvent, mailboxes::ConnectedMailbox, waiters::Signal};
 use crate::{
     error::StoreError,
     options::FileLimit,
-    status::{FilesStatus, PeerPath},
+    status::PeerPath,
     storage::{Pending, StorageError},
 };
+
+/// A write fails after so many retries, which take 7.5 seconds. Browsers free space with a delay.
+const FULL_RETRIES_MAX: u32 = 4;
 
 type Caller = oneshot::Sender<Result<(), StoreError>>;
 
@@ -50,8 +54,9 @@ pub(crate) struct FileState {
     /// The records of a store that has no storage.
     memory: OrderedMap<Vec<u8>, Vec<u8>>,
     exchange: Exchange,
-    /// Why a mailbox does not take files, by the URL of its relay.
-    problems: OrderedMap<String, String>,
+    pub(crate) copies: Copies,
+    /// How often in a row the disk was too full for a write.
+    pub(crate) full_count: u32,
     /// The tasks that wait for any change.
     changed: Signal,
     /// The [`Store::files_version`] that they know of.
@@ -81,6 +86,15 @@ impl FileState {
             catalog: std::mem::take(&mut self.catalog),
             ..Self::default()
         };
+    }
+
+    /// Handles a write that has met a full disk. Returns whether to wait for its retry, because files
+    /// may make room.
+    pub(super) fn make_room(&mut self, store: &Store) -> bool {
+        self.full_count = self.full_count.saturating_add(1);
+        self.notify();
+        let pinned = self.catalog.unsent().filter(|(id, _)| store.refers_to(id)).count();
+        self.full_count <= FULL_RETRIES_MAX && self.limit != FileLimit::All && self.catalog.len() > pinned
     }
 
     /// Forgets the parts, because the storage that had them is gone.
@@ -241,33 +255,6 @@ impl SharedReplica {
         drop(state);
         self.node.wake();
     }
-
-    /// Sets why a mailbox does not take files.
-    pub(crate) fn set_file_problem(&self, url: &str, problem: Option<String>) {
-        let mut state = self.lock();
-        let before = match problem.clone() {
-            Some(problem) => state.files.problems.insert(url.into(), problem),
-            None => state.files.problems.remove(url),
-        };
-        if before != problem {
-            state.subscribers.notify(&NodeEvent::StatusChanged);
-        }
-    }
-
-    /// Notes that a mailbox has whole files, and that it lacks others of this device.
-    pub(crate) fn confirm_files(&self, ids: &[FileId], missing: &[Reference]) {
-        let mut state = self.lock();
-        let now = state.clock.now();
-        ids.iter().for_each(|id| state.files.catalog.on_confirmed(*id, now));
-        missing.iter().for_each(|file| state.files.catalog.on_missing(file));
-        if !missing.is_empty() {
-            state.subscribers.notify(&NodeEvent::StatusChanged);
-        }
-        if !ids.is_empty() {
-            state.files.notify();
-            state.subscribers.notify(&NodeEvent::StatusChanged);
-        }
-    }
 }
 
 impl State {
@@ -307,11 +294,26 @@ impl State {
         }
     }
 
+    /// Lets the references that this device has just written wait for a mailbox.
+    pub(super) fn notice_own_references(&mut self, batch: &Batch) {
+        let store = self.replica.store();
+        if store.files_version() > 0 && self.relays.has_mailboxes() {
+            let own = batch
+                .entries
+                .iter()
+                .filter(|entry| store.own_authors().contains(&entry.dot.author));
+            for file in own.filter_map(|entry| Reference::parse(entry.value.loaded()?)) {
+                self.files.catalog.on_referenced(&file);
+            }
+        }
+    }
+
     /// Wakes the tasks if references were added or removed.
     pub(super) fn notice_references(&mut self) {
         let version = self.replica.store().files_version();
         if std::mem::replace(&mut self.files.version, version) != version {
             self.files.notify();
+            self.subscribers.notify(&NodeEvent::StatusChanged);
         }
     }
 
@@ -348,27 +350,4 @@ impl State {
             self.subscribers.notify(&NodeEvent::StatusChanged);
         }
     }
-
-    pub(super) fn files_status(&self) -> FilesStatus {
-        let unsent = self.files.catalog.unsent();
-        let pending: Vec<u64> = unsent
-            .filter(|(id, _)| self.replica.store().refers_to(id))
-            .map(|(_, size)| size)
-            .collect();
-        let problem = match self.files.problems.values().next() {
-            _ if pending.is_empty() => None,
-            _ if !self.relays.has_mailboxes() && !self.links.peers().is_empty() => Some(NO_MAILBOX.into()),
-            problem => problem
-                .filter(|_| self.files.problems.len() >= self.relays.connected().len())
-                .cloned(),
-        };
-        FilesStatus {
-            bytes: self.files.catalog.bytes(),
-            pending: pending.len(),
-            pending_bytes: pending.iter().sum(),
-            problem,
-        }
-    }
 }
-
-const NO_MAILBOX: &str = "no mailbox keeps them; a member gets a copy when it reads them, or opens with `files: 'all'`";

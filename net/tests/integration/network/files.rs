@@ -129,8 +129,12 @@ async fn the_upload_of_a_file_holds_back_no_write_and_resumes_after_a_crash() {
         .until_status("the failure", |status| status.sync == SyncState::Blocked)
         .await;
     author.put("small", "write").await;
-    until_saved(&author).await;
-    assert_eq!(author.handle.status().pending, 1);
+    author
+        .until_status("the small write", |status| {
+            status.pending == 1 && status.mailboxes[0].missing_files == 1
+        })
+        .await;
+    assert_eq!(author.handle.status().mailboxes[0].state, MailboxState::Waiting);
     fs::copy(folder.path().join("disk"), folder.path().join("crashed")).unwrap();
     task.abort();
     author.kill().await;

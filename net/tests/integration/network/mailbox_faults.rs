@@ -268,7 +268,9 @@ async fn upload_false_pack(relay: &RunningRelay, is_sealed: bool) {
 
     let mut claimed = VersionVector::new();
     claimed.advance(AuthorId([7; 16]), 1);
-    let upload = packs.plan(PackId([7; 16]), &claimed, true).unwrap();
+    let upload = packs
+        .plan(PackId([7; 16]), &claimed, true, roster.keys().identity())
+        .unwrap();
     let (recorder, bytes) = Member::open("mailbox", &[]).handle.read(|replica| {
         let mut recorder = upload.record(replica.store());
         recorder.step(replica.store(), &mut Budget::unlimited());

@@ -1,0 +1,65 @@
+//! The requests that other tasks make to a connected mailbox.
+
+use std::{pin::pin, sync::Arc, time::Duration};
+
+use futures::future::{Either, select};
+use gossipstore_core::{files::Reference, mailbox::Action, membership::PackHash};
+
+use super::client::Client;
+use crate::{replica::mailboxes::ConnectedMailbox, storage::Pending};
+
+/// How long a change of a role waits for the events of packs.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl ConnectedMailbox for Client {
+    fn url(&self) -> &str {
+        &self.relay.url
+    }
+
+    fn read(&self, file: Reference, part: u32) -> Pending<Option<Vec<u8>>> {
+        let (client, range) = (self.clone(), file.sealed_range(part));
+        Box::pin(async move {
+            let (id, offset, length) = (file.id(), range.start, (range.end - range.start) as usize);
+            let sealed = client.request(Action::Read { id, offset, length }, length).await;
+            file.key.open(part, sealed.ok()?)
+        })
+    }
+
+    fn read_packs(&self) -> Pending<Result<(), String>> {
+        let client = self.clone();
+        let previous = self.visits().packs.as_deref().cloned();
+        Box::pin(async move {
+            client
+                .read_missing(previous)
+                .await
+                .map(drop)
+                .map_err(|error| error.to_string())
+        })
+    }
+
+    fn valid_packs(&self) -> Pending<Option<Vec<PackHash>>> {
+        let client = self.clone();
+        Box::pin(async move {
+            let previous = client.visits().packs.as_deref().cloned();
+            let listed = client.list(previous).await.ok()?;
+            // The member may replace these packs before the relay knows of the change. Then this
+            // device uploads their events again.
+            let reading = pin!(client.read_missing(Some(listed.clone())));
+            let packs = match select(reading, client.store.sleep(READ_TIMEOUT)).await {
+                Either::Left((Ok(read), _)) => read,
+                _ => listed,
+            };
+            Some(packs.hashes().collect())
+        })
+    }
+}
+
+impl Client {
+    #[cfg_attr(
+        target_arch = "wasm32",
+        allow(clippy::arc_with_non_send_sync, reason = "a tab has one thread")
+    )]
+    pub(super) fn into_connected(self) -> Arc<dyn ConnectedMailbox> {
+        Arc::new(self)
+    }
+}

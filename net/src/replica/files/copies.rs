@@ -1,0 +1,152 @@
+//! The files that each connected mailbox has and lacks, and the status that follows from that.
+
+use gossipstore_core::{
+    files::{FileId, Reference},
+    mutation::Mutation,
+    ordered::{OrderedMap, OrderedSet},
+};
+
+use crate::{
+    replica::{SharedReplica, State, events::NodeEvent},
+    status::{FilesStatus, MailboxState, MailboxStatus},
+};
+
+const NO_MAILBOX: &str = "no mailbox keeps them; a member gets a copy when it reads them, or opens with `files: 'all'`";
+const NO_BYTES: &str = "this device has written a reference to a file that neither it nor a mailbox has any more; \
+                        store the file again, delete the reference, or wait for a member that has it";
+
+/// By the URLs of the mailboxes.
+#[derive(Default)]
+pub(crate) struct Copies(OrderedMap<String, Inventory>);
+
+#[derive(Default)]
+struct Inventory {
+    /// The last `Store::files_version` of which the mailbox was asked for all files.
+    version: u64,
+    whole: OrderedSet<FileId>,
+    missing: OrderedMap<FileId, Reference>,
+    /// Why the last visit has failed.
+    problem: Option<String>,
+}
+
+impl Copies {
+    /// Returns whether a mailbox has the whole file.
+    pub(crate) fn has(&self, id: &FileId) -> bool {
+        self.0.values().any(|inventory| inventory.whole.contains(id))
+    }
+
+    /// Forgets the answers of a mailbox about all files that `keeps` does not select.
+    pub(crate) fn retain(&mut self, url: &str, keeps: &dyn Fn(&FileId) -> bool) {
+        let inventory = self.of(url);
+        inventory.whole.retain(|id| keeps(id));
+        inventory.missing.retain(|id, _| keeps(id));
+    }
+
+    pub(crate) fn remove(&mut self, url: &str) {
+        self.0.remove(url);
+    }
+
+    fn of(&mut self, url: &str) -> &mut Inventory {
+        self.0.entry(url.into()).or_default()
+    }
+}
+
+impl SharedReplica {
+    /// Notes whether a mailbox has a whole file. `is_own`: whether this device has written it.
+    pub(crate) fn set_file_copy(&self, url: &str, file: &Reference, is_whole: bool, is_own: bool) {
+        let State {
+            files,
+            clock,
+            subscribers,
+            ..
+        } = &mut *self.lock();
+        let id = file.id();
+        let inventory = files.copies.of(url);
+        if is_whole {
+            inventory.missing.remove(&id);
+            inventory.whole.insert(id);
+            files.catalog.on_confirmed(id, clock.now());
+            files.notify();
+        } else {
+            inventory.whole.remove(&id);
+            inventory.missing.insert(id, *file);
+            if !files.copies.has(&id) {
+                files.catalog.on_missing(file, is_own);
+            }
+        }
+        subscribers.notify(&NodeEvent::StatusChanged);
+    }
+
+    /// Notes that a mailbox has answered for all references of a `Store::files_version`.
+    pub(crate) fn set_files_checked(&self, url: &str, version: u64) {
+        let mut state = self.lock();
+        if std::mem::replace(&mut state.files.copies.of(url).version, version) != version {
+            state.subscribers.notify(&NodeEvent::StatusChanged);
+        }
+    }
+
+    /// Sets why a mailbox does not take files.
+    pub(crate) fn set_file_problem(&self, url: &str, problem: Option<String>) {
+        let mut state = self.lock();
+        if std::mem::replace(&mut state.files.copies.of(url).problem, problem.clone()) != problem {
+            state.subscribers.notify(&NodeEvent::StatusChanged);
+        }
+    }
+}
+
+impl State {
+    /// Takes the files into the status of a mailbox that has all writes. It is saved when it has
+    /// each file that this device has, or can get from another mailbox.
+    pub(in crate::replica) fn add_files_to(&self, status: &mut MailboxStatus, url: &str) {
+        let store = self.replica.store();
+        if !self.roster.is_writer()
+            || store.files().next().is_none()
+            || self.replica.config().mutated.is(Mutation::SavedWithoutFiles)
+        {
+            return;
+        }
+        let copies = &self.files.copies;
+        let unknown = Inventory::default();
+        let inventory = |url: &str| copies.0.get(url).unwrap_or(&unknown);
+        let is_checked = |url: &str| inventory(url).version == store.files_version();
+        let are_all_known = self
+            .relays
+            .working_urls()
+            .all(|url| is_checked(url) || inventory(url).problem.is_some());
+        let Inventory { missing, problem, .. } = inventory(url);
+        let may_come = |(id, file)| !are_all_known || copies.has(id) || self.files.catalog.has_all(file);
+        status.missing_files = missing.len();
+        if !is_checked(url) || missing.iter().any(may_come) {
+            status.state = problem.as_ref().map_or(MailboxState::Saving, |_| MailboxState::Waiting);
+            status.error.clone_from(problem);
+        }
+    }
+
+    pub(in crate::replica) fn files_status(&self) -> FilesStatus {
+        let catalog = &self.files.catalog;
+        let pending: Vec<_> = catalog
+            .unsent()
+            .filter_map(|(id, _)| self.replica.store().file(&id))
+            .collect();
+        let inventories = || self.relays.working_urls().map(|url| self.files.copies.0.get(url));
+        let is_lost = |file: &Reference| {
+            !catalog.has_all(file)
+                && inventories()
+                    .all(|inventory| inventory.is_some_and(|inventory| inventory.missing.contains_key(&file.id())))
+        };
+        let refusal = inventories()
+            .map(|inventory| inventory?.problem.as_deref())
+            .reduce(Option::and);
+        let problem = match refusal {
+            _ if pending.is_empty() => None,
+            None => (!self.relays.has_mailboxes() && !self.links.peers().is_empty()).then_some(NO_MAILBOX),
+            Some(refusal) => refusal.or(pending.iter().all(is_lost).then_some(NO_BYTES)),
+        };
+        FilesStatus {
+            bytes: catalog.bytes(),
+            pending: pending.len(),
+            pending_bytes: pending.iter().map(|file| file.size).sum(),
+            problem: problem.map(Into::into),
+        }
+    }
+}
