@@ -172,10 +172,61 @@ it('ends a restore, and later writes under a view, if the leader ends while the 
         if (isRestored && message.request?.call === 'hasFile') onWithheld();
         else postMessage.call(this, message);
       };
-      const restored = store.restore(backup, { keepNewKeys: true });
+      const restored = store.restore(backup, { keepNewKeys: true, fromOtherStore: true });
       globalThis.reacted = restored.then(() => store.set('k', 10)).then(() => view.current);
     });
   });
   await first.close();
   expect(await second.evaluate(() => reacted)).toBe(10);
+});
+
+it('keeps the writes of another tab during a restore that the next leader has to repeat', async () => {
+  const [first, second] = [await tab(), await tab()];
+  await set(first, 'k', 1);
+  await second.evaluate(async () => {
+    const store = stores.list as GossipStore<number>;
+    const backup = await store.export();
+    await store.clear();
+    await new Promise<void>((onWithheld) => {
+      const { postMessage } = BroadcastChannel.prototype;
+      BroadcastChannel.prototype.postMessage = function (message) {
+        if (message.request?.call === 'restore') onWithheld();
+        else postMessage.call(this, message);
+      };
+      globalThis.reacted = store.restore(backup);
+    });
+  });
+  await set(first, 'note', 2);
+  await first.close();
+  await second.evaluate(() => reacted);
+  expect([await get(second, 'k'), await get(second, 'note')]).toEqual([1, 2]);
+});
+
+it('goes on if the leader is fenced although it holds the lock', async () => {
+  const [first, second] = [await tab(), await tab()];
+  await set(second, 'k', 1);
+  // As if a late transaction of a former leader had taken the key of the next commit.
+  await first.evaluate(() => {
+    const { add } = IDBObjectStore.prototype;
+    IDBObjectStore.prototype.add = function (...args) {
+      IDBObjectStore.prototype.add = add;
+      add.apply(this, args);
+      return add.apply(this, args);
+    };
+  });
+  await set(second, 'k', 2);
+  await set(first, 'k', 3);
+  expect(await get(second, 'k')).toBe(3);
+});
+
+it('takes the lock from a successor that never announces itself', async () => {
+  const [first, silent] = [await tab(), await emptyTab()];
+  await silent.evaluate(async () => {
+    void navigator.locks.request('gossipstore/list', () => new Promise(() => {}));
+    await navigator.locks.query();
+  });
+  const third = await tab();
+  await first.close();
+  await set(third, 'k', 1);
+  expect(await role(third)).toBe('leader');
 });

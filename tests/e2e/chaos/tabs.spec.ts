@@ -168,11 +168,22 @@ for (const title of titles('tabs crash, freeze and hand over', LONG_RUNS)) {
       await run.pause(800);
     });
     const pages = profiles.flatMap(({ tabs }) => tabs.map(({ page }) => page));
-    await Promise.all(pages.map((page) => page.evaluate(() => window.workload.pause())));
+    await Promise.all(pages.map((page) => page.evaluate(pauseOrExplain)));
     const read = () => Promise.all(pages.map((page) => page.evaluate(() => window.workload.state())));
     const states = await run.agreedStates(read);
     await Promise.all(pages.map((page) => page.evaluate(() => window.workload.readFiles())));
     run.verify(world.history, states);
+  });
+}
+
+/** Waits until the operations of a page have ended. If some never do, the error has its locks. */
+function pauseOrExplain(): Promise<void> {
+  return new Promise((resolve, reject) => {
+    window.workload.pause().then(resolve, reject);
+    setTimeout(async () => {
+      const state = { status: window.workload.status(), locks: await navigator.locks.query() };
+      reject(new Error(`operations do not end: ${JSON.stringify(state)}`));
+    }, 120_000);
   });
 }
 

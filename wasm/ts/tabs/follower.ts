@@ -248,7 +248,11 @@ export class Follower {
     this.#isStealing = false;
     if (!isCurrent()) return;
     // Another tab was faster. Give it time to announce itself. Its announcement may have been lost,
-    // so ask again.
+    // so ask again. If it stays silent, too, the next attempt steals the lock from that tab.
+    if (this.#isUnresponsive()) {
+      this.#leader = undefined;
+      this.#tab.outbox.requeue();
+    }
     this.#markLeaderSeen();
     this.#tab.tabChannel.announce({ type: 'seeking' });
   }

@@ -51,6 +51,10 @@ export class Leader {
     // Used once: after this opening has written, no other can continue under the same author.
     const { resumeFrom } = tab;
     tab.resumeFrom = undefined;
+    // A late write of a former leader can fence this one, which then still holds the lock.
+    this.host.subscribe((event) => {
+      if (event.event === 'error' && event.failure.code === 'Superseded') this.#onSuperseded();
+    });
     const disconnected = tab.state?.status.disconnected;
     try {
       const options = { ...tab.request, ...this.#settings, ...tab.admission };
@@ -163,8 +167,10 @@ export class Leader {
   #execute({ id, request }: OutgoingCall): void {
     const { outbox } = this.#tab;
     this.host.call(request).then(
-      (reply) => outbox.resolve(id, reply),
+      // After the end, the call is with the next leader, whose revisions are others.
+      (reply) => this.#hasEnded || outbox.resolve(id, reply),
       (failure: Failure) => {
+        if (this.#hasEnded) return;
         if (failure.code === 'Superseded') this.#onSuperseded();
         // `Closed`: the store was closed for a handover or to be reopened. The call stays in the
         // outbox for the next leader.

@@ -87,7 +87,7 @@ export class Leadership {
 
   /** Joins the queue for the leader's lock. */
   requestLock(): void {
-    if (this.#pendingRequest || this.#releaseLead) return;
+    if (this.#hasEnded || this.#pendingRequest || this.#releaseLead) return;
     const pending = new AbortController();
     this.#pendingRequest = pending;
     this.#request({ signal: pending.signal }, false);
@@ -184,7 +184,9 @@ export class Leadership {
         this.#releaseLead = resolve;
         this.#pendingRequest = undefined;
         onGranted();
-        this.#events.onGained(takesOver);
+        // A request that steals cannot be aborted.
+        if (this.#hasEnded) this.releaseLock();
+        else this.#events.onGained(takesOver);
       });
     navigator.locks.request(this.#leaderLock, options, hold).catch(() => {
       // Either the request was aborted before the lock was granted, or the lock was stolen. Only
