@@ -79,7 +79,7 @@ fn offset_ms(wall: Timestamp, uptime: Duration) -> i128 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::SimulatedSystem;
+    use crate::runtime::simulated_system::SimulatedSystem;
 
     #[test]
     fn follows_the_later_of_the_wall_clock_and_the_monotonic_clock() {

@@ -2,12 +2,12 @@
 
 use std::{fmt, sync::Arc, time::Duration};
 
+use futures::future::BoxFuture;
 use futures_timer::Delay;
 use gossipstore_core::time::Timestamp;
 use web_time::{Instant, SystemTime, UNIX_EPOCH};
 
 use super::simulated_system::SimulatedSystem;
-use crate::storage::Pending;
 
 /// Clocks, timers and random bytes. The default are those of the operating system or the browser.
 #[derive(Clone)]
@@ -40,7 +40,7 @@ impl Environment {
     }
 
     /// Resolves when the monotonic clock has advanced by a duration, counted from this call.
-    pub(crate) fn sleep(&self, duration: Duration) -> Pending<()> {
+    pub(crate) fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
         match &self.0 {
             Source::System { .. } => Box::pin(Delay::new(duration)),
             Source::Simulated(system) => Box::pin(system.sleep(duration)),

@@ -5,11 +5,10 @@ use std::{
     time::Duration,
 };
 
-use futures::FutureExt as _;
+use futures::{FutureExt as _, future::BoxFuture};
 use gossipstore_core::time::Timestamp;
 
 use super::environment::Environment;
-use crate::storage::Pending;
 
 /// The timer of the event loop. It may fire early: the loop then checks what is due and sets it
 /// again.
@@ -17,7 +16,7 @@ use crate::storage::Pending;
 pub(crate) struct Timer {
     environment: Environment,
     /// `None` after the timer has fired. On wasm, polling a timer that has fired panics.
-    armed: Option<(Duration, Pending<()>)>,
+    armed: Option<(Duration, BoxFuture<'static, ()>)>,
 }
 
 impl Timer {
@@ -60,7 +59,7 @@ const DELAY_MS_MAX: u64 = 60 * 60 * 1_000;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::SimulatedSystem;
+    use crate::runtime::simulated_system::SimulatedSystem;
 
     #[test]
     fn fires_in_time_after_the_machine_has_slept() {

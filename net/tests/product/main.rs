@@ -38,8 +38,8 @@ const BUGS: [(Mutation, Promise, u64); 10] = [
     (Mutation::RestoreBeforeMerge, Promise::Counts, 8),
     (Mutation::UndoIgnoresAssignment, Promise::Undo, 624),
     (Mutation::RowExpiresInPart, Promise::RowExpiry, 15),
-    (Mutation::FormerWriterKeepsSaving, Promise::Progress, 0),
-    (Mutation::ClockKeepsJump, Promise::Values, 0),
+    (Mutation::FormerWriterKeepsSaving, Promise::Progress, 162),
+    (Mutation::ClockKeepsJump, Promise::Values, 20),
 ];
 
 /// The number of schedules that are tried for each bug.
