@@ -28,6 +28,7 @@ pub struct Call {
     pub device: usize,
     /// Its last event.
     pub dot: Dot,
+    pub time: Time,
     pub is_acknowledged: bool,
     pub effect: Effect,
 }
@@ -131,7 +132,7 @@ impl History {
             (Cell::Poll, None) => required.is_empty(),
             // Each vote is a bit of its own.
             (Cell::Poll, Some(votes)) => {
-                let may_be_gone = |vote: &Effect| vote.bases.iter().any(|call| self.calls[*call].effect.has_expired);
+                let may_be_gone = |vote: &Effect| vote.bases.iter().any(|call| self.has_ended(*call));
                 let mut calls = self.known(cell, vector);
                 !allowed.is_empty() && calls.all(|(_, vote)| may_be_gone(vote) || votes & vote.amount == vote.amount)
             }
@@ -143,6 +144,22 @@ impl History {
                 "{cell:?} shows {shown:?}; required {required:?}, allowed {allowed:?}, increments {sum}"
             )),
         }
+    }
+
+    /// Returns whether a device has seen the row of an insert expire, or has inserted another one
+    /// after its time.
+    fn has_ended(&self, insert: usize) -> bool {
+        let Effect {
+            cell,
+            adds,
+            has_expired,
+            ..
+        } = &self.calls[insert].effect;
+        let mut inserts = self
+            .calls
+            .iter()
+            .filter(|call| call.effect.cell == *cell && !call.effect.adds.is_empty());
+        *has_expired || inserts.any(|call| !adds[0].is_required(&call.time))
     }
 
     /// Returns the effect of making a cell read like a backup, on a device with this vector.

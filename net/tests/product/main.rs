@@ -37,7 +37,7 @@ const BUGS: [(Mutation, Promise, u64); 10] = [
     (Mutation::RestoreCopiesSubtotals, Promise::Counts, 1),
     (Mutation::RestoreBeforeMerge, Promise::Counts, 8),
     (Mutation::UndoIgnoresAssignment, Promise::Undo, 624),
-    (Mutation::RowExpiresInPart, Promise::RowExpiry, 15),
+    (Mutation::RowExpiresInPart, Promise::RowExpiry, 61),
     (Mutation::FormerWriterKeepsSaving, Promise::Progress, 162),
     (Mutation::ClockKeepsJump, Promise::Values, 20),
 ];

@@ -323,6 +323,7 @@ impl World {
             self.history.calls.len()
         ));
         self.history.calls.push(Call {
+            time: self.time(device),
             device,
             dot,
             is_acknowledged,
