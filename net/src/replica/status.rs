@@ -101,7 +101,8 @@ impl State {
             .values()
             .filter(|linked| !linked.report.is_unresponsive);
         let files = self.files_status();
-        let has_rejected_files = files.pending > 0 && self.roster.rights() != Rights::Write;
+        // After a removal, all files on the device count as unsent, also those of others.
+        let has_rejected_files = files.pending > 0 && self.roster.rights() == Rights::Read;
         let is_hidden = has_rejected_files && self.replica.config().mutated.is(Mutation::FormerWriterKeepsSaving);
         let status = Status {
             sync: SyncState::Checking,
