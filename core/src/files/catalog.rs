@@ -211,8 +211,8 @@ impl Catalog {
         }
     }
 
-    /// Notes that this device has written a reference, perhaps without having the bytes. The file is
-    /// unsent until a mailbox confirms it anew, because it may have been deleted as garbage.
+    /// Notes that this device has written a reference, perhaps without having the bytes. The file
+    /// is unsent until a mailbox confirms it anew, because it may have been deleted as garbage.
     pub fn on_referenced(&mut self, file: &Reference) {
         let id = file.id();
         self.files.entry(id).or_insert_with(|| FileRecord {

@@ -88,8 +88,8 @@ impl FileState {
         };
     }
 
-    /// Handles a write that has met a full disk. Returns whether to wait for its retry, because files
-    /// may make room.
+    /// Handles a write that has met a full disk. Returns whether to wait for its retry, because
+    /// files may make room.
     pub(super) fn make_room(&mut self, store: &Store) -> bool {
         self.full_count = self.full_count.saturating_add(1);
         self.notify();
