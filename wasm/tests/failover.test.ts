@@ -230,3 +230,43 @@ it('takes the lock from a successor that never announces itself', async () => {
   await set(third, 'k', 1);
   expect(await role(third)).toBe('leader');
 });
+
+it('keeps the refusals and the undo step of writes whose answers the lock has overtaken', async () => {
+  const [first, second] = [await tab(), await emptyTab()];
+  await second.evaluate(async () => {
+    let held: (() => void)[] | undefined;
+    let onStored = () => {};
+    Object.defineProperty(BroadcastChannel.prototype, 'onmessage', {
+      set(this: BroadcastChannel, receive: (event: MessageEvent) => void) {
+        this.addEventListener('message', (event) => {
+          if (!held || !('number' in event.data)) return receive(event);
+          held.push(() => receive(event));
+          if (event.data.type === 'reply') onStored();
+        });
+      },
+    });
+    const store = await core.GossipStore.open('list', { relays: [] });
+    const rows = store.collection('rows');
+    // The messages arrive when this tab leads, and opens the database.
+    const { open } = IDBFactory.prototype;
+    IDBFactory.prototype.open = function (...args) {
+      for (const deliver of held?.splice(0) ?? []) queueMicrotask(deliver);
+      return open.apply(this, args);
+    };
+    held = [];
+    const writes = [
+      store.transaction((tx) => void tx.collection(rows).update('row', { n: 1 })),
+      rows.update('missing', { n: 2 }),
+      rows.upsert('row', { n: 3 }),
+    ];
+    globalThis.reacted = Promise.all(writes.map((write) => write.catch(({ code }) => code))).then(async (results) => {
+      const row = await rows.get('row');
+      await store.undo();
+      return { results, n: row?.n, rowsAfterUndo: await rows.count() };
+    });
+    await new Promise<void>((resolve) => (onStored = resolve));
+  });
+  await first.close();
+  const results = ['NoSuchRow', 'NoSuchRow', undefined];
+  expect(await second.evaluate(() => reacted)).toEqual({ results, n: 3, rowsAfterUndo: 0 });
+});

@@ -117,7 +117,9 @@ export class Follower {
   receive(message: ToLeader | ToFollower): void {
     const tab = this.#tab;
     const leader = this.#leader;
-    if ('tab' in message || message.term !== leader?.term) return;
+    if ('tab' in message) return;
+    if (message.term !== leader?.term || !leader.channel) tab.outbox.onLateMessage(message);
+    if (message.term !== leader?.term) return;
     this.#markLeaderSeen();
     if ('number' in message) {
       if (!leader.channel?.receive(message)) return;
@@ -215,7 +217,7 @@ export class Follower {
     // The prefixes may have changed since this tab sent `join`.
     this.syncWatched();
     this.publishPresence();
-    outbox.route((call) => channel.send({ type: 'call', ...call }));
+    outbox.route((call) => channel.send({ type: 'call', ...call }), term);
   }
 
   #sendPing({ id, term }: FollowedLeader, channel: ReliableChannel<FollowerMessage>): void {

@@ -94,7 +94,10 @@ export class Leader {
 
   /** Handles a message of a follower. */
   receive(message: ToLeader | ToFollower): void {
-    if (!('tab' in message)) return;
+    if (!('tab' in message)) {
+      this.#tab.outbox.onLateMessage(message);
+      return;
+    }
     if (message.type === 'join') {
       this.#tab.settings = mergeSettings(this.#tab.settings, message.settings);
       this.applySettings();

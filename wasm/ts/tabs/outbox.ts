@@ -7,7 +7,7 @@
  */
 import { type Failure, isWrite, kindOf, type Reply, type RequestId, scopeOf, type WriteReply } from '../engine/host.js';
 import type { WriteOutcome } from '../gossipstore.js';
-import type { ForwardedRequest } from './messages.js';
+import type { ForwardedRequest, ToFollower } from './messages.js';
 import type { TabId } from './names.js';
 
 /**
@@ -28,6 +28,8 @@ interface PendingCall {
   request: ForwardedRequest;
   /** Of a `write`: what its last execution has done. */
   outcome?: WriteOutcome;
+  /** The term of the leader that it was last sent to, if that is another tab. */
+  term?: number | undefined;
   readonly resolve: (reply: unknown) => void;
   readonly reject: (failure: Failure) => void;
 }
@@ -55,6 +57,7 @@ export class Outbox {
   #nextId = 1;
   #nextWriteNumber = 1;
   #send: ((call: OutgoingCall) => void) | undefined;
+  #term: number | undefined;
   #drainWaiters: (() => void)[] = [];
   /**
    * Whether there are, or may be, other tabs that could take over the pending writes. Only then do
@@ -82,8 +85,9 @@ export class Outbox {
   }
 
   /** Passes calls to `send` from now on; `undefined`: they wait. */
-  route(send: ((call: OutgoingCall) => void) | undefined): void {
+  route(send: ((call: OutgoingCall) => void) | undefined, term?: number): void {
     this.#send = send;
+    this.#term = term;
     this.#flush();
   }
 
@@ -107,6 +111,31 @@ export class Outbox {
   onExecuted({ caller, n }: RequestId, outcome: WriteOutcome): void {
     const call = caller === this.#caller ? this.#writesInFlight.get(n) : undefined;
     if (call) call.outcome = outcome;
+  }
+
+  /**
+   * Takes the result of a write from a leader that this tab no longer follows: the lock can
+   * overtake its last messages. A retry cannot replace them. The idempotency log has no outcomes,
+   * and a refused write would be executed after the later ones.
+   */
+  onLateMessage(message: ToFollower): void {
+    const findRetry = (matches: (call: PendingCall) => boolean) =>
+      this.#queue.find((call) => call.term === message.term && matches(call));
+    if (message.type === 'event' && message.event.event === 'executed') {
+      const { requestId, outcome } = message.event;
+      const retry = findRetry(({ request }) => isWrite(request) && request.requestId?.n === requestId.n);
+      const sent = this.#writesInFlight.get(requestId.n);
+      if (retry) retry.outcome = outcome;
+      // An execution by the next leader shows that this one was not stored.
+      else if (sent) sent.outcome ??= outcome;
+    } else if (message.type === 'failure') {
+      const retry = findRetry(({ id, request }) => id === message.id && isWrite(request));
+      if (!retry) return;
+      this.#queue.splice(this.#queue.indexOf(retry), 1);
+      retry.reject(message.failure);
+      this.#flush();
+      queueMicrotask(() => this.#notifyDrained());
+    }
   }
 
   resolve(id: number, reply: unknown): void {
@@ -188,6 +217,7 @@ export class Outbox {
         this.#writesInFlight.set(n, next);
       }
       this.#queue.shift();
+      next.term = this.#term;
       this.#sent.set(next.id, next);
       this.#countReads(next.request, 1);
       send({ id: next.id, request: next.request });
