@@ -98,3 +98,37 @@ describe('calls', () => {
     expect(sent.slice(-2).map(summarize)).toEqual(['69 70', 'last']);
   });
 });
+
+describe('a late message of a former leader', () => {
+  it('refuses a write only if no other leader has had it since', async () => {
+    const outbox = new Outbox(7);
+    outbox.hasOtherTabs = true;
+    const written = outbox.call(write('a'));
+    for (const term of [1, 2]) {
+      outbox.route(() => {}, term);
+      outbox.requeue();
+    }
+    const drained = outbox.drained();
+    for (const term of [1, 2]) {
+      const failure: Failure = { code: 'NoSuchRow', message: `in term ${term}` };
+      outbox.onLateMessage({ type: 'failure', term, number: 1, id: 1, failure });
+    }
+    await expect(written).rejects.toMatchObject({ message: 'in term 2' });
+    await drained;
+  });
+
+  it('does not replace the outcome of a later execution', async () => {
+    const { outbox } = routedOutbox();
+    const written = outbox.call(write('a'));
+    const requestId = { caller: 7, n: 1 };
+    outbox.onExecuted(requestId, { revision: 1, failures: [] });
+    outbox.onLateMessage({
+      type: 'event',
+      term: 1,
+      number: 1,
+      event: { event: 'executed', requestId, outcome: { revision: 9, failures: [[0, lost]] } },
+    });
+    outbox.resolve(1, { revision: 1 });
+    expect((await written).failures).toEqual([]);
+  });
+});
