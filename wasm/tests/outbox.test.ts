@@ -126,7 +126,11 @@ describe('a late message of a former leader', () => {
       type: 'event',
       term: 1,
       number: 1,
-      event: { event: 'executed', requestId, outcome: { revision: 9, failures: [[0, lost]] } },
+      event: {
+        event: 'executed',
+        requestId,
+        outcome: { revision: 9, failures: [[0, { code: 'NoSuchRow', message: 'stale' }]] },
+      },
     });
     outbox.resolve(1, { revision: 1 });
     expect((await written).failures).toEqual([]);
