@@ -28,6 +28,12 @@ impl FileRecords {
         Key::Part(id, part).bytes()
     }
 
+    /// Adds the deletion of all parts of a file to a transaction.
+    pub fn delete_parts(transaction: &mut Transaction, catalog: &Catalog, id: FileId) {
+        let parts = catalog.get(&id).map_or(0, |record| record.part_count());
+        (0..parts).for_each(|part| transaction.delete(Key::Part(id, part)));
+    }
+
     /// Adds an update, with the bytes of its part if it has one.
     pub fn push(&mut self, update: Update, bytes: Vec<u8>) {
         self.updates.push(update);
@@ -48,10 +54,7 @@ impl FileRecords {
                 Update::Add(file, part) | Update::Cache(file, part) => {
                     transaction.put_sealed(Key::Part(file.id(), *part), bytes);
                 }
-                Update::Remove(id) => {
-                    let parts = catalog.get(id).map_or(0, |record| record.part_count());
-                    (0..parts).for_each(|part| transaction.delete(Key::Part(*id, part)));
-                }
+                Update::Remove(id) => Self::delete_parts(&mut transaction, catalog, *id),
                 Update::Note(..) => {}
             }
         }

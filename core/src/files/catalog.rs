@@ -47,6 +47,8 @@ pub struct Catalog {
     confirmed: OrderedMap<FileId, Timestamp>,
     /// The buckets that differ from their records, one bit for each.
     dirty: u64,
+    /// The dirty buckets that [`Self::take_buckets`] took last.
+    taken: u64,
     bytes: u64,
     mutated: Mutated,
 }
@@ -311,10 +313,10 @@ impl Catalog {
 
     /// Returns the buckets to write together with these updates, each with its number.
     pub fn take_buckets(&mut self, updates: &[Update], now: Timestamp) -> Vec<(u8, Vec<u8>)> {
-        let dirty = core::mem::take(&mut self.dirty);
+        self.taken = core::mem::take(&mut self.dirty);
         let dirty = updates
             .iter()
-            .fold(dirty, |dirty, update| dirty | 1 << bucket_of(&update.id()));
+            .fold(self.taken, |dirty, update| dirty | 1 << bucket_of(&update.id()));
         let encode = |number: u8| {
             let width = u8::MAX / BUCKETS + 1;
             let mut ids = [FileId([0; 16]), FileId([u8::MAX; 16])];
@@ -333,6 +335,17 @@ impl Catalog {
             .filter(|number| dirty >> number & 1 == 1)
             .map(encode)
             .collect()
+    }
+
+    /// Notes that the buckets that were taken last are not stored.
+    pub fn on_write_failed(&mut self) {
+        self.dirty |= self.taken;
+    }
+
+    /// Forgets a file whose parts were deleted without writing its bucket.
+    pub fn on_purged(&mut self, id: &FileId) {
+        self.remove(id);
+        self.dirty |= 1 << bucket_of(id);
     }
 
     /// Applies an update that is durable.

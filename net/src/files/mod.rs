@@ -137,7 +137,8 @@ impl Files {
                 .get(&file.id())
                 .is_some_and(|record| record.has_part(part))
         });
-        if is_stored {
+        // After a crash, the catalog may list parts that were purged.
+        if is_stored && self.store.load_part(file.id(), part).await?.is_some() {
             return Ok(());
         }
         let write = || self.store.update_files(vec![(Update::Add(file, part), bytes.clone())]);
@@ -151,7 +152,8 @@ impl Files {
                 self.store.load_part(file.id(), part).await?;
                 return write().await;
             }
-            self.tidy(Some(0)).await?;
+            // Room may appear although this fails. The next write reports what remains wrong.
+            let _ = self.tidy(Some(0)).await;
             self.store.sleep(pause).await;
             written = write().await;
         }

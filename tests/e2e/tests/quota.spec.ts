@@ -65,9 +65,10 @@ async function setQuota(cdp: CDPSession, origin: string, quotaSize: number | und
   await cdp.send('Storage.overrideQuotaForOrigin', { origin, ...(quotaSize !== undefined && { quotaSize }) });
 }
 
-/** Returns a person whose disk is small, and a function that makes it large. */
+/** Returns a person whose disk is small, and functions that make it large and smaller. */
 async function withSmallDisk(join: TestFixtures['join']) {
   let resetQuota = async () => {};
+  let shrinkQuota = async () => {};
   const ada = await join('Ada', {
     ...ALONE,
     // Set the quota before the browser measures the free space for the first time, because it
@@ -75,10 +76,11 @@ async function withSmallDisk(join: TestFixtures['join']) {
     setUp: async (page, origin) => {
       const cdp = await page.context().newCDPSession(page);
       await setQuota(cdp, origin, QUOTA);
+      shrinkQuota = () => setQuota(cdp, origin, QUOTA / 2);
       resetQuota = () => setQuota(cdp, origin, undefined);
     },
   });
-  return { ada, page: ada.page, resetQuota };
+  return { ada, page: ada.page, resetQuota, shrinkQuota };
 }
 
 test.beforeEach(({ browsers }) => chromiumOnly(browsers));
@@ -129,17 +131,40 @@ test('a write that does not fit on the disk is retried when there is room', asyn
   expect(await get(page, 'later')).toBe('changed');
 });
 
+function addFile(page: Page, mebibytes: number): Promise<string> {
+  return page.evaluate(async (mebibytes) => {
+    const { store } = window.gossipstore as { store: GossipStore };
+    const parts = Array.from({ length: 16 * mebibytes }, () => crypto.getRandomValues(new Uint8Array(65_536)));
+    return store.set('file', new Blob(parts)).then(
+      () => 'stored',
+      ({ code }: GossipStoreError) => code,
+    );
+  }, mebibytes);
+}
+
 test('a file that does not fit on the disk leaves its room to the next one', async ({ join }) => {
   const { page } = await withSmallDisk(join);
-  const addFile = (mebibytes: number) =>
-    page.evaluate(async (mebibytes) => {
-      const { store } = window.gossipstore as { store: GossipStore };
-      const parts = Array.from({ length: 16 * mebibytes }, () => crypto.getRandomValues(new Uint8Array(65_536)));
-      return store.set('file', new Blob(parts)).then(
-        () => 'stored',
-        ({ code }: GossipStoreError) => code,
-      );
-    }, mebibytes);
-  expect(await addFile(20)).toBe('QuotaExceeded');
-  expect(await addFile(2)).toBe('stored');
+  expect(await addFile(page, 20)).toBe('QuotaExceeded');
+  expect(await addFile(page, 2)).toBe('stored');
+});
+
+test('a refused file is deleted although the origin is above its quota', async ({ join }) => {
+  const { ada, page, shrinkQuota } = await withSmallDisk(join);
+  // So many that the record of the catalog that lists the refused file has to be rewritten.
+  await page.evaluate(async () => {
+    const { store } = window.gossipstore as { store: GossipStore };
+    await Promise.all(Array.from({ length: 400 }, (_, n) => store.set(`note/${n}`, new Blob([`note ${n}`]))));
+  });
+  const refused = addFile(page, 20);
+  const usage = () => page.evaluate(async () => (await navigator.storage.estimate()).usage);
+  await expect.poll(usage, { intervals: [50] }).toBeGreaterThan(QUOTA * 0.75);
+  await shrinkQuota();
+  expect(await refused).toBe('QuotaExceeded');
+  expect(await addFile(page, 2)).toBe('stored');
+  await reload(ada);
+  const notes = await page.evaluate(async () => {
+    const { store } = window.gossipstore as { store: GossipStore };
+    return Promise.all(Array.from({ length: 400 }, async (_, n) => ((await store.get(`note/${n}`)) as Blob).text()));
+  });
+  expect(notes).toEqual(Array.from({ length: 400 }, (_, n) => `note ${n}`));
 });

@@ -47,6 +47,8 @@ struct Progress {
     is_fully_requested: bool,
     /// The request that adds the guard. It fails if a record exists under the guard's key.
     guard_request: Option<IdbRequest>,
+    /// The request that looks for the guard instead, while its result is due.
+    guard_lookup: Option<IdbRequest>,
     failure: Option<StorageError>,
 }
 
@@ -78,7 +80,10 @@ impl PendingWrite {
             this: Weak::clone(this),
             next: OnceCell::new(),
         });
-        writing.request(&first);
+        match writing.transaction.guard.as_deref() {
+            Some(guard) if only_deletes(&writing.transaction) => writing.look_up_guard(guard),
+            _ => writing.request(&first),
+        }
         Ok(writing)
     }
 
@@ -102,10 +107,40 @@ impl PendingWrite {
 
     fn request(&self, chunk: &Chunk) {
         if let Err(error) = self.try_request(chunk) {
-            self.progress.borrow_mut().failure = Some(storage_error(&error));
-            // Fails only if the transaction has already ended.
-            let _ = self.raw.abort();
+            self.abort(storage_error(&error));
         }
+    }
+
+    fn abort(&self, failure: StorageError) {
+        self.progress.borrow_mut().failure = Some(failure);
+        // Fails only if the transaction has already ended.
+        let _ = self.raw.abort();
+    }
+
+    /// Checks the guard without adding it: above its quota, Chromium refuses every transaction that
+    /// adds anything, so no room could be made.
+    fn look_up_guard(&self, guard: &[u8]) {
+        match self.records.count_with_key(&bytes_to_js(guard)) {
+            Ok(request) => {
+                self.continue_after(&request);
+                self.progress.borrow_mut().guard_lookup = Some(request);
+            }
+            Err(error) => self.abort(storage_error(&error)),
+        }
+    }
+
+    fn continue_after(&self, request: &IdbRequest) {
+        let next = self.next.get_or_init(|| self.next_chunk_callback());
+        request.set_onsuccess(Some(next.as_ref().unchecked_ref()));
+    }
+
+    fn request_next(&self) {
+        let lookup = self.progress.borrow_mut().guard_lookup.take();
+        if lookup.is_some_and(|lookup| lookup.result().is_ok_and(|count| count.is_truthy())) {
+            return self.abort(StorageError::Superseded);
+        }
+        let upto = self.progress.borrow_mut().last.take().map(|(_, upto)| upto);
+        self.request(&Chunk::after(upto.as_deref(), &self.transaction));
     }
 
     fn try_request(&self, chunk: &Chunk) -> Result<(), JsValue> {
@@ -122,8 +157,7 @@ impl PendingWrite {
             });
         }
         if let Some((request, upto)) = last.zip(chunk.upto.clone()) {
-            let next = self.next.get_or_init(|| self.next_chunk_callback());
-            request.set_onsuccess(Some(next.as_ref().unchecked_ref()));
+            self.continue_after(&request);
             progress.last = Some((request, upto));
             return Ok(());
         }
@@ -142,10 +176,7 @@ impl PendingWrite {
         let this = Weak::clone(&self.this);
         Closure::new(move || {
             if let Some(this) = this.upgrade() {
-                let last = this.progress.borrow_mut().last.take();
-                if let Some((_, upto)) = last {
-                    this.request(&Chunk::after(Some(&upto), &this.transaction));
-                }
+                this.request_next();
             }
         })
     }
@@ -154,7 +185,8 @@ impl PendingWrite {
 impl Drop for PendingWrite {
     fn drop(&mut self) {
         let progress = self.progress.get_mut();
-        if let Some((request, _)) = &progress.last {
+        let last = progress.last.as_ref().map(|(request, _)| request);
+        if let Some(request) = last.or(progress.guard_lookup.as_ref()) {
             request.set_onsuccess(None);
         }
         // Nobody waits for the result any longer.
@@ -198,13 +230,17 @@ impl Chunk {
         // again first.
         let includes_guard = match guards_by_record(transaction) {
             true => chunk.upto.is_none(),
-            false => key.is_none(),
+            false => key.is_none() && !only_deletes(transaction),
         };
         if let Some(guard) = guard.filter(|_| includes_guard) {
             chunk.guard = Some((bytes_to_js(guard), changes.get(guard).and_then(to_js)));
         }
         chunk
     }
+}
+
+fn only_deletes(transaction: &Transaction) -> bool {
+    transaction.changes.values().all(Option::is_none)
 }
 
 /// Returns whether a record stays under the guard's key afterwards.

@@ -135,6 +135,22 @@ async fn only_one_of_two_writes_with_the_same_guard_succeeds() {
 }
 
 #[wasm_bindgen_test]
+async fn a_guard_stops_a_transaction_that_only_deletes() {
+    let mut store = open("guarded deletion").await;
+    let deletion = |guard: &[u8]| {
+        let (changes, guard) = ([(KEY.to_vec(), None)].into(), Some(guard.to_vec()));
+        Arc::new(Transaction { changes, guard })
+    };
+    for key in [GUARD, KEY] {
+        store.write(single_put(key, b"record")).await.expect("it is written");
+    }
+    assert_eq!(store.write(deletion(GUARD)).await, Err(StorageError::Superseded));
+    assert_eq!(store.read(None).await.expect("it is read").len(), 2);
+    assert_eq!(store.write(deletion(b"\0free")).await, Ok(()));
+    assert_eq!(store.read(None).await.expect("it is read").len(), 1);
+}
+
+#[wasm_bindgen_test]
 async fn a_cancelled_long_transaction_writes_nothing() {
     let mut store = open("cancelled write").await;
     let long = (0..8_u8).map(|n| (vec![n], Some(vec![n; 1_000_000])));

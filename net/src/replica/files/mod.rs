@@ -29,7 +29,18 @@ use crate::{
 /// A write fails after so many retries, which take 7.5 seconds. Browsers free space with a delay.
 const FULL_RETRIES_MAX: u32 = 4;
 
-type Caller = oneshot::Sender<Result<(), StoreError>>;
+struct Caller {
+    reply: oneshot::Sender<Result<(), StoreError>>,
+    only_removes: bool,
+}
+
+/// The state of a purge: a transaction that only deletes the parts of files whose removal has met
+/// a full disk. Above its quota, Chromium refuses every other one, however much that would free.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purge {
+    Due,
+    Running,
+}
 
 /// Where a part can come from.
 #[derive(Clone)]
@@ -51,6 +62,8 @@ pub(crate) struct FileState {
     /// The updates that wait for the storage, and those that it is writing.
     queued: (FileRecords, Vec<Caller>),
     writing: (Vec<Update>, Vec<Caller>),
+    /// Set while `writing` has only the removals of a refused transaction.
+    purge: Option<Purge>,
     /// The records of a store that has no storage.
     memory: OrderedMap<Vec<u8>, Vec<u8>>,
     exchange: Exchange,
@@ -77,7 +90,17 @@ impl FileState {
 
     /// Returns whether the storage writer has something to take.
     pub(super) fn has_work(&self) -> bool {
-        self.writing.1.is_empty() && !self.queued.1.is_empty()
+        match self.purge {
+            Some(purge) => purge == Purge::Due,
+            None => self.writing.1.is_empty() && !self.queued.1.is_empty(),
+        }
+    }
+
+    fn flush_catalog(&mut self) {
+        if self.catalog.is_dirty() {
+            let (reply, only_removes) = (oneshot::channel().0, false);
+            self.queued.1.push(Caller { reply, only_removes });
+        }
     }
 
     /// Ends all waits and transfers. Only the catalog stays, for the last status.
@@ -100,7 +123,7 @@ impl FileState {
     /// Forgets the parts, because the storage that had them is gone.
     pub(super) fn on_storage_gone(&mut self) {
         self.catalog = Catalog::default();
-        (self.queued, self.writing) = Default::default();
+        (self.queued, self.writing, self.purge) = Default::default();
     }
 }
 
@@ -118,15 +141,16 @@ impl SharedReplica {
 
     /// Writes updates, and all changes of the catalog. The future resolves when they are durable.
     pub(crate) fn update_files(&self, updates: Vec<(Update, Vec<u8>)>) -> Pending<Result<(), StoreError>> {
-        let (caller, written) = oneshot::channel();
+        let (reply, written) = oneshot::channel();
+        let only_removes = updates.iter().all(|(update, _)| matches!(update, Update::Remove(_)));
         let mut state = self.lock();
-        // Otherwise `caller` is dropped here.
+        // Otherwise `reply` is dropped here.
         if state.phase == Phase::Open {
             let (records, callers) = &mut state.files.queued;
             updates
                 .into_iter()
                 .for_each(|(update, bytes)| records.push(update, bytes));
-            callers.push(caller);
+            callers.push(Caller { reply, only_removes });
             if !state.disk.has_storage()
                 && let Some(transaction) = state.take_file_transaction()
             {
@@ -142,10 +166,7 @@ impl SharedReplica {
     /// Writes the changes of the catalog with the next transaction. Otherwise a closed store would
     /// count files as unsent that a mailbox has just confirmed.
     pub(crate) fn flush_catalog(&self) {
-        let files = &mut self.lock().files;
-        if files.catalog.is_dirty() {
-            files.queued.1.push(oneshot::channel().0);
-        }
+        self.lock().files.flush_catalog();
     }
 
     /// Returns whether [`Self::take_file_transaction`] has one.
@@ -320,6 +341,14 @@ impl State {
     fn take_file_transaction(&mut self) -> Option<Transaction> {
         let files = &mut self.files;
         files.has_work().then(|| {
+            if let Some(purge) = &mut files.purge {
+                *purge = Purge::Running;
+                let mut transaction = Transaction::default();
+                for removal in &files.writing.0 {
+                    FileRecords::delete_parts(&mut transaction, &files.catalog, removal.id());
+                }
+                return transaction;
+            }
             let (records, callers) = std::mem::take(&mut files.queued);
             let (transaction, updates) = records.plan(&mut files.catalog, self.clock.now());
             files.writing = (updates, callers);
@@ -330,20 +359,40 @@ impl State {
     /// Handles the end of the last transaction of files.
     pub(super) fn on_files_written(&mut self, result: Result<(), StorageError>) {
         let (updates, callers) = std::mem::take(&mut self.files.writing);
+        let was_purge = self.files.purge.take().is_some();
+        let is_full = matches!(result, Err(StorageError::Full { .. }));
         let now = self.clock.now();
         let result = result.map_err(|error| match error {
             StorageError::Superseded => StoreError::Superseded,
             error => StoreError::Command(CommandError::StorageFails(StorageFailure {
-                is_full: matches!(error, StorageError::Full { .. }),
+                is_full,
                 reason: error.to_string().into(),
             })),
         });
-        if result.is_ok() {
-            updates.iter().for_each(|update| self.files.catalog.apply(update, now));
+        let files = &mut self.files;
+        for update in &updates {
+            match (&result, update) {
+                (Ok(()), Update::Remove(id)) if was_purge => files.catalog.on_purged(id),
+                (Ok(()), _) => files.catalog.apply(update, now),
+                (Err(_), Update::Remove(id)) if is_full && !was_purge => {
+                    files.purge = Some(Purge::Due);
+                    files.writing.0.push(Update::Remove(*id));
+                }
+                (Err(_), _) => {}
+            }
+        }
+        if result.is_err() {
+            files.catalog.on_write_failed();
+        } else if was_purge {
+            files.flush_catalog();
         }
         for caller in callers {
-            // An error means that the caller has dropped its future.
-            let _ = caller.send(result.clone());
+            if caller.only_removes && files.purge.is_some() {
+                files.writing.1.push(caller);
+            } else {
+                // An error means that the caller has dropped its future.
+                let _ = caller.reply.send(result.clone());
+            }
         }
         if !updates.is_empty() {
             self.files.notify();
