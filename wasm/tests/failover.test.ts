@@ -1,4 +1,4 @@
-/** What a tab was shown outlasts the leader that has shown it. */
+/** A change of leader loses nothing that a tab has seen. */
 import type { GossipStore } from '@gossipstore/core';
 import type { Page } from 'playwright-core';
 import { expect, it } from 'vitest';

@@ -25,7 +25,7 @@ try {
   const { store } = board;
   // For experiments in the console, and for the tests.
   Object.assign(window, { gossipstore: { store } });
-  const delivery = new Delivery(store);
+  const delivery = new Delivery(board);
   root.render(
     <StrictMode>
       <App board={board} delivery={delivery} settings={settings} />

@@ -92,7 +92,7 @@ export class Leader {
     if (type === 'seeking') this.#announce();
   }
 
-  /** Handles a message of a follower. */
+  /** Handles a message of a follower, or a late one of a former leader. */
   receive(message: ToLeader | ToFollower): void {
     if (!('tab' in message)) {
       this.#tab.outbox.onLateMessage(message);

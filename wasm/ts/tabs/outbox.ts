@@ -84,7 +84,7 @@ export class Outbox {
     }) as Promise<Reply<R>>;
   }
 
-  /** Passes calls to `send` from now on; `undefined`: they wait. */
+  /** Passes calls to `send`, the leader of `term`, from now on; `undefined`: they wait. */
   route(send: ((call: OutgoingCall) => void) | undefined, term?: number): void {
     this.#send = send;
     this.#term = term;

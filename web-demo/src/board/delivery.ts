@@ -1,6 +1,7 @@
 // Which of this device's changes have left it, and who lacks them. `status` counts the changes that
 // wait; this remembers since when, and who was away meanwhile.
-import type { GossipStore, Status } from '@gossipstore/core';
+import type { Status } from '@gossipstore/core';
+import type { Board } from '../data/board.js';
 import { load, save } from '../page/saved.js';
 
 /** The status may report the end of a link this much later than a write that came after it. */
@@ -18,6 +19,7 @@ export interface DeliveryState {
 export class Delivery {
   state: DeliveryState = { unsentSince: undefined, unlinked: [], behind: [] };
   readonly #listeners = new Set<() => void>();
+  readonly #board: Board;
   readonly #key: string;
   /** When the link to each person has ended; `Infinity` while it stands. */
   readonly #unlinkedAt = new Map<string, number>();
@@ -25,7 +27,9 @@ export class Delivery {
   #sentAt: number;
   #pending: number;
 
-  constructor(store: GossipStore) {
+  constructor(board: Board) {
+    const { store } = board;
+    this.#board = board;
     this.#key = `sentAt ${store.name}`;
     this.#sentAt = load(this.#key, Date.now());
     this.#pending = store.status.pending;
@@ -39,7 +43,18 @@ export class Delivery {
     return () => this.#listeners.delete(listener);
   };
 
+  /** Status events are throttled, so `pending` does not rise for an edit that is sent at once. */
+  #watchEdits(): void {
+    const { store, recentCards } = this.#board;
+    recentCards.subscribe((cards) => {
+      const editedAt = cards.find(({ updatedBy }) => updatedBy === store.me)?.updatedAt ?? 0;
+      this.#changedAt = Math.max(this.#changedAt, editedAt);
+      this.#onStatus(store.status);
+    });
+  }
+
   #onStatus({ pending, peers, sync }: Status): void {
+    const isFirstLink = this.#unlinkedAt.size === 0 && peers.length > 0;
     if (pending === 0 && this.#pending > 0) {
       this.#sentAt = Date.now();
       save(this.#key, this.#sentAt);
@@ -47,6 +62,7 @@ export class Delivery {
     if (pending > this.#pending) this.#changedAt = Date.now();
     for (const [by, at] of this.#unlinkedAt) this.#unlinkedAt.set(by, Math.min(at, Date.now()));
     for (const { by } of peers) this.#unlinkedAt.set(by, Infinity);
+    if (isFirstLink) this.#watchEdits();
     const leftBefore = (time: number) => [...this.#unlinkedAt].flatMap(([by, at]) => (at < time ? by : []));
     const unlinked = leftBefore(Infinity);
     const behind = leftBefore(this.#changedAt + STATUS_DELAY_MS);

@@ -24,7 +24,7 @@ export function usePhone(board: Board, isWanted: boolean): Replica | undefined {
   const isLinkable = useIsLeader(phone?.board ?? board) && isLeader;
   useEffect(() => {
     if (!isWanted || !isLeader) return;
-    opening ??= openSecondReplica(board).then((board) => ({ board, delivery: new Delivery(board.store) }));
+    opening ??= openSecondReplica(board).then((board) => ({ board, delivery: new Delivery(board) }));
     opening.then(setPhone, showError);
   }, [board, isWanted, isLeader]);
   useEffect(() => {

@@ -26,7 +26,9 @@ export function Tour({ phone, onEnd }: { phone: Board | undefined; onEnd(): void
   const [done, setDone] = useState(() => load<Step[]>('tour', []));
   const status = useStatus((phone ?? board).store);
   const { behind } = useDelivery();
-  const isInSync = phone && status.peers[0]?.inSync;
+  // The next step needs this side to have seen the link, too.
+  const isLinked = useStatus(board.store).peers.some(({ by }) => by === phone?.store.me);
+  const isInSync = isLinked && status.peers[0]?.inSync;
   const reached: Record<Step, unknown> = {
     move: useHasMoved(board) && isInSync,
     apart: phone && status.disconnected && status.pending > 0 && behind.includes(phone.store.me),
