@@ -185,6 +185,18 @@ describe('`list` with a directory', () => {
   });
 });
 
+it.each([[[]], [['ws://127.0.0.1:1']]])(
+  'leaves the folder to another process when `close` resolves (%j)',
+  async (relays) => {
+    const store = await GossipStore.open('a/b', { storage: { directory }, relays });
+    await store.set('file', new Blob(['text']));
+    const unawaited = Promise.allSettled([store.export(), store.synced(), store.entries().next()]);
+    await store.close();
+    expect(visit()).toBe('1');
+    await unawaited;
+  },
+);
+
 it('lists a store whose marker is damaged', async () => {
   visit();
   writeFileSync(join(directory, 'a%2Fb', 'GOSSIPSTORE'), '');

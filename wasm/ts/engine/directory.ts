@@ -59,6 +59,11 @@ async function openLevel(path: string, store: string): Promise<Level> {
   return level;
 }
 
+/** Resolves when the database that is open now is closed, which ends its compactions. */
+export async function untilClosed(path: string): Promise<void> {
+  await openDatabases.get(path);
+}
+
 /** Deletes a store that this process has closed. Refuses one that another process has open. */
 export async function removeDirectory(path: string, store: string): Promise<void> {
   await openDatabases.get(path);

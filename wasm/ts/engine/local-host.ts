@@ -24,7 +24,7 @@ import { keepAlive } from './keep-alive.js';
 import { type Bindings, loadWasm } from './load.js';
 import { LoadQueue } from './load-queue.js';
 import { offlineStatus } from './offline-status.js';
-import { hasRecoveryCopy, openEngine } from './open-engine.js';
+import { hasRecoveryCopy, openEngine, untilReleased } from './open-engine.js';
 import { PendingReplies } from './pending-replies.js';
 import { preconnect } from './preconnect.js';
 import { TRACE } from './prefixes.js';
@@ -385,7 +385,8 @@ export class LocalHost implements StoreHost {
     return this.engine?.revision ?? Number.MAX_SAFE_INTEGER;
   }
 
-  async #close({ store, status, relays }: Running): Promise<string | undefined> {
+  async #close({ store, request, status, relays }: Running): Promise<string | undefined> {
+    const released = untilReleased(request);
     this.#preview?.close();
     this.#detach(CLOSED);
     try {
@@ -400,6 +401,7 @@ export class LocalHost implements StoreHost {
     this.#unsubscribeDefects();
     const lastEvent = store.lastEvent();
     store.free();
+    await released;
     return lastEvent;
   }
 

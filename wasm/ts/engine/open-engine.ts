@@ -1,7 +1,7 @@
 /** Opens the engine's store in the place that a request names. */
 import type { EngineEvent, WasmStore } from '../gossipstore.js';
 import { unlessDefect } from './defects.js';
-import { openDirectory } from './directory.js';
+import { openDirectory, untilClosed } from './directory.js';
 import type { RequestOf } from './host.js';
 import type { Bindings } from './load.js';
 import { loadRecoveryCopy } from './recovery-copy.js';
@@ -25,4 +25,9 @@ export async function openEngine(
 /** Also true if the store should be stored and cannot be: the copy makes it the same store. */
 export function hasRecoveryCopy({ storage, problem }: RequestOf<'open'>): boolean {
   return storage === 'indexeddb' || problem !== undefined;
+}
+
+/** Resolves when the open store of a request no longer locks or changes any files. */
+export async function untilReleased({ storage }: RequestOf<'open'>): Promise<void> {
+  if (typeof storage === 'object') await untilClosed(storage.folder);
 }
