@@ -135,6 +135,8 @@ pub enum Mutation {
     LockedPackReplaced,
     /// A removal does not list the packs whose keys this device lacks.
     LockedPackUnlisted,
+    /// A pack that is recorded during a step names entries as live that the step has removed.
+    InvisibleDotsNamed,
     /// A mailbox counts as saved although it lacks files.
     SavedWithoutFiles,
     /// A mailbox gets only the files that are on the device.

@@ -3,6 +3,7 @@
 use crate::{
     causality::{Dots, EntryRef, Equivocation, Frontier, Key, VersionVector},
     id::{AuthorId, Dot},
+    mutation::Mutation,
     store::Store,
     sync::Source,
     wire::LiveBlock,
@@ -38,8 +39,21 @@ impl Source for Store {
     }
 
     fn leaves(&self) -> impl Iterator<Item = LiveBlock> {
-        self.blocks(None)
-            .map(|(author, block, live)| LiveBlock { author, block, live })
+        // A pack is recorded between the slices of a step, while blocks have invisible dots, too.
+        let has_invisible = !self.is_idle() && !self.mutated().is(Mutation::InvisibleDotsNamed);
+        self.blocks(None).map(move |(author, block, mut live)| {
+            if has_invisible {
+                for bit in 0..self.block_dots() {
+                    if self
+                        .key_of(&Dot::new(author, block * self.block_dots() + bit + 1))
+                        .is_none()
+                    {
+                        live[bit as usize / 64] &= !(1 << (bit % 64));
+                    }
+                }
+            }
+            LiveBlock { author, block, live }
+        })
     }
 
     fn key_of(&self, dot: &Dot) -> Option<Key> {

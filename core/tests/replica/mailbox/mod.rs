@@ -3,6 +3,7 @@
 //! packs at the same time.
 
 mod files;
+mod slices;
 
 use std::{collections::BTreeSet, sync::LazyLock};
 
@@ -199,6 +200,17 @@ impl Member {
         if bug == Some(Bug::ReplacesUnread) {
             upload.replaces.extend(self.packs.ids());
         }
+        let (sealed, bytes) = self.seal(&upload);
+        if is_merge {
+            self.packs.update_replaced(&mut upload, &sealed.vector);
+        }
+        for is_reachable in [true, false] {
+            self.driver.feed(Input::Mailbox { is_reachable });
+        }
+        Some((upload, sealed, bytes))
+    }
+
+    fn seal(&self, upload: &Upload) -> (Sealed, Vec<u8>) {
         let store = self.driver.replica.store();
         let mut recorder = upload.record(store);
         let vector = loop {
@@ -206,17 +218,11 @@ impl Member {
                 break vector;
             }
         };
-        if is_merge {
-            self.packs.update_replaced(&mut upload, &vector);
-        }
-        for is_reachable in [true, false] {
-            self.driver.feed(Input::Mailbox { is_reachable });
-        }
         let roster = &OWNER.0;
         let sealed = upload
             .seal(&recorder, vector, roster.keys(), roster.log().owner())
             .unwrap();
-        Some((upload, sealed, recorder.take()))
+        (sealed, recorder.take())
     }
 
     fn read_all(&mut self, relay: &Relay) {
