@@ -135,7 +135,7 @@ pub enum Mutation {
     LockedPackReplaced,
     /// A removal does not list the packs whose keys this device lacks.
     LockedPackUnlisted,
-    /// A pack that is recorded during a step names entries as live that the step has removed.
+    /// A pack or an export that is made during a step names dots that readers do not see.
     InvisibleDotsNamed,
     /// A mailbox counts as saved although it lacks files.
     SavedWithoutFiles,

@@ -138,11 +138,12 @@ impl Store {
     }
 
     /// Iterates over the records that were added after the first `pushed`, the oldest first, as far
-    /// as the ring still has them.
+    /// as the ring still has them. It leaves out those of a step that is not published yet.
     pub fn records_since(&self, pushed: u64) -> impl Iterator<Item = (Dot, Dots)> + '_ {
-        self.ring.since(pushed).map(|(event, removes)| {
-            let removes = removes.map(|dot| self.authors.dot(dot));
-            (self.authors.dot(event), removes.collect())
+        self.ring.since(pushed).filter_map(|(event, removes)| {
+            let event = self.authors.dot(event);
+            let is_visible = self.vector.covers(&event) || self.mutated.is(Mutation::InvisibleDotsNamed);
+            is_visible.then(|| (event, removes.map(|dot| self.authors.dot(dot)).collect()))
         })
     }
 

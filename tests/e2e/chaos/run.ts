@@ -98,7 +98,6 @@ export class Run {
 
   async end(): Promise<void> {
     for (const cleanUp of this.#cleanUps) await cleanUp();
-    rmSync(this.folder, { recursive: true, force: true, maxRetries: 5 });
   }
 }
 
@@ -108,7 +107,10 @@ export const test = base.extend<{ run: Run }>({
     const run = new Run(Number(process.env.GOSSIPSTORE_SEED ?? Math.floor(Math.random() * 2 ** 32)));
     await use(run);
     await run.end();
-    if (info.status !== 'passed') console.log(`run "${info.title}" again with GOSSIPSTORE_SEED=${run.seed}`);
+    // A seed does not repeat the timing, so the files may be the only evidence of a failure.
+    if (info.status === 'passed' || info.status === 'skipped')
+      rmSync(run.folder, { recursive: true, force: true, maxRetries: 5 });
+    else console.log(`run "${info.title}" again with GOSSIPSTORE_SEED=${run.seed}; its files are in ${run.folder}`);
   },
 });
 

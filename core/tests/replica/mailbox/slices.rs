@@ -1,25 +1,51 @@
-//! Packs are recorded outside the turns of a replica, so also between the slices of a long step.
+//! Packs and exports are made outside the turns of a replica, so also between the slices of a step.
 
 use gossipstore_core::{
+    disk::{DiskReader, Export, Import},
+    id::Dot,
     mailbox::PackId,
     mutation::{Mutated, Mutation},
-    replica::{Command, CommandId, Config, Input, Scan},
+    replica::{Command, CommandId, Config, Input, Opener, Replica, Scan},
 };
 
 use super::{Member, Relay};
 use crate::support::{
     config,
-    stored::{delete, put},
+    stored::{SMALL, delete, put},
 };
 
 #[test]
 fn a_pack_that_is_recorded_between_two_slices_has_the_visible_entries() {
-    assert_eq!(count_wrong_packs(None), 0);
-    assert_ne!(count_wrong_packs(Some(Mutation::InvisibleDotsNamed)), 0);
+    check(|writer, relay| {
+        upload(writer, relay);
+        let mut reader = Member::new(2);
+        reader.read_all(relay);
+        relay.packs.pop();
+        Some(dots(&reader.driver.replica))
+    });
 }
 
-/// Records a pack after each slice of a write, and lets a newcomer read it.
-fn count_wrong_packs(bug: Option<Mutation>) -> usize {
+#[test]
+fn an_export_between_two_slices_has_the_visible_entries() {
+    check(|Member { driver, .. }, _| {
+        let file = Export::new(driver.replica.id(), driver.replica.store(), |_| None).finish();
+        let mut import = Import::new(file).ok()?;
+        let (id, records) = import.records().ok()?;
+        let opener = Opener::new(config(2), driver.now, DiskReader::new(id, SMALL));
+        Some(dots(&opener.open_all(records).ok()??.replica))
+    });
+}
+
+/// Copies a member's store, and returns the entries of the copy if it can be read.
+type MakeCopy = fn(&Member, &mut Relay) -> Option<Vec<Dot>>;
+
+fn check(copy: MakeCopy) {
+    assert_eq!(count_wrong_copies(copy, None), 0);
+    assert_ne!(count_wrong_copies(copy, Some(Mutation::InvisibleDotsNamed)), 0);
+}
+
+/// Makes a copy after each slice of a write.
+fn count_wrong_copies(copy: MakeCopy, bug: Option<Mutation>) -> usize {
     let mut relay = Relay::default();
     let mut writer = Member::with(Config {
         slice_events: 1,
@@ -29,45 +55,36 @@ fn count_wrong_packs(bug: Option<Mutation>) -> usize {
     });
     let keys = || (0..30).map(|n| n.to_string());
     writer.driver.transact(keys().map(|key| put(key, *b"old"))).unwrap();
-    upload(&mut writer, &mut relay);
+    upload(&writer, &mut relay);
     writer.driver.set("unsent", "value");
 
     let writes = keys()
         .take(20)
         .map(delete)
         .chain(keys().skip(20).map(|key| put(key, *b"new")));
-    let command = Command::write(writes);
-    writer.driver.replica.handle(
-        Input::Command {
-            id: CommandId(99),
-            command,
-        },
-        writer.driver.now,
-    );
+    let input = Input::Command {
+        id: CommandId(99),
+        command: Command::write(writes),
+    };
+    writer.driver.replica.handle(input, writer.driver.now);
     let mut wrong = 0;
     while writer.driver.replica.has_work() {
-        upload(&mut writer, &mut relay);
-        let mut reader = Member::new(2);
-        reader.read_all(&relay);
-        let dots = |member: &Member| {
-            Vec::from_iter(
-                member
-                    .driver
-                    .replica
-                    .store()
-                    .entries(&Scan::default())
-                    .map(|entry| entry.dot),
-            )
-        };
-        wrong += usize::from(dots(&reader) != dots(&writer));
-        relay.packs.pop();
+        wrong += usize::from(copy(&writer, &mut relay) != Some(dots(&writer.driver.replica)));
         writer.driver.replica.handle(Input::Tick, writer.driver.now);
     }
     wrong
 }
 
+fn dots(replica: &Replica) -> Vec<Dot> {
+    replica
+        .store()
+        .entries(&Scan::default())
+        .map(|entry| entry.dot)
+        .collect()
+}
+
 /// Adds a pack that builds on the last one.
-fn upload(writer: &mut Member, relay: &mut Relay) {
+fn upload(writer: &Member, relay: &mut Relay) {
     let id = PackId([1 + relay.packs.len() as u8; 16]);
     let upload = relay.list().plan_last(id, writer.driver.replica.vector(), 0).unwrap();
     let (sealed, bytes) = writer.seal(&upload);
