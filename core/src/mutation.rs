@@ -141,6 +141,8 @@ pub enum Mutation {
     SavedWithoutFiles,
     /// A mailbox gets only the files that are on the device.
     FilesNotCopied,
+    /// A member that gets damaged bytes of a file does not tell the relay.
+    DamagedFileUnreported,
     /// The ten minutes of a file without a reference count from its last use.
     GarbageAgedByUse,
     /// A pack of a few new events replaces the packs of other members.

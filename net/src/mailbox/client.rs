@@ -7,8 +7,10 @@ use std::{
 
 use futures::future::{Either, select};
 use gossipstore_core::{
+    files::FileId,
     mailbox::{Action, AnswerChecksum, CLOCK_TOLERANCE, Keyring, PackId, Packs, Request},
     membership::{DiscoverySecret, Identity, relay_url},
+    ordered::OrderedSet,
     roster::{RelayLog, Roster},
     time::Timestamp,
 };
@@ -63,6 +65,8 @@ pub(super) struct Visits {
     pub(super) packs: Option<Arc<Packs>>,
     /// Whether the mailbox had files at the last list.
     pub(super) has_files: bool,
+    /// The files of which it has sent damaged bytes since it was last asked about them.
+    pub(super) damaged_files: OrderedSet<FileId>,
     /// The packs that were searched for deferred values.
     pub(super) searched: Vec<PackId>,
 }

@@ -3,7 +3,7 @@
 use std::{pin::pin, sync::Arc, time::Duration};
 
 use futures::future::{Either, select};
-use gossipstore_core::{files::Reference, mailbox::Action, membership::PackHash};
+use gossipstore_core::{files::Reference, mailbox::Action, membership::PackHash, mutation::Mutation};
 
 use super::client::Client;
 use crate::{replica::mailboxes::ConnectedMailbox, storage::Pending};
@@ -21,7 +21,13 @@ impl ConnectedMailbox for Client {
         Box::pin(async move {
             let (id, offset, length) = (file.id(), range.start, (range.end - range.start) as usize);
             let sealed = client.request(Action::Read { id, offset, length }, length).await;
-            file.key.open(part, sealed.ok()?)
+            let bytes = file.key.open(part, sealed.ok().filter(|sealed| !sealed.is_empty())?);
+            if bytes.is_none() && !client.store.mutated().is(Mutation::DamagedFileUnreported) {
+                client.request(Action::Verify { id, offset, length }, 0).await.ok()?;
+                client.visits().damaged_files.insert(id);
+                client.store.with_files(|files, _, _| files.notify());
+            }
+            bytes
         })
     }
 

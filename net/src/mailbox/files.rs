@@ -109,6 +109,11 @@ impl FileSync {
     async fn visit(&mut self, packs: &Packs) -> Result<Duration, SyncError> {
         let store = self.client.store.clone();
         let is_writer = self.client.is_writer();
+        for id in std::mem::take(&mut self.client.visits().damaged_files).iter() {
+            if let Some(listed) = self.listed.get_mut(id) {
+                listed.answer = None;
+            }
+        }
         let (are_all_listed, asked, all) = store.with_files(|files, store, now| {
             let are_all_listed = self.scan(files, store, packs);
             let is_due = is_writer && !self.is_complete && self.outdated != Some(packs.digest());

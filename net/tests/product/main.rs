@@ -29,9 +29,10 @@ use self::{
 
 /// Each deliberate bug, the promise that it breaks, and the seed at which the search begins. That
 /// seed has found it last, which keeps the test short.
-const BUGS: [(Mutation, Promise, u64); 10] = [
+const BUGS: [(Mutation, Promise, u64); 11] = [
     (Mutation::SavedWithoutFiles, Promise::MailboxHasFiles, 1),
     (Mutation::FilesNotCopied, Promise::Progress, 1),
+    (Mutation::DamagedFileUnreported, Promise::MailboxHasFiles, 0),
     (Mutation::GarbageAgedByUse, Promise::UndoKeepsFiles, 46),
     (Mutation::ForeignPacksRepeated, Promise::RemovalKeepsWrites, 66),
     (Mutation::RestoreCopiesSubtotals, Promise::Counts, 1),

@@ -12,7 +12,7 @@ use crate::{
     cell::Cell,
     device::{Device, address_of},
     history::{Time, ValueId},
-    network::{MINUTE, Network, SECOND},
+    network::{MINUTE, Network, Relay, SECOND},
     world::{OWNER, RELAYS, World},
     writes::readable,
 };
@@ -50,7 +50,7 @@ pub enum Promise {
 pub struct Contents {
     vector: VersionVector,
     /// The references whose bytes it has, and since when.
-    files: BTreeMap<ValueId, u64>,
+    pub files: BTreeMap<ValueId, u64>,
     pub reported_at: u64,
 }
 
@@ -169,14 +169,7 @@ impl World {
             return Default::default();
         }
         let now = self.network.now;
-        let mut copy = Network::new(now, now, self.network.relays.clone());
-        copy.relays[relay].is_up = true;
-        let options = Options {
-            files: FileLimit::default(),
-            ..self.network.devices[OWNER].options.clone()
-        };
-        copy.devices.push(Device::new(options, [0; 32], now));
-        copy.devices[0].open(&[relay]);
+        let mut copy = self.newcomer_at(relay, self.network.relays[relay].clone(), [0; 32]);
         if let Some(owner) = &self.network.devices[OWNER].app {
             // It knows the removals that are still on their way to the relay.
             owner
@@ -216,6 +209,21 @@ impl World {
             }
         }
         (vector, files)
+    }
+
+    /// Returns a network in which a new device of the owner is about to connect to one relay.
+    pub fn newcomer_at(&self, relay: usize, state: Relay, seed: [u8; 32]) -> Network {
+        let now = self.network.now;
+        let mut network = Network::new(now, now, (0..RELAYS).map(Relay::new).collect());
+        network.relays[relay] = state;
+        network.relays[relay].is_up = true;
+        let options = Options {
+            files: FileLimit::default(),
+            ..self.network.devices[OWNER].options.clone()
+        };
+        network.devices.push(Device::new(options, seed, now));
+        network.devices[0].open(&[relay]);
+        network
     }
 
     /// Returns the times by which a device may write and hide: "by the later" of its own clock and

@@ -17,7 +17,7 @@ use crate::{
     history::History,
     network::{DAY, MINUTE, Network, Relay, SECOND},
     oracle::{Contents, Promise},
-    writes::{Backup, UndoStep},
+    writes::{Backup, UndoStep, readable},
 };
 
 /// 1 January 2030.
@@ -53,6 +53,7 @@ const KINDS: &[(&str, usize, Step)] = &[
     ("destroy the device", 1, World::destroy),
     ("stop or start a relay", 2, World::switch_relay),
     ("lose a mailbox", 1, World::lose_mailbox),
+    ("damage a file", 2, World::damage_file),
     ("back up or roll back a relay", 1, World::roll_back),
     ("add or drop a relay", 1, World::move_relays),
     ("wait for minutes", 2, World::pause),
@@ -335,6 +336,25 @@ impl World {
     fn lose_mailbox(&mut self, _: usize) {
         let relay = self.random.pick(&self.relays);
         self.replace_relay(relay, Relay::new(relay), Contents::default())
+    }
+
+    /// A file rots at a relay, and a device that never comes back tries to read it.
+    fn damage_file(&mut self, _: usize) {
+        let relay = self.random.pick(&self.relays);
+        let mut promised = self.promised[relay].clone();
+        if std::mem::take(&mut promised.files).is_empty() {
+            return;
+        }
+        let (number, file) = self.random.pick(&Vec::from_iter(self.files.clone()));
+        self.note(format!("the file {number} at relay {relay}"));
+        let damaged = self.network.relays[relay].clone();
+        damaged.mailboxes.damage_file(file.id());
+        let seed = self.random.bytes();
+        let mut visit = self.newcomer_at(relay, damaged, seed);
+        visit.update_connections();
+        visit.wait(2 * SECOND);
+        visit.call(0, readable(visit.app(0).store.files(), [(number, file)].into()));
+        self.replace_relay(relay, visit.relays.swap_remove(relay), promised)
     }
 
     fn roll_back(&mut self, _: usize) {

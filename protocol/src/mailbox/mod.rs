@@ -29,6 +29,7 @@ const LOCATE: u8 = 5;
 const FILES: u8 = 6;
 const READ: u8 = 7;
 const WRITE: u8 = 8;
+const VERIFY: u8 = 9;
 
 /// The HTTP status of a request that relies on an outdated list: "Reset Content". That is usual
 /// when several members write, and browsers would log each "409 Conflict" as an error.
@@ -171,6 +172,15 @@ pub enum Action<'a> {
         /// The number of bytes, up to [`PART_BYTES_MAX`].
         length: usize,
     },
+    /// Compares bytes of a file with the relay's checksums. Damaged bytes then count as missing.
+    Verify {
+        /// The file.
+        id: FileId,
+        /// The first byte to compare.
+        offset: u64,
+        /// The number of bytes, up to [`PART_BYTES_MAX`].
+        length: usize,
+    },
     /// Stores bytes of a file.
     Write {
         /// The file.
@@ -249,7 +259,9 @@ impl Action<'_> {
         match self {
             // A newcomer may have to find the relay that has the log.
             Self::List(..) | Self::Locate(_) => None,
-            Self::Get { .. } | Self::Read { .. } | Self::Files { all_of: None, .. } => Some(Role::Reader),
+            Self::Get { .. } | Self::Read { .. } | Self::Verify { .. } | Self::Files { all_of: None, .. } => {
+                Some(Role::Reader)
+            }
             Self::Put(_) | Self::Write { .. } | Self::Files { .. } => Some(Role::Writer),
             Self::Erase => Some(Role::Admin),
         }
@@ -289,8 +301,12 @@ impl<'a> Request<'a> {
                 ids.iter().for_each(|id| out.put(&id.0));
                 all_of.iter().for_each(|digest| out.put(&digest.0));
             }
-            Action::Read { id, offset, length } => {
-                out.byte(READ);
+            action @ (Action::Read { id, offset, length } | Action::Verify { id, offset, length }) => {
+                out.byte(if matches!(action, Action::Read { .. }) {
+                    READ
+                } else {
+                    VERIFY
+                });
                 out.put(&id.0);
                 out.varint(*offset);
                 out.varint(*length as u64);
@@ -392,11 +408,12 @@ impl<'a> Action<'a> {
                     all_of: read_digest(&mut reader)?,
                 }
             }
-            kind @ (READ | WRITE) => {
+            kind @ (READ | VERIFY | WRITE) => {
                 let (id, offset) = (FileId(reader.array()?), reader.varint()?);
                 let length = reader.length("part of a file", PART_BYTES_MAX)?;
                 match kind {
                     READ => Action::Read { id, offset, length },
+                    VERIFY => Action::Verify { id, offset, length },
                     _ => Action::Write {
                         id,
                         offset,

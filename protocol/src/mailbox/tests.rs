@@ -66,6 +66,11 @@ fn requests_round_trip() {
             total: 99,
             bytes: b"sealed",
         },
+        Action::Verify {
+            id: FileId([6; 16]),
+            offset: 7,
+            length: 300,
+        },
         Action::Get { id, offset: 70_000 },
         part(None),
         part(Some(listing)),

@@ -226,6 +226,7 @@ impl Http {
             Action::List(..) => "list",
             Action::Files { .. } => "files",
             Action::Read { .. } => "read",
+            Action::Verify { .. } => "verify",
             Action::Write { .. } => "write",
             Action::Get { .. } => "get",
             Action::Put(_) => "put",

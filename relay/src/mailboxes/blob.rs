@@ -24,6 +24,20 @@ pub(super) fn length(blob: &[Piece]) -> u64 {
     blob.iter().map(Piece::length).sum()
 }
 
+/// Returns the number of bytes before the first damaged piece.
+pub(super) fn intact_length(blob: &[Piece]) -> u64 {
+    blob.iter()
+        .take_while(|piece| !piece.is_damaged)
+        .map(Piece::length)
+        .sum()
+}
+
+pub(super) fn checksum(bytes: &[u8]) -> u64 {
+    let mut first = [0; 8];
+    blake3::Hasher::new().update(bytes).finalize_xof().fill(&mut first);
+    u64::from_le_bytes(first)
+}
+
 pub(super) fn objects(blob: &[Piece]) -> impl Iterator<Item = ObjectId> + '_ {
     blob.iter().filter_map(Piece::object)
 }
@@ -79,6 +93,12 @@ impl Blobs {
         let mut bytes = Vec::new();
         self.reader(blob, 0..u64::MAX).read_to_end(&mut bytes)?;
         Ok(bytes)
+    }
+
+    /// Reads an object. Returns `None` if it is damaged.
+    pub(super) fn read_verified(&self, piece: &Piece) -> io::Result<Option<Vec<u8>>> {
+        let bytes = self.read(std::slice::from_ref(piece))?;
+        Ok((checksum(&bytes) == piece.checksum).then_some(bytes))
     }
 
     fn open(&self, piece: Piece, range: Range<u64>) -> io::Result<Box<dyn Read + Send>> {

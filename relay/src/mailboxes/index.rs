@@ -64,6 +64,12 @@ pub(super) struct Piece {
     /// The length of the object, or 0 for bytes in the index.
     #[prost(uint64, tag = "2")]
     pub(super) object_length: u64,
+    /// The first bytes of the object's BLAKE3 hash.
+    #[prost(fixed64, tag = "3")]
+    pub(super) checksum: u64,
+    /// Whether the object is missing, or has another checksum. Only pieces of files are compared.
+    #[prost(bool, tag = "4")]
+    pub(super) is_damaged: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use gossipstore_relay_protocol::mailbox::FileId;
 use libp2p::PeerId;
 
-use super::{MailboxOptions, Payer, Refusal, Shared, sweep::sweep_one};
+use super::{MailboxOptions, Payer, Refusal, Shared, blob, sweep::sweep_one};
 use crate::{
     source::Source,
     storage::{Objects as _, memory::Memory},
@@ -53,6 +54,18 @@ impl SimulatedMailboxes {
             let _ = self.shared.update(name, "", now, |mailbox| {
                 Ok(sweep_one(&self.shared.options, mailbox, &objects)?)
             });
+        }
+    }
+
+    /// Flips a bit in each stored object of a file, as a bad disk would.
+    pub fn damage_file(&self, id: FileId) {
+        let names = Vec::from_iter(self.storage.lock().indexes.keys().copied());
+        for name in names {
+            let file = self.shared.update(name, "", 0, |mailbox| Ok(mailbox.file(id)?));
+            let damaged = Vec::from_iter(blob::objects(&file.unwrap_or_default()));
+            for (_, object, bytes) in &mut self.storage.lock().objects {
+                bytes[0] ^= u8::from(damaged.contains(object));
+            }
         }
     }
 

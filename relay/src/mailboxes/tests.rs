@@ -69,6 +69,22 @@ impl Fixture {
         self.blobs.read(&self.open().file(id).unwrap()).unwrap()
     }
 
+    /// Replaces the object of a piece of the first file, or deletes it.
+    fn set_object(&self, piece: usize, bytes: Option<&[u8]>) {
+        let Blobs { storage, name } = &self.blobs;
+        let id = self.open().file(IDS[0]).unwrap()[piece].object().unwrap();
+        storage.delete(*name, &[id]).unwrap();
+        bytes
+            .into_iter()
+            .for_each(|bytes| storage.put(*name, id, bytes.into()).unwrap());
+    }
+
+    /// Verifies the first file, and returns the length that members are told.
+    fn verify(&self) -> u64 {
+        self.update(|mailbox| mailbox.verify_file(IDS[0], 0..u64::MAX).unwrap());
+        self.open().file_lengths(&IDS).unwrap()[0]
+    }
+
     fn objects(&self) -> Vec<ObjectId> {
         let found = (0..=u8::MAX).flat_map(|first_byte| self.blobs.storage.list(first_byte).unwrap());
         found.flat_map(|(_, objects)| objects).collect()
@@ -97,6 +113,53 @@ fn a_file_grows_without_gaps() {
     assert_eq!(fixture.read(IDS[0]), b"abcde");
     assert_eq!(fixture.open().file_lengths(&IDS).unwrap(), [5, 0, 0]);
     assert_eq!(fixture.objects().len(), 1);
+}
+
+#[test]
+fn writes_of_any_length_replace_a_changed_short_or_missing_object() {
+    const PIECE: usize = 70_000;
+    let bytes = Vec::from_iter((0..3 * PIECE).map(|at| (at % 251) as u8));
+    for (piece, damage) in [Some(&bytes[1..=PIECE]), Some(&bytes[..9]), None]
+        .into_iter()
+        .enumerate()
+    {
+        for length in [30_000, PIECE, 100_000] {
+            let fixture = Fixture::new();
+            let upload = |bytes: &[u8], length: usize| {
+                for (n, part) in bytes.chunks(length).enumerate() {
+                    fixture.write(IDS[0], (n * length) as u64, part).unwrap();
+                }
+            };
+            upload(&bytes, PIECE);
+            fixture.set_object(piece, damage);
+            assert_eq!(fixture.verify(), (piece * PIECE) as u64);
+            // The writer lacks the later pieces.
+            upload(&bytes[..(piece + 1) * PIECE], length);
+            assert_eq!(fixture.verify(), bytes.len() as u64);
+            assert!(fixture.read(IDS[0]) == bytes);
+            assert_eq!(fixture.objects().len(), fixture.open().file(IDS[0]).unwrap().len());
+        }
+    }
+}
+
+#[test]
+fn a_false_report_of_damage_lets_nobody_change_a_file() {
+    let fixture = Fixture::new();
+    fixture.write(IDS[0], 0, b"abc").unwrap();
+    assert_eq!(fixture.verify(), 3);
+    fixture.write(IDS[0], 0, b"xyz").unwrap();
+    assert_eq!(fixture.read(IDS[0]), b"abc");
+}
+
+#[test]
+fn damage_during_an_upload_is_found_and_ends_when_the_object_is_restored() {
+    let fixture = Fixture::new();
+    fixture.write(IDS[0], 0, b"abc").unwrap();
+    fixture.set_object(0, Some(b"abx"));
+    fixture.write(IDS[0], 3, b"de").unwrap();
+    assert_eq!(fixture.verify(), 0);
+    fixture.set_object(0, Some(b"abc"));
+    assert_eq!(fixture.verify(), 5);
 }
 
 #[test]

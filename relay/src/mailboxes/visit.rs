@@ -60,7 +60,15 @@ impl Visit<'_> {
             Action::Read { id, offset, length } => {
                 let (file, end) = (mailbox.file(*id)?, offset.saturating_add(*length as u64));
                 let range = if end <= blob::length(&file) { *offset..end } else { 0..0 };
+                // The operator may have restored the object.
+                if blob::intact_length(&file) < range.end {
+                    mailbox.verify_file(*id, range.clone())?;
+                }
                 Ok(Content::range(&mailbox.blobs, &file, range))
+            }
+            Action::Verify { id, offset, length } => {
+                mailbox.verify_file(*id, *offset..offset.saturating_add(*length as u64))?;
+                Ok(Content::default())
             }
             Action::Write {
                 id,

@@ -4,7 +4,7 @@
 //! them, and a write rewrites only one. A file that members no longer name becomes garbage, until
 //! one names it again or it is deleted.
 
-use std::{collections::HashSet, io, mem};
+use std::{collections::HashSet, io, mem, ops::Range};
 
 use gossipstore_relay_protocol::mailbox::{FileId, NAMED_FILES_MAX};
 
@@ -12,7 +12,7 @@ use super::Mailbox;
 use crate::{
     mailboxes::{
         blob::{self, in_blocks},
-        index::{self, Blob, File, FileTable, Shard},
+        index::{self, Blob, File, FileTable, Piece, Shard},
         refusal::Refusal,
     },
     storage::ObjectId,
@@ -40,7 +40,7 @@ impl Mailbox {
             .unwrap_or_default())
     }
 
-    /// Returns the length of each file. Garbage counts as missing.
+    /// Returns the length of each file up to its first damaged byte. Garbage counts as missing.
     pub(in crate::mailboxes) fn file_lengths(&self, ids: &[FileId]) -> io::Result<Vec<u64>> {
         let mut lengths = vec![0; ids.len()];
         for (shard, positions) in self
@@ -78,6 +78,30 @@ impl Mailbox {
         Ok(lengths)
     }
 
+    /// Compares the pieces in a range of a file with their checksums, and marks the damaged ones.
+    pub(in crate::mailboxes) fn verify_file(&mut self, id: FileId, range: Range<u64>) -> io::Result<()> {
+        let shard = self.shard_of(id);
+        let mut table = self.table(shard)?;
+        let Ok(at) = find(&table, id) else { return Ok(()) };
+        let mut is_changed = false;
+        let mut start = 0;
+        for piece in &mut table[at].data {
+            if start < range.end && range.start < start + piece.length() {
+                let is_damaged = self.blobs.read_verified(piece)?.is_none();
+                if is_damaged && !piece.is_damaged {
+                    tracing::warn!(mailbox = %self.blobs.name, "a file is damaged; check the storage");
+                }
+                is_changed |= mem::replace(&mut piece.is_damaged, is_damaged) != is_damaged;
+            }
+            start += piece.length();
+        }
+        if is_changed {
+            self.set_table(shard, table)
+        } else {
+            Ok(())
+        }
+    }
+
     /// Stores the bytes that a file lacks of these. `admit` gets the present size of all files and
     /// the room that the bytes add, and may refuse them.
     pub(in crate::mailboxes) fn write_file(
@@ -99,7 +123,8 @@ impl Mailbox {
             .ok()
             .and_then(|known| bytes.get(known..))
             .unwrap_or_default();
-        if new.is_empty() && !position.is_ok_and(|at| table[at].garbage_since.is_some()) {
+        let is_repair = |file: &File| (offset..offset + bytes.len() as u64).contains(&blob::intact_length(&file.data));
+        if new.is_empty() && !position.is_ok_and(|at| table[at].garbage_since.is_some() || is_repair(&table[at])) {
             return Ok(());
         }
         if position.is_err() && self.index.shards.iter().map(|shard| shard.count).sum::<u64>() >= FILES_MAX {
@@ -119,6 +144,7 @@ impl Mailbox {
             );
             at
         });
+        self.repair(&mut table[at].data, offset, bytes)?;
         table[at].data = self.append(&table[at].data, new)?;
         table[at].garbage_since = None;
         Ok(self.set_table(shard, table)?)
@@ -151,6 +177,26 @@ impl Mailbox {
             tracing::warn!(mailbox = %self.blobs.name, "a table of files is damaged");
         }
         Ok(table.unwrap_or_default().files)
+    }
+
+    /// Replaces the first damaged bytes of a file, as far as these bytes reach. Later pieces stay,
+    /// because the writer may lack them.
+    fn repair(&mut self, data: &mut Blob, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        while let Some(at) = data.iter().position(|piece| piece.is_damaged)
+            && let Some(skipped) = blob::length(&data[..at]).checked_sub(offset)
+            && skipped < bytes.len() as u64
+        {
+            let count = data[at].length().min(bytes.len() as u64 - skipped);
+            let repaired = self.append(&data[..at], &bytes[skipped as usize..][..count as usize])?;
+            let hole = (count < data[at].length()).then(|| Piece {
+                object_length: data[at].length() - count,
+                is_damaged: true,
+                ..Piece::default()
+            });
+            self.drop_blob(&data[at..=at]);
+            data.splice(..=at, repaired.into_iter().chain(hole));
+        }
+        Ok(())
     }
 
     fn set_table(&mut self, at: usize, files: Vec<File>) -> io::Result<()> {
@@ -195,6 +241,6 @@ fn fill_lengths(table: &[File], ids: &[FileId], positions: &[usize], lengths: &m
         let file = find(table, ids[position]).ok().map(|at| &table[at]);
         lengths[position] = file
             .filter(|file| file.garbage_since.is_none())
-            .map_or(0, |file| blob::length(&file.data));
+            .map_or(0, |file| blob::intact_length(&file.data));
     }
 }

@@ -227,7 +227,7 @@ impl Mailbox {
         self.inline_budget -= bytes.len();
         Ok(Vec::from_iter((!bytes.is_empty()).then(|| Piece {
             bytes: bytes.into(),
-            object_length: 0,
+            ..Piece::default()
         })))
     }
 
@@ -236,14 +236,20 @@ impl Mailbox {
         if bytes.is_empty() {
             return Ok(blob.into());
         }
-        let is_short = blob.last().is_some_and(|piece| piece.length() < PIECE_BYTES_MIN);
-        let (kept, rewritten) = blob.split_at(blob.len() - usize::from(is_short));
-        let mut object = self.blobs.read(rewritten)?;
+        // A damaged piece stays apart. A new checksum would hide its damage.
+        let short = match blob.last() {
+            Some(piece) if piece.length() < PIECE_BYTES_MIN => self.blobs.read_verified(piece)?,
+            _ => None,
+        };
+        let (kept, rewritten) = blob.split_at(blob.len() - usize::from(short.is_some()));
+        let mut object = short.unwrap_or_default();
         object.extend_from_slice(bytes);
         let id = ObjectId::random()?;
         let piece = Piece {
             bytes: id.0.into(),
             object_length: object.len() as u64,
+            checksum: blob::checksum(&object),
+            is_damaged: false,
         };
         self.blobs.storage.put(self.blobs.name, id, object)?;
         self.drop_blob(rewritten);
