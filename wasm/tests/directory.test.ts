@@ -1,6 +1,6 @@
 /** Stores in a directory, for Node processes. */
 import { execFileSync } from 'node:child_process';
-import { cpSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { GossipStore } from '@gossipstore/core';
 import { connect } from '@gossipstore/core/testing';
@@ -201,4 +201,33 @@ it('lists a store whose marker is damaged', async () => {
   visit();
   writeFileSync(join(directory, 'a%2Fb', 'GOSSIPSTORE'), '');
   expect(await GossipStore.list({ storage: { directory } })).toMatchObject([{ name: 'a/b', pending: 1 }]);
+});
+
+describe.each([1, 3])('after %i visits', (visits) => {
+  const flip = (at: number) => (log: Uint8Array) => log.map((byte, i) => byte ^ Number(i === at));
+  it.each([
+    ['a wrong bit', flip(20)],
+    ['a wrong length', flip(5)],
+    ['no end', (log: Uint8Array) => log.subarray(0, -1)],
+    ['no bytes', () => new Uint8Array()],
+  ])('a log with %s is reported until the loss is accepted', async (_, damage) => {
+    const storage = { directory };
+    const reopen = () => GossipStore.open('notes', { storage, relays: [] });
+    for (let n = 0; n < visits; n += 1) {
+      const store = await reopen();
+      await store.set(`visit ${n}`, n);
+      await store.close();
+    }
+    const folder = join(directory, 'notes');
+    const log = join(folder, readdirSync(folder).find((name) => name.endsWith('.log')) as string);
+    writeFileSync(log, damage(readFileSync(log)));
+
+    const failed = [{ name: 'notes', reason: expect.stringContaining('the latest writes are lost') }];
+    expect(await GossipStore.upload({ storage })).toEqual({ uploaded: [], failed });
+    await failure('StorageUnreadable', reopen);
+    rmSync(join(folder, 'WRITES'));
+    const store = await reopen();
+    expect(store.size).toBeGreaterThanOrEqual(visits - 1);
+    await store.close();
+  });
 });

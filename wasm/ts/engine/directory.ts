@@ -5,7 +5,7 @@
 import { invalidOptions } from '../check.js';
 import { isStore, prepareFolder, removeFolder } from './folder.js';
 import type { Failure } from './host.js';
-import { type Level, LevelRecords } from './level-records.js';
+import { type Level, LevelRecords, readWriteCount } from './level-records.js';
 import { importOnServer } from './server.js';
 
 /** A map from byte keys to byte records, in the order of the keys. */
@@ -38,7 +38,13 @@ const LOCKED = 'another process has the store open; end that first';
 export async function openDirectory(path: string, store: string): Promise<RecordStore> {
   // The same store may be closing in this process.
   await openDatabases.get(path);
-  return toRecordStore(path, await openLevel(path, store));
+  const level = await openLevel(path, store);
+  try {
+    return toRecordStore(path, level, await readWriteCount(level, path));
+  } catch (error) {
+    await level.close();
+    throw unreadable(path, error);
+  }
 }
 
 async function openLevel(path: string, store: string): Promise<Level> {
@@ -51,10 +57,7 @@ async function openLevel(path: string, store: string): Promise<Level> {
   try {
     await level.open();
   } catch (error) {
-    const { cause = error } = error as { cause?: unknown };
-    const { code, message } = cause as { code?: string; message: string };
-    const reason = code === 'LEVEL_LOCKED' ? LOCKED : message;
-    throw { code: 'StorageUnreadable', message: `${path} cannot be opened: ${reason}` } satisfies Failure;
+    throw unreadable(path, error);
   }
   return level;
 }
@@ -77,11 +80,18 @@ export async function removeDirectory(path: string, store: string): Promise<void
   await removeFolder(path);
 }
 
-function toRecordStore(path: string, level: Level): RecordStore {
+function toRecordStore(path: string, level: Level, writeCount: number): RecordStore {
   let resolveClosed = () => {};
   openDatabases.set(path, new Promise<void>((resolve) => (resolveClosed = resolve)));
-  return new LevelRecords(level, path, () => {
+  return new LevelRecords(level, path, writeCount, () => {
     openDatabases.delete(path);
     resolveClosed();
   });
+}
+
+function unreadable(path: string, error: unknown): Failure {
+  const { cause = error } = error as { cause?: unknown };
+  const { code, message } = cause as { code?: string; message: string };
+  const reason = code === 'LEVEL_LOCKED' ? LOCKED : message;
+  return { code: 'StorageUnreadable', message: `${path} cannot be opened: ${reason}` };
 }

@@ -26,6 +26,9 @@ interface NodeModules {
 /** The file that marks a folder as a store. It contains the store's name. */
 const MARKER = 'GOSSIPSTORE';
 
+/** The file with the least number of writes that the database must have. */
+const WRITE_COUNT = 'WRITES';
+
 /** Only the owner may enter the folder, because it contains the store secret. */
 const PRIVATE_MODE = 0o700;
 
@@ -87,6 +90,26 @@ export async function prepareFolder(folder: string, store: string): Promise<void
   await writeFile(join(folder, MARKER), store, { flush: true }).catch(unusable(folder));
 }
 
+/** Records the number of durable writes. A file that lags behind causes no error. */
+export async function saveWriteCount(folder: string, digits: Uint8Array): Promise<void> {
+  const { join, writeFile } = await importNode();
+  const write = (flag: string) => writeFile(join(folder, WRITE_COUNT), digits, { flag });
+  // The number never gets shorter, and truncating would make ext4 flush the file.
+  await write('r+')
+    .catch(() => write('wx'))
+    .catch(() => {});
+}
+
+/** Rejects if more writes were durable than the database has. */
+export async function checkWriteCount(folder: string, count: number): Promise<void> {
+  const { join, readFile } = await importNode();
+  const file = join(folder, WRITE_COUNT);
+  if (Number(await readFile(file, 'utf8').catch(() => 0)) > count) {
+    const remedy = `put back a copy of the folder, or delete ${file} to go on with the rest`;
+    throw new Error(`its files are damaged, and the latest writes are lost; ${remedy}`);
+  }
+}
+
 /** Rejects if LevelDB has no room for a copy of its log and its manifest. */
 export async function checkRoomForLog(folder: string): Promise<void> {
   const { join, randomBytes, rm, stat, writeFile } = await importNode();
@@ -143,11 +166,15 @@ function unusable(path: string): (cause: Error) => never {
   };
 }
 
+let imported: NodeModules | undefined;
+
 async function importNode(): Promise<NodeModules> {
+  if (imported) return imported;
   const modules = await Promise.all(
     ['crypto', 'path', 'fs/promises'].map((name) => importOnServer(`node:${name}`)),
   ).catch((cause) => {
     throw invalidOptions('open', '`storage: { directory }` needs Node; leave it out in a browser', { cause });
   });
-  return Object.assign({}, ...modules);
+  imported = Object.assign({}, ...modules) as NodeModules;
+  return imported;
 }

@@ -4,8 +4,11 @@
  * A failed write may leave half a record at the end of the log. LevelDB 1.20 would append later
  * writes behind it, and drop all of them at the next opening. So the database is opened again
  * before the next write, which begins a new log.
+ *
+ * LevelDB also drops a damaged log without an error. So the number of writes is kept both in the
+ * database and in a file beside it.
  */
-import { checkRoomForLog } from './folder.js';
+import { checkRoomForLog, checkWriteCount, saveWriteCount } from './folder.js';
 
 /** The part of `classic-level` that is used here. */
 export interface Level {
@@ -23,28 +26,41 @@ type Entry = [key: Uint8Array, record: Uint8Array];
 /** LevelDB reports only the system's text of an error. */
 const NO_SPACE = /no space left|quota exceeded|not enough space/i;
 
+/** The key of the number of writes. It sorts before all keys of the engine. */
+const WRITE_COUNT_KEY = new Uint8Array();
+
+/** Returns the number of writes in a database. Rejects if it has lost some. */
+export async function readWriteCount(level: Level, path: string): Promise<number> {
+  const count = Number(new TextDecoder().decode(await level.get(WRITE_COUNT_KEY)));
+  await checkWriteCount(path, count);
+  return count;
+}
+
 /** Implements `RecordStore`. */
 export class LevelRecords {
   readonly #level: Level;
   readonly #path: string;
   readonly #onClosed: () => void;
+  #writeCount: number;
+  #savingCount = Promise.resolve();
   #hasFailed = false;
   /** Reads wait for a reopening, and that waits for the earlier reads. */
   #reopening: Promise<unknown> = Promise.resolve();
   readonly #reads = new Set<Promise<unknown>>();
 
-  constructor(level: Level, path: string, onClosed: () => void) {
+  constructor(level: Level, path: string, writeCount: number, onClosed: () => void) {
+    this.#writeCount = writeCount;
     this.#level = level;
     this.#path = path;
     this.#onClosed = onClosed;
   }
 
   read(after: Uint8Array | undefined, bytes: number): Promise<Entry[]> {
-    return this.#scan(after ? { gt: after } : {}, bytes);
+    return this.#scan({ gt: after ?? WRITE_COUNT_KEY }, bytes);
   }
 
   async last(upto: Uint8Array): Promise<Entry | undefined> {
-    return (await this.#scan({ lte: upto, reverse: true }, 1))[0];
+    return (await this.#scan({ gt: WRITE_COUNT_KEY, lte: upto, reverse: true }, 1))[0];
   }
 
   async write(
@@ -57,7 +73,11 @@ export class LevelRecords {
       if (guard && (await this.#level.get(guard)) !== undefined) return false;
       const toOperation = (key: Uint8Array, i: number) =>
         values[i] ? { type: 'put', key, value: values[i] } : { type: 'del', key };
-      await this.#level.batch(keys.map(toOperation), { sync: true });
+      const count = new TextEncoder().encode(String(++this.#writeCount));
+      const operations = [...keys.map(toOperation), { type: 'put', key: WRITE_COUNT_KEY, value: count }];
+      await this.#level.batch(operations, { sync: true });
+      this.#savingCount = saveWriteCount(this.#path, count);
+      await this.#savingCount;
       return true;
     } catch (error) {
       this.#hasFailed = true;
@@ -67,7 +87,10 @@ export class LevelRecords {
   }
 
   close(): void {
-    this.#reopening.then(() => this.#level.close()).then(this.#onClosed, this.#onClosed);
+    this.#reopening
+      .then(() => this.#level.close())
+      .then(() => this.#savingCount)
+      .then(this.#onClosed, this.#onClosed);
   }
 
   async #reopen(): Promise<void> {
