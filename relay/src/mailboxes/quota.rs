@@ -32,7 +32,7 @@ pub(super) struct Growth {
     pub(super) added: u64,
     /// The bytes that the new ones replace, or may replace when their upload ends.
     pub(super) credit: u64,
-    /// Whether the mailbox shrinks. That is allowed to a subject above its quota.
+    /// Whether the mailbox does not grow. That is allowed above its limit and that of the subject.
     pub(super) is_exempt: bool,
 }
 
@@ -71,7 +71,7 @@ impl Quota {
             total_bytes,
             ..
         } = self.options;
-        if growth.mailbox > max {
+        if growth.mailbox > max && !growth.is_exempt {
             return Err(Refusal::MailboxFull { max });
         }
         self.check_subject(growth, payer)?;

@@ -289,6 +289,22 @@ async fn a_full_mailbox_can_be_merged() {
 }
 
 #[tokio::test]
+async fn a_mailbox_above_a_lowered_limit_takes_a_new_key_pack() {
+    let data = tempfile::tempdir().unwrap();
+    let relay = RelayProcess::with_data(data.path(), &[]);
+    let mailbox = Mailbox::at(&relay, 1).await;
+    for pack in 1..30 {
+        mailbox.put(pack, None, &[]).await.unwrap();
+    }
+    mailbox.put_whole(30, &[], b"keys", b"").await;
+    drop(relay);
+    let relay = RelayProcess::with_data(data.path(), &["--max-mailbox-mib", "1"]);
+    let mailbox = Mailbox::at(&relay, 1).await;
+    mailbox.put_whole(31, &[30], b"new keys", b"").await;
+    assert_eq!(mailbox.put(32, None, &[31]).await, Err(Some(507)));
+}
+
+#[tokio::test]
 async fn replaced_packs_take_no_more_room_than_a_mailbox() {
     let data = tempfile::tempdir().unwrap();
     let relay = RelayProcess::with_data(data.path(), &["--max-mailbox-mib", "1"]);
