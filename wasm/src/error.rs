@@ -71,7 +71,7 @@ impl From<CommandError> for Failure {
             CommandError::TooManyAuthors => "TooManyAuthors",
             CommandError::ReadOnly => "ReadOnly",
             CommandError::Removed => "Removed",
-            CommandError::NotACounter { .. } => "NotACounter",
+            CommandError::NotACounter { .. } | CommandError::NotAnInteger { .. } => "NotACounter",
             CommandError::CounterOverflow { .. } => "CounterOverflow",
             CommandError::Changed { .. } => "TransactionConflict",
             CommandError::NotDurable(failure) | CommandError::StorageFails(failure) => storage_code(failure),

@@ -271,3 +271,13 @@ it.each<[string, (cards: Awaited<ReturnType<typeof person>>['cards']) => unknown
   await failure('InvalidOptions', () => call(ada.cards));
   expect(await ada.cards.find()).toMatchObject([{ title: 'milk' }]);
 });
+
+it.each(['chosen', 'default'])('an upsert of the %s value wins over a later seed', async (title) => {
+  const { ada, ben, sync } = await two({}, { defaults: { title: 'default' } });
+  await ada.cards.upsert('settings', { title });
+  await skipTime();
+  await ben.cards.insertMany([['settings', { title: 'seed', done: true }]]);
+  await sync();
+  const row = await ben.cards.get('settings');
+  expect([row?.title, row?.done, row?.conflicts]).toEqual([title, true, {}]);
+});

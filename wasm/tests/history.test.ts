@@ -156,3 +156,18 @@ describe('of rows', () => {
     expect(await ada.cards.get('new')).toMatchObject({ title: 'Ben' });
   });
 });
+
+it('shows the default again after undoing any three sets, removals and increments', async () => {
+  const { store, cards } = await person({ defaults: { likes: 5 } });
+  const changes = [7, undefined, increment(1)];
+  const orders = changes.flatMap((a) => changes.flatMap((b) => changes.map((c) => [a, b, c])));
+  for (const [n, order] of orders.entries()) {
+    await cards.insertMany([[`${n}`, {}]]);
+    for (const likes of order) {
+      await skipTime();
+      await cards.update(`${n}`, { likes } as never);
+    }
+    for (const _ of order) await store.undo();
+    expect((await cards.get(`${n}`))?.likes, `order ${n}`).toBe(5);
+  }
+});

@@ -71,6 +71,11 @@ pub enum CommandError {
         /// The key, or the name of the field.
         key: Key,
     },
+    /// A field that is incremented holds no integer. Nothing was changed.
+    NotAnInteger {
+        /// The name of the field.
+        field: Key,
+    },
     /// The author's subtotal of a counter would leave the range of an `i64`, or a field that of
     /// ±(2^53 - 1). Nothing was changed.
     CounterOverflow {
@@ -144,6 +149,7 @@ impl fmt::Display for CommandError {
                 f,
                 "\"{key}\" holds a value that is not a counter; delete it first, or count under another name"
             ),
+            Self::NotAnInteger { field } => write!(f, "the field \"{field}\" holds no integer; set it to one first"),
             Self::TooManyAuthors => write!(
                 f,
                 "the store has had {} authors, one for each opening that wrote, which is the maximum; copy the data to a new store",

@@ -142,7 +142,7 @@ fn an_operation_that_fails_spares_the_others_unless_the_batch_is_atomic() {
     let failures = execute(&mut ann, batch).expect("the batch is executed").failures;
     assert_eq!(
         failures,
-        [(0, missing), (2, CommandError::NotACounter { key: "title".into() })]
+        [(0, missing), (2, CommandError::NotAnInteger { field: "title".into() })]
     );
     assert_eq!(values(&ann, "a"), [1.into()]);
 }

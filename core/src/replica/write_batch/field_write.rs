@@ -135,8 +135,12 @@ impl FieldWriter<'_> {
         if amount == 0 && !is_missing {
             return Ok(());
         }
-        if is_missing && shown != 0 {
-            changes.put(self.row.start(&self.change.field), &counter::encode(shown));
+        // Also below a value: if that is undone, the subtotals stay and would hide the default.
+        let start = self.row.start(&self.change.field);
+        let needs_start = is_missing || !self.field.whole.is_empty() && self.field.siblings(&start).is_empty();
+        let default = self.change.default.as_deref().and_then(counter::decode);
+        if let Some(default) = default.filter(|default| needs_start && *default != 0) {
+            changes.put(start, &counter::encode(default));
         }
         add_to_subtotal(
             &self.field,
@@ -214,7 +218,7 @@ impl FieldWriter<'_> {
                     field,
                     expected: "a Set",
                 },
-                _ => CommandError::NotACounter { key: field },
+                _ => CommandError::NotAnInteger { field },
             });
         }
         Ok((Some(shown.to_vec()), stored.is_none()))

@@ -12,7 +12,6 @@ use crate::{
     files::Reference,
     limits::KEY_BYTES_MAX,
     mutation::Mutation,
-    ordered,
     rows::{
         self, Fields, ROW_BYTES_MAX, RowKey, RowVersion,
         cbor::{self, Pair, UNDEFINED},
@@ -30,7 +29,7 @@ pub enum RowAction {
     Insert(Value),
     /// Changes fields. Fails with [`CommandError::NoSuchRow`] if the row does not exist.
     Update(Vec<FieldChange>),
-    /// Like [`Self::Update`], but creates a missing row with the values that are set.
+    /// Like [`Self::Update`], but first creates a missing row, without initial values.
     Upsert(Vec<FieldChange>),
     /// Deletes the row. With a version, entries of others that it does not cover stay.
     Delete(Option<RowVersion>),
@@ -50,19 +49,17 @@ pub(super) fn apply(
         RowAction::Update(changes) | RowAction::Upsert(changes) if exists => update(draft, row, changes, writer),
         RowAction::Update(_) => Err(CommandError::NoSuchRow { row: row.clone() }),
         RowAction::Upsert(changes) => {
-            let values = changes.iter().filter_map(|change| match &change.operation {
-                FieldOperation::Set(value) | FieldOperation::Keep(value) => {
-                    Some((cbor::encode_text(&change.field), value))
+            // The values are updates, so they win over those of a concurrent insert. That needs an
+            // entry also for a value that equals the default.
+            let mut changes = changes.clone();
+            for change in &mut changes {
+                if let FieldOperation::Set(value) | FieldOperation::Keep(value) = &change.operation {
+                    change.default.take_if(|default| default == value);
                 }
-                _ => None,
-            });
-            let values: Vec<_> = values.collect();
-            let mut fields: Vec<Pair<'_>> = values.iter().map(|(name, value)| (&name[..], &value[..])).collect();
-            ordered::sort(&mut fields);
+            }
             let mut inserted = draft.clone();
-            insert(&mut inserted, row, &fields, writer)?;
-            // Updates that were concurrent with a delete would win over the initial values.
-            update(&mut inserted, row, changes, writer)?;
+            insert(&mut inserted, row, &[], writer)?;
+            update(&mut inserted, row, &changes, writer)?;
             *draft = inserted;
             Ok(())
         }
