@@ -78,6 +78,8 @@ it.each([
   { limit: Number.NaN },
   { reverse: 'yes' },
   { after: 'r' },
+  { after: { id: 'r' }, orderBy: 'any' },
+  { after: { id: 'r', any: new Date(0).toJSON() }, orderBy: 'any' },
   { filter: {} },
   { filter: async () => false },
   { where: { likes: { in: [1] } } },

@@ -66,6 +66,8 @@ const FOREIGN_OPERATORS = [
   'between',
 ];
 
+const JSON_DATE = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/;
+
 /** A field of an index. */
 interface Column {
   readonly field: string;
@@ -112,6 +114,7 @@ export class Query {
       throw invalidOptions(method, '`after` has no id; pass the last row of the previous page');
     // The row may show a computed value, and the index has the stored one.
     const cell = format.cellOf(after);
+    if (!cell && orderBy !== 'id') checkCopiedRow(method, after, orderBy);
     const order = orderBy === 'id' ? '' : sortKey(cell ? this.#columns.at(-1)?.valueIn(cell) : value);
     const position = prefix + order + idKey(id);
     if (this.reverse && position < this.#until) this.#until = position;
@@ -168,6 +171,17 @@ export function indexRequest(collection: string, format: RowFormat, names: reado
     select: 'count',
     isDeclared: true,
   };
+}
+
+/** Refuses an `after` that no read has returned, if its position is in doubt. */
+function checkCopiedRow(method: string, row: Record<string, unknown>, orderBy: string): void {
+  const remedy = 'pass the row that `find` or `get(id)` returns';
+  const value = row[orderBy];
+  // A copy of a whole row may lack the field because the row does.
+  if (!(orderBy in row || 'conflicts' in row))
+    throw invalidOptions(method, `\`after\` has no \`${orderBy}\`; ${remedy}`);
+  if (typeof value === 'string' && JSON_DATE.test(value))
+    throw invalidOptions(method, `\`after.${orderBy}\` may be a date that JSON has turned into text; ${remedy}`);
 }
 
 /** Returns the columns of an index. The last name is that of the order, where `id` needs none. */
