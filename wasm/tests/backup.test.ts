@@ -5,6 +5,7 @@
 import { GossipStore, increment, type StoredFile } from '@gossipstore/core';
 import { vector } from '@gossipstore/core/inspect';
 import { describe, expect, it } from 'vitest';
+import { skipTime } from './cards.js';
 import { collect, conflict, failure, meet, member, open } from './store.js';
 
 it('restores entries, counters and conflicts under another name', async () => {
@@ -155,4 +156,20 @@ it('names the files that an export cannot get', async () => {
     await ada.export({ files: false }),
   ];
   expect([missing, backups.every(({ size }) => size < 1_000)]).toEqual([['a.txt'], true]);
+});
+
+it('gives restored rows their times back', async () => {
+  const store = await open();
+  const rows = store.collection('rows');
+  const times = async () => (await rows.find({ orderBy: 'updatedAt' })).map(({ id, updatedAt }) => [id, updatedAt]);
+  for (const id of 'cab') {
+    await rows.upsert(id, { text: id });
+    await skipTime();
+  }
+  const before = await times();
+  const backup = await store.export();
+  await rows.deleteMany(['a', 'c']);
+  await rows.update('b', { text: 'changed' });
+  await store.restore(backup);
+  expect(await times()).toEqual(before);
 });

@@ -4,11 +4,14 @@
 
 use alloc::{sync::Arc, vec::Vec};
 
-use super::{Operation, Replica, WriteBatch, write_batch::reads_same};
+use super::{
+    Operation, Replica, WriteBatch,
+    write_batch::{reads_same, restored_time},
+};
 use crate::{
     causality::{Entry, Key, VersionVector, counter},
     mutation::{Mutated, Mutation},
-    ordered,
+    ordered::{self, OrderedMap},
     rows::{self, Fields, Part, Place, RowKey, Subtotal},
     store::{Scan, Store},
 };
@@ -73,10 +76,12 @@ impl Restore {
         self.restored
     }
 
-    /// Compares the next keys. Returns the batch that makes them equal, which may be empty, or
-    /// `None` after the last key. A batch never splits a row.
-    pub fn next_batch(&mut self, replica: &Replica) -> Option<WriteBatch> {
-        let (store, mut operations) = (replica.store(), Vec::new());
+    /// Compares the next keys. Returns the batches that make them equal, in any order, or `None`
+    /// after the last key. A batch never splits a row.
+    pub fn next_batches(&mut self, replica: &Replica) -> Option<Vec<WriteBatch>> {
+        let store = replica.store();
+        // A transaction has one timestamp, and each row gets its own back.
+        let mut by_time = OrderedMap::<_, Vec<_>>::new();
         let (mut count, mut bytes) = (0, 0);
         while count < ENTRIES_PER_SLICE && bytes < BYTES_PER_SLICE {
             let scan = Scan {
@@ -102,9 +107,10 @@ impl Restore {
             let is_seen = present.iter().all(|entry| self.seen.covers(&entry.dot));
             self.restored.written += u64::from(is_seen && exists(&wanted));
             self.restored.deleted += u64::from(is_seen && exists(&present) && !exists(&wanted));
+            let operations = by_time.entry(restored_time(&wanted)).or_default();
             operations.push(Operation::Rewrite(unit, wanted, Arc::clone(&self.seen)));
         }
-        (count > 0).then(|| WriteBatch::atomic(operations))
+        (count > 0).then(|| by_time.into_values().map(WriteBatch::atomic).collect())
     }
 
     /// Returns the entries that make a plain key or a row read like the backup.

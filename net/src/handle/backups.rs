@@ -151,15 +151,17 @@ impl Handle {
             if is_behind && !handle.replica.mutated().is(Mutation::RestoreBeforeMerge) {
                 let (backup, _) = import::read(file, &handle.replica).await?;
                 let mut dry_run = begin(backup);
-                while handle.read(|replica| dry_run.next_batch(replica)).is_some() {
+                while handle.read(|replica| dry_run.next_batches(replica)).is_some() {
                     yield_now.wait().await;
                 }
                 restored = Some(dry_run.restored());
                 import::merge(&handle.replica, dry_run.into_backup()).await?;
             }
-            while let Some(batch) = handle.read(|replica| restore.next_batch(replica)) {
-                if !batch.operations.is_empty() {
-                    handle.write(batch).await?;
+            while let Some(batches) = handle.read(|replica| restore.next_batches(replica)) {
+                // A rewrite compares hashes, so it needs no value from the storage.
+                let writes = Vec::from_iter(batches.into_iter().map(|batch| handle.submit(batch, None).1));
+                for durable in writes {
+                    durable.await?;
                 }
                 yield_now.wait().await;
             }

@@ -25,7 +25,7 @@ pub use field_write::{FieldChange, FieldOperation, Seen};
 pub use key_write::Write;
 pub(super) use plan::{Plan, PlannedEvent};
 pub(super) use planner::Planner;
-pub(super) use rewrite::reads_same;
+pub(super) use rewrite::{reads_same, restored_time};
 pub use row_write::RowAction;
 
 use super::CommandError;

@@ -25,8 +25,8 @@ pub(in crate::replica) struct Plan {
     time: Option<Timestamp>,
     /// The transaction must be later than this timestamp: that of the latest entry of its rows.
     later_than: Option<Hlc>,
-    /// The timestamp of an undo that puts entries back: that of the latest of them. So they do not
-    /// win over the later writes of others.
+    /// The timestamp of an undo or a restore that puts entries back: that of the latest of them. So
+    /// they do not win over the later writes of others.
     restored_at: Option<Hlc>,
 }
 

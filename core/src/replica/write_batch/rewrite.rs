@@ -8,10 +8,11 @@ use super::{
     key_write,
 };
 use crate::{
-    causality::{Entry, Key, Kind, VersionVector, counter::Sum},
+    causality::{Entry, Key, Kind, VersionVector, counter::Sum, is_reserved},
     mutation::Mutation,
     ordered,
     rows::{RowKey, siblings_in},
+    time::Hlc,
 };
 
 /// `wanted` are the backup's entries, in the order of [`crate::rows::entries_of`].
@@ -40,10 +41,11 @@ pub(super) fn apply(
         return Ok(());
     }
     let mut changes = Changes::default();
+    let time = restored_time(wanted);
     for key in keys {
         let (present, wanted) = (draft.siblings(key), siblings_in(wanted, key));
         if present.iter().all(is_seen) && !reads_same(present, wanted) {
-            rewrite_key(key, present, wanted, writer, &mut changes)?;
+            rewrite_key(key, present, wanted, time, writer, &mut changes)?;
         }
     }
     draft.is_restored = true;
@@ -51,10 +53,18 @@ pub(super) fn apply(
     Ok(())
 }
 
+/// Returns the timestamp of the copies of these entries. A row keeps its time. A plain value gets a
+/// new one, because it has to win over the subtotals that stay beside it.
+pub(in crate::replica) fn restored_time(wanted: &[Entry]) -> Hlc {
+    let of_row = wanted.iter().filter(|entry| is_reserved(&entry.key));
+    of_row.map(|entry| entry.hlc).max().unwrap_or(NOW)
+}
+
 fn rewrite_key(
     key: &Key,
     present: &[Entry],
     wanted: &[Entry],
+    time: Hlc,
     writer: &Writer<'_>,
     changes: &mut Changes,
 ) -> Result<(), CommandError> {
@@ -69,7 +79,7 @@ fn rewrite_key(
     // Backwards, because of entries with one timestamp the later one has the higher rank.
     for entry in wanted.iter().rev() {
         if entry.kind == Kind::Value {
-            changes.put_as(key.clone(), entry.value.clone(), Kind::Value, NOW, entry.expires);
+            changes.put_as(key.clone(), entry.value.clone(), Kind::Value, time, entry.expires);
         } else if is_first_counter(wanted, entry)
             && let Some(amount) = difference.take()
         {

@@ -39,8 +39,10 @@ pub(super) fn run(seed: u64, bug: Option<Mutation>) -> Result<(), String> {
         world.settle();
         expected[0] = format!("{:?}", [b"concurrent"]);
     }
-    while let Some(batch) = restore.next_batch(&world.devices[0].driver.replica) {
-        rows::execute(&mut world.devices[0].driver, batch).map_err(|error| error.to_string())?;
+    while let Some(batches) = restore.next_batches(&world.devices[0].driver.replica) {
+        for batch in batches {
+            rows::execute(&mut world.devices[0].driver, batch).map_err(|error| error.to_string())?;
+        }
     }
     world.settle();
     for device in &mut world.devices {
@@ -55,8 +57,8 @@ pub(super) fn run(seed: u64, bug: Option<Mutation>) -> Result<(), String> {
         }
     }
     let replica = &world.devices[0].driver.replica;
-    let again = Restore::new(replica, backup(), false).next_batch(replica);
-    let is_done = is_disturbed || again.is_none_or(|batch| batch.operations.is_empty());
+    let again = Restore::new(replica, backup(), false).next_batches(replica);
+    let is_done = is_disturbed || again.is_none_or(|batches| batches.is_empty());
     is_done.then_some(()).ok_or("a second restore writes again".into())
 }
 
