@@ -147,6 +147,8 @@ pub enum Mutation {
     GarbageAgedByUse,
     /// A pack of a few new events replaces the packs of other members.
     ForeignPacksRepeated,
+    /// An admin does not announce a removal to the mailboxes.
+    RemovalWithoutNotice,
     /// A restore replaces the subtotals of a row by those of the backup.
     RestoreCopiesSubtotals,
     /// A restore ignores that events of its backup have yet to arrive.

@@ -3,9 +3,10 @@
 //!
 //! ```text
 //! offer = count, count x id, length, operations
-//! head  = flags (1), time, digest of the log (16), [length, the relay's peer id], [offer]
+//! head  = flags (1), time, digest of the log (16), [length, the relay's peer id], [offer],
+//!         [count, count x writer (16)]
 //! flags   1 the list is unchanged   2 the mailbox has files   4 the request is denied, and the
-//!         peer id follows   8 an offer follows
+//!         peer id follows   8 an offer follows   16 writers under notice follow
 //! ```
 
 use alloc::vec::Vec;
@@ -14,7 +15,9 @@ pub use crate::log_offer::LogOffer;
 use crate::{
     bytes::{DecodeError, Reader, Writer as _},
     mailbox::{Request, RequestSignature},
-    members::{Body, Credential, Log, LogDigest, LogError, Role, Sender, read_operations},
+    members::{
+        Body, Credential, Identity, Log, LogDigest, LogError, MEMBERS_MAX, OperationId, Role, Sender, read_operations,
+    },
 };
 
 /// By how many seconds the time of a request may differ from the relay's. That limits replays.
@@ -39,6 +42,8 @@ pub struct ListHead<'a> {
     pub denied_by: Option<&'a [u8]>,
     /// The answer to an offer.
     pub offer: Option<LogOffer<'a>>,
+    /// The writers whose removal an admin has announced; up to [`MEMBERS_MAX`].
+    pub under_notice: Vec<Identity>,
 }
 
 impl<'a> ListHead<'a> {
@@ -49,6 +54,7 @@ impl<'a> ListHead<'a> {
             self.has_files,
             self.denied_by.is_some(),
             self.offer.is_some(),
+            !self.under_notice.is_empty(),
         ];
         let mut out = Vec::from([flags.iter().rev().fold(0, |byte, flag| byte << 1 | u8::from(*flag))]);
         out.varint(self.time);
@@ -58,6 +64,10 @@ impl<'a> ListHead<'a> {
             out.put(peer);
         }
         self.offer.iter().for_each(|offer| offer.write(&mut out));
+        if !self.under_notice.is_empty() {
+            out.varint(self.under_notice.len() as u64);
+            self.under_notice.iter().for_each(|writer| out.put(&writer.0));
+        }
         out
     }
 
@@ -83,6 +93,12 @@ impl<'a> ListHead<'a> {
                 ),
             },
             offer: (flags & 8 != 0).then(|| LogOffer::read(&mut reader)).transpose()?,
+            under_notice: match flags & 16 {
+                0 => Vec::new(),
+                _ => (0..reader.length("notices", MEMBERS_MAX)?)
+                    .map(|_| reader.array().map(OperationId))
+                    .collect::<Result<_, _>>()?,
+            },
         };
         Ok((head, reader.rest()))
     }

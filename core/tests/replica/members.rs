@@ -160,6 +160,7 @@ fn a_flood_of_names_changes_a_log_seldom_and_holds_up_no_visit() {
         operations,
     });
     let head = ListHead {
+        under_notice: Vec::new(),
         is_unchanged: false,
         has_files: false,
         time: 0,

@@ -3,7 +3,13 @@
 use std::{pin::pin, sync::Arc, time::Duration};
 
 use futures::future::{Either, select};
-use gossipstore_core::{files::Reference, mailbox::Action, membership::PackHash, mutation::Mutation};
+use gossipstore_core::{
+    files::Reference,
+    id::MemberId,
+    mailbox::Action,
+    membership::{PackHash, Role},
+    mutation::Mutation,
+};
 
 use super::client::Client;
 use crate::{replica::mailboxes::ConnectedMailbox, storage::Pending};
@@ -43,13 +49,27 @@ impl ConnectedMailbox for Client {
         })
     }
 
-    fn valid_packs(&self) -> Pending<Option<Vec<PackHash>>> {
+    fn valid_packs(&self, demoted: Option<MemberId>) -> Pending<Option<Vec<PackHash>>> {
         let client = self.clone();
         Box::pin(async move {
             let previous = client.visits().packs.as_deref().cloned();
-            let listed = client.list(previous).await.ok()?;
-            // The member may replace these packs before the relay knows of the change. Then this
-            // device uploads their events again.
+            let mut listed = client.list(previous).await.ok()?;
+            let writer = client.store.read_roster(|roster, _| {
+                let id = demoted.filter(|id| roster.check_role(*id, None).is_ok())?;
+                Some(
+                    roster
+                        .log()
+                        .find_members(&id.0)
+                        .find(|member| member.role >= Some(Role::Writer))?
+                        .identity,
+                )
+            });
+            if let Some(writer) = writer.filter(|_| !client.store.mutated().is(Mutation::RemovalWithoutNotice)) {
+                client.request(Action::Notice(writer), 0).await.ok()?;
+                listed = client.list(Some(listed)).await.ok()?;
+            }
+            // Those who lose their roles with an invitation get no notice, and may replace these
+            // packs. Then this device uploads their events again.
             let reading = pin!(client.read_missing(Some(listed.clone())));
             let packs = match select(reading, client.store.sleep(READ_TIMEOUT)).await {
                 Either::Left((Ok(read), _)) => read,

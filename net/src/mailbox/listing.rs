@@ -39,13 +39,19 @@ impl Client {
             self.visits().has_merged_logs = true;
             if is_denied {
                 return Err(SyncError::Denied(self.store.read_roster(|roster, _| roster.access())));
-            } else if !head.is_unchanged {
-                return self
-                    .evaluate(&read_list(list).map_err(WireError::from)?, previous.as_ref())
-                    .await;
-            } else if let Some(previous) = previous.as_ref().filter(is_current) {
-                return Ok(previous.clone());
             }
+            let mut packs = match previous.as_ref().filter(is_current) {
+                _ if !head.is_unchanged => {
+                    self.evaluate(&read_list(list).map_err(WireError::from)?, previous.as_ref())
+                        .await?
+                }
+                Some(previous) => previous.clone(),
+                None => continue,
+            };
+            if self.is_writer() {
+                packs.set_notices(head.under_notice, signer);
+            }
+            return Ok(packs);
         }
         Err(SyncError::LogUnsettled)
     }

@@ -46,7 +46,7 @@ impl Members {
     /// writer.
     /// After a long wait one mailbox is enough, or a failing relay could keep invitations open.
     async fn close_finished(&self, has_waited: bool) {
-        let reading = self.read_mailboxes().await;
+        let reading = self.read_mailboxes(None).await;
         // This fails only if the store is closed.
         let _ = self.store.update_roster(|roster, now| {
             let is_old = |invitation: &&LoggedInvitation| {

@@ -114,7 +114,10 @@ impl Members {
         let packs = match checked {
             Err(error) if error != MemberError::NoSuchMember => return Err(error.into()),
             Ok(false) => Vec::new(),
-            _ => self.valid_packs(force).await?,
+            _ => {
+                self.valid_packs((role < Some(Role::Writer)).then_some(member), force)
+                    .await?
+            }
         };
         self.change(|roster, now| Ok(roster.set_role(member, role, &packs, now)?))
             .await
@@ -130,7 +133,7 @@ impl Members {
             let id = ids.find(|id| id.to_string() == invitation).unwrap_or_default();
             roster.check_revoke(&id).map(|_| id)
         })?;
-        let packs = self.valid_packs(force).await?;
+        let packs = self.valid_packs(None, force).await?;
         self.change(|roster, now| Ok(roster.revoke(&id, &packs, now)?)).await
     }
 
@@ -187,8 +190,8 @@ impl Members {
     }
 
     /// Returns the valid packs of the mailboxes that answer, after merging their logs.
-    async fn valid_packs(&self, force: bool) -> Result<Vec<PackHash>, MembersError> {
-        match self.read_mailboxes().await {
+    async fn valid_packs(&self, demoted: Option<MemberId>, force: bool) -> Result<Vec<PackHash>, MembersError> {
+        match self.read_mailboxes(demoted).await {
             Reading {
                 count: 1.., answers: 0, ..
             } if !force => Err(MembersError::MailboxUnreachable),
@@ -196,11 +199,11 @@ impl Members {
         }
     }
 
-    async fn read_mailboxes(&self) -> Reading {
+    async fn read_mailboxes(&self, demoted: Option<MemberId>) -> Reading {
         let mut events = self.store.subscribe(Some(WatchedPrefixes::default()));
         while self.store.is_connecting_to_mailbox() && events.next().await.is_some() {}
         let (count, connected) = self.store.connected_mailboxes();
-        let mut lists: FuturesUnordered<_> = connected.iter().map(|mailbox| mailbox.valid_packs()).collect();
+        let mut lists: FuturesUnordered<_> = connected.iter().map(|mailbox| mailbox.valid_packs(demoted)).collect();
         let mut reading = Reading {
             count,
             answers: 0,

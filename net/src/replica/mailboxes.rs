@@ -6,6 +6,7 @@ use gossipstore_core::{
     causality::VersionVector,
     files::Reference,
     id::AuthorId,
+    id::MemberId,
     membership::{LogDigest, Names, PackHash},
 };
 
@@ -28,7 +29,8 @@ pub(crate) trait ConnectedMailbox: MaybeSend + MaybeSync {
     fn read_packs(&self) -> Pending<Result<(), String>>;
 
     /// Merges the logs, and returns the packs that are valid now. `None` if it does not answer.
-    fn valid_packs(&self) -> Pending<Option<Vec<PackHash>>>;
+    /// It first announces that `demoted` will lose its right to write.
+    fn valid_packs(&self, demoted: Option<MemberId>) -> Pending<Option<Vec<PackHash>>>;
 }
 
 /// The facts about a mailbox. The status compares them with the replica each time it is read, so it

@@ -29,18 +29,19 @@ use self::{
 
 /// Each deliberate bug, the promise that it breaks, and the seed at which the search begins. That
 /// seed has found it last, which keeps the test short.
-const BUGS: [(Mutation, Promise, u64); 11] = [
+const BUGS: [(Mutation, Promise, u64); 12] = [
     (Mutation::SavedWithoutFiles, Promise::MailboxHasFiles, 1),
-    (Mutation::FilesNotCopied, Promise::Progress, 1),
-    (Mutation::DamagedFileUnreported, Promise::MailboxHasFiles, 0),
-    (Mutation::GarbageAgedByUse, Promise::UndoKeepsFiles, 46),
-    (Mutation::ForeignPacksRepeated, Promise::RemovalKeepsWrites, 66),
-    (Mutation::RestoreCopiesSubtotals, Promise::Counts, 1),
-    (Mutation::RestoreBeforeMerge, Promise::Counts, 8),
-    (Mutation::UndoIgnoresAssignment, Promise::Undo, 624),
-    (Mutation::RowExpiresInPart, Promise::RowExpiry, 61),
-    (Mutation::FormerWriterKeepsSaving, Promise::Progress, 162),
-    (Mutation::ClockKeepsJump, Promise::Values, 20),
+    (Mutation::FilesNotCopied, Promise::Progress, 21),
+    (Mutation::DamagedFileUnreported, Promise::MailboxHasFiles, 14),
+    (Mutation::GarbageAgedByUse, Promise::UndoKeepsFiles, 71),
+    (Mutation::ForeignPacksRepeated, Promise::MissedRemovalKeepsWrites, 103),
+    (Mutation::RemovalWithoutNotice, Promise::RemovalKeepsWrites, 154),
+    (Mutation::RestoreCopiesSubtotals, Promise::Counts, 11),
+    (Mutation::RestoreBeforeMerge, Promise::Counts, 11),
+    (Mutation::UndoIgnoresAssignment, Promise::Undo, 650),
+    (Mutation::RowExpiresInPart, Promise::RowExpiry, 72),
+    (Mutation::FormerWriterKeepsSaving, Promise::Progress, 168),
+    (Mutation::ClockKeepsJump, Promise::Values, 40),
 ];
 
 /// The number of schedules that are tried for each bug.
@@ -48,7 +49,7 @@ const BUG_SCHEDULES_MAX: u64 = 2_000;
 
 /// The product does not keep this promise in all schedules; `docs/security.md` names the limit
 /// under "Late writes". Its violations are counted.
-const LIMITED: Promise = Promise::RemovalKeepsWrites;
+const LIMITED: Promise = Promise::MissedRemovalKeepsWrites;
 
 #[test]
 fn every_schedule_keeps_the_promises() {

@@ -37,6 +37,8 @@ pub enum Promise {
     MailboxHasFiles,
     /// Taking the right of one member destroys no saved write of another.
     RemovalKeepsWrites,
+    /// The same at a relay that the admin did not reach, or that has lost data since.
+    MissedRemovalKeepsWrites,
     /// If `status.sync` is `saved`, the loss of the device loses none of its writes and files.
     Saved,
     /// A member keeps its role until an admin changes it.
@@ -187,8 +189,9 @@ impl World {
         for (at, call) in self.history.calls.iter().enumerate() {
             // The late writes of a member that has lost its right "stay on its device".
             if promised.vector.covers(&call.dot) && !vector.covers(&call.dot) && !self.people[call.device].was_demoted {
-                let has_removal = self.people.iter().any(|person| person.was_demoted);
-                let promise = if has_removal {
+                let promise = if self.has_missed_removal[relay] {
+                    Promise::MissedRemovalKeepsWrites
+                } else if self.has_removal() {
                     Promise::RemovalKeepsWrites
                 } else {
                     Promise::MailboxHasWrites

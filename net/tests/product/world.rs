@@ -13,7 +13,7 @@ use gossipstore_core::{
 use gossipstore_net::{FileLimit, Handle, Invitation, InviteOptions, MemberRole, Options, Secret};
 
 use crate::{
-    device::Device,
+    device::{Device, address_of},
     history::History,
     network::{DAY, MINUTE, Network, Relay, SECOND},
     oracle::{Contents, Promise},
@@ -34,6 +34,7 @@ type Step = fn(&mut World, usize);
 /// testing: Groce and others, 2012). The number is the weight of the step.
 const KINDS: &[(&str, usize, Step)] = &[
     ("set", 4, World::set_key),
+    ("write much", 2, World::write_much),
     ("add a photo", 4, World::add_photo),
     ("delete", 3, World::delete),
     ("count", 4, World::count),
@@ -82,6 +83,8 @@ pub struct World {
     pub files: BTreeMap<i64, Reference>,
     pub backups: Vec<Backup>,
     pub has_restored: bool,
+    /// For each relay, whether a removal was made without it, or it has lost data since one.
+    pub has_missed_removal: [bool; RELAYS],
     pub log: Vec<String>,
     pub violations: RefCell<BTreeMap<Promise, String>>,
     relay_backup: Option<(usize, Relay, Contents)>,
@@ -115,6 +118,7 @@ impl World {
             files: BTreeMap::new(),
             backups: Vec::new(),
             has_restored: false,
+            has_missed_removal: [false; RELAYS],
             log: Vec::new(),
             violations: RefCell::default(),
             relay_backup: None,
@@ -150,6 +154,10 @@ impl World {
         (0..RELAYS).for_each(|relay| drop(self.check_mailbox(relay)));
         self.heal();
         self.check_end()
+    }
+
+    pub fn has_removal(&self) -> bool {
+        self.people.iter().any(|person| person.was_demoted)
     }
 
     pub fn store(&self, device: usize) -> Handle {
@@ -290,6 +298,11 @@ impl World {
         self.note(format!("to {role:?}: {result:?}"));
         if device != OWNER && role != Some(MemberRole::Writer) {
             self.people[device].was_demoted = true;
+            let mailboxes = self.store(OWNER).status().mailboxes;
+            for (relay, has_missed) in self.has_missed_removal.iter_mut().enumerate() {
+                let is_used = mailboxes.iter().any(|mailbox| mailbox.relay == address_of(relay));
+                *has_missed |= !(is_used && self.network.reaches(OWNER, relay));
+            }
             self.calls_at_loss = self.history.calls.len();
         }
         if self.random.chance(30) {
@@ -372,6 +385,7 @@ impl World {
         self.network.update_connections();
         self.network.relays[relay] = next;
         self.promised[relay] = promised;
+        self.has_missed_removal[relay] = self.has_removal();
         self.calls_at_loss = self.history.calls.len();
     }
 
@@ -400,6 +414,8 @@ impl World {
             relay.mailboxes.sweep(self.network.now / SECOND);
             if relay.mailboxes.is_empty() && promised.reported_at + 89 * DAY < self.network.now {
                 *promised = Contents::default();
+                self.has_missed_removal
+                    .fill(self.people.iter().any(|person| person.was_demoted));
                 self.calls_at_loss = self.history.calls.len();
             }
         }

@@ -19,6 +19,9 @@ use crate::{
     world::{OWNER, World},
 };
 
+/// The number of plain keys that the oracle checks.
+const KEYS: usize = 3;
+
 pub struct UndoStep {
     record: Value,
     call: usize,
@@ -45,7 +48,7 @@ impl World {
     }
 
     pub fn set_key(&mut self, device: usize) {
-        let cell = Cell::Key(self.random.below(3));
+        let cell = Cell::Key(self.random.below(KEYS));
         let ttl = self
             .random
             .pick(&[None, None, Some(MINUTE), Some(20 * MINUTE), Some(30 * DAY)]);
@@ -54,6 +57,20 @@ impl World {
             self.add_file(device, number);
         }
         self.set(device, cell, number, ttl)
+    }
+
+    /// Writes so many bytes that packs are merged. Nobody reads them.
+    pub fn write_much(&mut self, device: usize) {
+        if self.must_write(device) {
+            let filler = Vec::from_iter((0..5_000).map(|_| self.random.next_u64() as u8));
+            let store = self.store(device);
+            let operation = store.read(|replica| Cell::Key(KEYS).set(filler.into(), replica));
+            self.call(
+                device,
+                async move { store.write(WriteBatch::atomic([operation])).await },
+            )
+            .unwrap();
+        }
     }
 
     pub fn add_photo(&mut self, device: usize) {

@@ -30,6 +30,7 @@ const FILES: u8 = 6;
 const READ: u8 = 7;
 const WRITE: u8 = 8;
 const VERIFY: u8 = 9;
+const NOTICE: u8 = 10;
 
 /// The HTTP status of a request that relies on an outdated list: "Reset Content". That is usual
 /// when several members write, and browsers would log each "409 Conflict" as an error.
@@ -41,6 +42,9 @@ pub const CHECKSUM_BYTES: usize = 16;
 /// The most packs that a mailbox lists. Members merge packs as they add new ones, so an honest
 /// mailbox has about as many as its size has digits in base 2.
 pub const PACKS_MAX: usize = 256;
+
+/// How many of the oldest packs a writer under notice cannot replace.
+pub const PACKS_KEPT_UNDER_NOTICE: usize = PACKS_MAX / 2;
 
 /// The most bytes of a pack in one request or response.
 pub const PART_BYTES_MAX: usize = 1024 * 1024;
@@ -172,6 +176,8 @@ pub enum Action<'a> {
         /// The number of bytes, up to [`PART_BYTES_MAX`].
         length: usize,
     },
+    /// Announces that a writer is about to lose its right. Each list names it until then.
+    Notice(Identity),
     /// Compares bytes of a file with the relay's checksums. Damaged bytes then count as missing.
     Verify {
         /// The file.
@@ -263,7 +269,7 @@ impl Action<'_> {
                 Some(Role::Reader)
             }
             Self::Put(_) | Self::Write { .. } | Self::Files { .. } => Some(Role::Writer),
-            Self::Erase => Some(Role::Admin),
+            Self::Erase | Self::Notice(_) => Some(Role::Admin),
         }
     }
 }
@@ -342,6 +348,10 @@ impl<'a> Request<'a> {
                     out.put(listing.summary);
                 }
                 out.put(part.bytes);
+            }
+            Action::Notice(writer) => {
+                out.byte(NOTICE);
+                out.put(&writer.0);
             }
             Action::Erase => out.byte(ERASE),
             Action::Locate(locator) => {
@@ -450,6 +460,7 @@ impl<'a> Action<'a> {
                     bytes,
                 }));
             }
+            NOTICE => Action::Notice(OperationId(reader.array()?)),
             ERASE => Action::Erase,
             LOCATE => Action::Locate(Locator(reader.array()?)),
             other => return Err(RequestError::UnknownAction(other)),

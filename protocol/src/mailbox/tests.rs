@@ -76,6 +76,7 @@ fn requests_round_trip() {
         part(Some(listing)),
         part(Some(snapshot)),
         Action::Erase,
+        Action::Notice(request(Action::Erase).signer),
     ] {
         let encoded = request(action.clone()).encode(&key());
         let (decoded, signature) = Request::decode(&encoded).unwrap();

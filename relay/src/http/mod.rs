@@ -230,6 +230,7 @@ impl Http {
             Action::Write { .. } => "write",
             Action::Get { .. } => "get",
             Action::Put(_) => "put",
+            Action::Notice(_) => "notice",
             Action::Erase => "erase",
             Action::Locate(_) => "locate",
         };

@@ -50,6 +50,17 @@ pub(super) struct Index {
     /// The bytes that count towards the quota of each subject.
     #[prost(message, repeated, tag = "12")]
     pub(super) charges: Vec<Charge>,
+    /// The announced removals that the log lacks, oldest first.
+    #[prost(message, repeated, tag = "13")]
+    pub(super) notices: Vec<Notice>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Notice {
+    #[prost(bytes = "vec", tag = "1")]
+    pub(super) writer: Vec<u8>,
+    #[prost(uint64, tag = "2")]
+    pub(super) given: u64,
 }
 
 /// Bytes in pieces.

@@ -90,7 +90,14 @@ impl Visit<'_> {
                 ))
             }
             Action::Put(part) => {
-                let stored = mailbox.put(part, |growth| quota.admit(growth, self.payer));
+                let mut part = part.clone();
+                // The writer may have planned the pack before the notice.
+                if let Some(listing) = &mut part.listing
+                    && !mailbox.may_replace(self.request.signer, &listing.replaces)
+                {
+                    listing.replaces.clear();
+                }
+                let stored = mailbox.put(&part, |growth| quota.admit(growth, self.payer));
                 mailbox.trim(self.shared.options.mailbox_bytes);
                 Ok(Content::numbers([stored?]))
             }
@@ -104,6 +111,10 @@ impl Visit<'_> {
                     quota.admit(growth, self.payer)?;
                     mailbox.set_locator(*locator);
                 }
+                Ok(Content::default())
+            }
+            Action::Notice(writer) => {
+                mailbox.give_notice(*writer, &log);
                 Ok(Content::default())
             }
             Action::Erase => {
@@ -170,6 +181,7 @@ impl Visit<'_> {
         {
             log = Arc::new(merged);
             self.store_log(mailbox, &log)?;
+            mailbox.prune_notices(&log);
         }
         let is_member = self.role(&log).is_some();
         if is_member {
@@ -179,6 +191,11 @@ impl Visit<'_> {
         let head = ListHead {
             is_unchanged: is_member && known == Some(mailbox.digest()),
             has_files: is_member && mailbox.files_size() > 0,
+            under_notice: if is_member {
+                mailbox.writers_under_notice()
+            } else {
+                Vec::new()
+            },
             time: self.now,
             log: log.digest(Names::visible_to(is_member)),
             denied_by: (!is_member).then_some(&self.shared.peer),

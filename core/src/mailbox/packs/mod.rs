@@ -64,7 +64,11 @@ pub struct Packs {
     unread_hashes: Vec<PackHash>,
     has_newer: bool,
     mutated: Mutated,
-    /// The union of the vectors of the sound packs.
+    /// The other writers whose packs may become void, unless this member builds on them.
+    others_under_notice: Vec<Identity>,
+    /// This member, if its new packs may become void.
+    self_under_notice: Option<Identity>,
+    /// The union of the vectors of the sound packs, without those of `others_under_notice`.
     vector: VersionVector,
 }
 
@@ -193,6 +197,15 @@ impl Packs {
         self.log == log.digest(Names::Omitted)
     }
 
+    /// Tells the writer `me` whose removals are announced (PROTOCOL.md, "Notices").
+    pub fn set_notices(&mut self, mut writers: Vec<Identity>, me: Identity) {
+        self.self_under_notice = writers.contains(&me).then_some(me);
+        writers.retain(|writer| *writer != me);
+        if mem::replace(&mut self.others_under_notice, writers) != self.others_under_notice {
+            self.update_vector();
+        }
+    }
+
     /// Returns the digest of the list.
     pub fn digest(&self) -> ListDigest {
         let others = self
@@ -208,7 +221,9 @@ impl Packs {
     pub fn all_files(&self, store: &Store) -> Option<Vec<FileId>> {
         let is_level = *store.vector() == self.vector || store.mutated().is(Mutation::GarbageNamedWhileBehind);
 
-        (is_level && self.is_fully_known() && store.deferred_count() == 0).then(|| {
+        // A pack that becomes void brings back the references that it has removed.
+        let is_final = self.others_under_notice.is_empty() && self.self_under_notice.is_none();
+        (is_level && is_final && self.is_fully_known() && store.deferred_count() == 0).then(|| {
             let mut ids: Vec<_> = store.files().map(|entry| entry.id).collect();
             ids.dedup();
             ids
@@ -350,7 +365,11 @@ impl Packs {
 
     fn update_vector(&mut self) {
         let mut vector = VersionVector::new();
-        for pack in self.packs.iter().filter(|pack| self.is_sound(pack)) {
+        for pack in self
+            .packs
+            .iter()
+            .filter(|pack| self.is_sound(pack) && !self.others_under_notice.contains(&pack.signer))
+        {
             vector.merge(&pack.vector);
         }
         self.vector = vector;

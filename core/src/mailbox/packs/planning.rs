@@ -4,6 +4,8 @@
 
 use alloc::{sync::Arc, vec::Vec};
 
+use gossipstore_relay_protocol::mailbox::PACKS_KEPT_UNDER_NOTICE;
+
 use super::{Health, Pack, PackId, Packs, Upload};
 use crate::{causality::VersionVector, membership::Identity, mutation::Mutation, ordered::OrderedSet, store::Store};
 
@@ -37,7 +39,10 @@ impl Packs {
         let is_replaceable = |pack: &Pack| has_all_values && !pinned.contains(&pack.id);
         // A member without data leaves the void packs, so that the loss stays visible.
         let is_void_replaceable = |id: &&PackId| {
-            has_all_values && !vector.is_empty() && self.unread.iter().all(|(_, parent)| *parent != Some(**id))
+            has_all_values
+                && self.self_under_notice.is_none()
+                && !vector.is_empty()
+                && self.unread.iter().all(|(_, parent)| *parent != Some(**id))
         };
         let mut replaces: Vec<_> = self.void.iter().filter(is_void_replaceable).copied().collect();
         let (sound, faulty): (Vec<_>, Vec<_>) = self.packs.iter().partition(|pack| self.is_sound(pack));
@@ -146,8 +151,17 @@ impl Packs {
     /// Returns the packs that a member with this vector must keep: those that it cannot cover, and
     /// those that another kept pack builds on.
     fn pinned(&self, vector: &VersionVector) -> OrderedSet<PackId> {
-        let uncovered = self.packs.iter().filter(|pack| !vector.dominates(&pack.vector));
-        let kept = uncovered.map(|pack| Some(pack.id));
+        // Under notice, it replaces only its own packs, and only to keep the list short.
+        let is_at_risk = |at, pack: &Pack| {
+            self.self_under_notice
+                .is_some_and(|me| pack.signer != me || at < PACKS_KEPT_UNDER_NOTICE)
+        };
+        let kept = self
+            .packs
+            .iter()
+            .enumerate()
+            .filter(|(at, pack)| !vector.dominates(&pack.vector) || is_at_risk(*at, pack));
+        let kept = kept.map(|(_, pack)| Some(pack.id));
         let kept = kept.chain(self.unread.iter().map(|(_, parent)| *parent));
         kept.flat_map(|id| self.lineage(id)).map(|pack| pack.id).collect()
     }

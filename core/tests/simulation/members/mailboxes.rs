@@ -173,6 +173,7 @@ impl World {
             let is_member = is_link || log.role(&signer).is_some();
             let operations = offer.map(|(ids, _)| log.encode(&ids, Names::visible_to(is_member)));
             let head = ListHead {
+                under_notice: Vec::new(),
                 is_unchanged: false,
                 has_files: false,
                 time: seconds,

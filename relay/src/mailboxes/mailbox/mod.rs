@@ -5,6 +5,7 @@
 //! the relay is killed, and of two relays that change it at once, one starts over.
 
 mod files;
+mod notices;
 mod packs;
 
 use std::{io, mem};

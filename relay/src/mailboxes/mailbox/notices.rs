@@ -1,0 +1,51 @@
+//! The removals that admins have announced, and that have yet to arrive (PROTOCOL.md, "Notices").
+
+use gossipstore_relay_protocol::{
+    mailbox::{PACKS_KEPT_UNDER_NOTICE, PackId},
+    members::{Identity, Log, MEMBERS_MAX, OperationId, Role},
+};
+
+use super::Mailbox;
+use crate::mailboxes::index::Notice;
+
+/// After so many seconds, the admin is taken to have given up the removal.
+const NOTICE_RETENTION: u64 = 90 * 24 * 60 * 60;
+
+impl Mailbox {
+    pub(in crate::mailboxes) fn writers_under_notice(&self) -> Vec<Identity> {
+        let is_current = |notice: &&Notice| self.time_since(notice.given) < NOTICE_RETENTION;
+        self.index
+            .notices
+            .iter()
+            .filter(is_current)
+            .filter_map(writer_of)
+            .collect()
+    }
+
+    pub(in crate::mailboxes) fn give_notice(&mut self, writer: Identity, log: &Log) {
+        let given = self.now;
+        let notices = &mut self.change().notices;
+        notices.retain(|notice| notice.writer != writer.0);
+        notices.push(Notice {
+            writer: writer.0.into(),
+            given,
+        });
+        self.prune_notices(log);
+    }
+
+    pub(in crate::mailboxes) fn may_replace(&self, writer: Identity, ids: &[PackId]) -> bool {
+        let mut kept = self.index.packs.iter().take(PACKS_KEPT_UNDER_NOTICE);
+        !self.writers_under_notice().contains(&writer) || !kept.any(|pack| ids.iter().any(|id| pack.id == id.0))
+    }
+
+    /// Drops the notices of members that may not write by this log.
+    pub(in crate::mailboxes) fn prune_notices(&mut self, log: &Log) {
+        let notices = &mut self.change().notices;
+        notices.retain(|notice| writer_of(notice).and_then(|writer| log.role(&writer)) >= Some(Role::Writer));
+        notices.drain(..notices.len().saturating_sub(MEMBERS_MAX));
+    }
+}
+
+fn writer_of(notice: &Notice) -> Option<Identity> {
+    notice.writer[..].try_into().ok().map(OperationId)
+}
