@@ -4,6 +4,8 @@
 //! `mutations` contains none of them: `Mutated::is` is then constant and the compiler removes the
 //! branches.
 
+use crate::membership::LogBug;
+
 /// A deliberate bug.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Mutation {
@@ -97,6 +99,10 @@ pub enum Mutation {
     UndoDropsExpiry,
     /// A restore removes entries that were written while it ran.
     RestoreRemovesConcurrent,
+    /// A bug of the membership log.
+    OfLog(LogBug),
+    /// The log in a key pack is not merged.
+    KeyPackLogIgnored,
     /// Sessions bring events from a reader.
     ReaderIsSource,
     /// The transactions that a reader gossips are applied.
@@ -222,29 +228,6 @@ impl Mutation {
         Self::ExpiredByKey,
         Self::UndoDropsExpiry,
     ];
-
-    /// The deliberate bugs of members and roles.
-    pub const OF_MEMBERS: [Self; 19] = [
-        Self::ReaderIsSource,
-        Self::ReaderGossipApplied,
-        Self::ForeignAuthorGossiped,
-        Self::GossipUnverified,
-        Self::GossipOvertakesLog,
-        Self::RemovedStaysLinked,
-        Self::ReaderNeverReloads,
-        Self::ReaderKeepsLies,
-        Self::StageSurvivesRemoval,
-        Self::ReaderRenewsAuthor,
-        Self::InvitationsNeverClosed,
-        Self::FormerWritersPackRead,
-        Self::PackHashUnchecked,
-        Self::UnverifiedStageKept,
-        Self::NoRotation,
-        Self::ExpiryKeepsKey,
-        Self::OldKeysDropped,
-        Self::LockedPackReplaced,
-        Self::LockedPackUnlisted,
-    ];
 }
 
 /// The deliberate bug of a replica, if it has one.
@@ -259,6 +242,12 @@ impl Mutated {
     #[cfg(feature = "mutations")]
     pub fn new(mutation: Option<Mutation>) -> Self {
         Self { mutation }
+    }
+
+    /// Returns the selected bug.
+    #[cfg(feature = "mutations")]
+    pub fn get(self) -> Option<Mutation> {
+        self.mutation
     }
 
     /// Returns whether this is the selected bug.

@@ -40,6 +40,7 @@ impl ValidatedOptions {
         let relays = address::parse(&stored.membership.relays)?;
         let roster = Roster::open(stored.membership, &stored.roster, options.member_name, now);
         let mut roster = roster.map_err(|error| unreadable(&error))?;
+        roster.mutate(options.mutated);
         if let Some(invitation) = &options.invitation {
             roster.use_ticket(&invitation.ticket, now);
         }

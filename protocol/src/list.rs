@@ -16,7 +16,8 @@ use crate::{
     bytes::{DecodeError, Reader, Writer as _},
     mailbox::{Request, RequestSignature},
     members::{
-        Body, Credential, Identity, Log, LogDigest, LogError, MEMBERS_MAX, OperationId, Role, Sender, read_operations,
+        Body, Credential, Identity, Log, LogBug, LogDigest, LogError, MEMBERS_MAX, OperationId, Role, Sender,
+        read_operations,
     },
 };
 
@@ -113,6 +114,10 @@ impl Log {
             .invitation(&request.signer)
             .filter(|link| link.terms.is_public() && link.is_open(now));
         let (keys, role) = member.or(link.map(|link| (link.keys, Some(Role::Reader))))?;
+        let role = match role {
+            Some(Role::Reader) if self.bugs.has(LogBug::RelayTakesReaders) => Some(Role::Writer),
+            role => role,
+        };
         role.filter(|_| request.time.abs_diff(now) <= CLOCK_TOLERANCE && signature.is_by(&keys.signing))
     }
 

@@ -117,29 +117,6 @@ impl Roster {
             membership.ticket = Ticket::read(&mut reader)?;
         }
         let log = Log::decode(membership.owner(), reader.rest())?;
-        Ok(Self::new(membership, log, flags, first_name, Mutated::default(), now))
-    }
-
-    /// Returns a new roster with deliberate bugs.
-    #[cfg(feature = "mutations")]
-    pub fn with_bugs(
-        membership: Membership,
-        bug: Option<crate::membership::LogBug>,
-        mutated: Mutated,
-        now: Timestamp,
-    ) -> Self {
-        let log = Log::with_bug(membership.owner(), bug);
-        Self::new(membership, log, Flags::default(), None, mutated, now)
-    }
-
-    fn new(
-        membership: Membership,
-        log: Log,
-        flags: Flags,
-        first_name: Option<String>,
-        mutated: Mutated,
-        now: Timestamp,
-    ) -> Self {
         let keys = membership.keys();
         // The owner's key follows from its secret, so it need not be stored.
         let is_new_owner = membership.ticket.is_none() && log.operations().is_empty();
@@ -162,12 +139,20 @@ impl Roster {
             revocations: 0,
             relay_ahead_ms: 0,
             outputs: VecDeque::new(),
-            mutated,
+            mutated: Mutated::default(),
         };
         roster.update_access(now);
-
         roster.take_first_name(now);
-        roster
+        Ok(roster)
+    }
+
+    /// Selects the deliberate bug.
+    pub fn mutate(&mut self, mutated: Mutated) {
+        self.mutated = mutated;
+        #[cfg(feature = "mutations")]
+        if let Some(crate::mutation::Mutation::OfLog(bug)) = mutated.get() {
+            self.log = Arc::new(self.log.with_bug(bug));
+        }
     }
 
     /// Returns the next task for the driver.

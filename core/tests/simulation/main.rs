@@ -1,7 +1,6 @@
 //! Tests that search for violations: the seeded simulation and the model check.
 
 mod expiry;
-mod members;
 mod model;
 mod mutations;
 mod rows;

@@ -3,6 +3,7 @@
 use gossipstore_core::{
     mailbox::{Action, ListHead, Listed, LogOffer, PART_BYTES_MAX, Packs, read_list},
     membership::LogError,
+    mutation::Mutation,
     wire::WireError,
 };
 
@@ -66,10 +67,11 @@ impl Client {
             // The lock keeps other visits from using the keys before the log is merged.
             let keyring = &mut self.visits().keyring;
             let operations = keyring.read(listed, &bytes, &own);
-            if self
-                .store
-                .update_roster(|roster, now| roster.merge(&operations, now))?
-                .is_err()
+            if !self.store.mutated().is(Mutation::KeyPackLogIgnored)
+                && self
+                    .store
+                    .update_roster(|roster, now| roster.merge(&operations, now))?
+                    .is_err()
             {
                 keyring.reject(listed.id);
             }

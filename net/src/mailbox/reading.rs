@@ -200,7 +200,7 @@ impl<'a> Replay<'a> {
         match self.store.read(is_merged) {
             true => Ok(()),
             _ if self.store.is_closing() => Err(StoreError::Closed.into()),
-            _ if self.store.import_failed(self.peer) => Err(SyncError::Refused),
+            _ if self.store.has_refused(self.peer) => Err(SyncError::Refused),
             _ => Err(SyncError::Incomplete),
         }
     }

@@ -110,7 +110,7 @@ impl ImportPeer {
             }
             store.feed_import(Input::Drained { peer: self.peer });
             let input = store.next_input();
-            if store.import_failed(self.peer) {
+            if store.has_refused(self.peer) {
                 return Err(StoreError::MergeFailed);
             }
             for frame in store.import_frames(self.peer)? {

@@ -10,7 +10,13 @@ use std::{
 };
 
 use futures::future::select;
-use gossipstore_core::{id::Peer, membership::Credential, replica::Input, roster::Envelope, wire::Message};
+use gossipstore_core::{
+    id::Peer,
+    membership::Credential,
+    replica::Input,
+    roster::{Envelope, EnvelopeError},
+    wire::Message,
+};
 use libp2p::PeerId;
 
 use super::{LinkedPeer, PathReport, Phase, SharedReplica, State, trace::MessageDirection};
@@ -101,7 +107,7 @@ impl SharedReplica {
     }
 
     /// Returns whether the store's replica has refused one of its frames.
-    pub(crate) fn import_failed(&self, peer: Peer) -> bool {
+    pub(crate) fn has_refused(&self, peer: Peer) -> bool {
         self.lock().links.local(peer).is_some_and(|local| local.is_refused)
     }
 
@@ -203,8 +209,10 @@ impl SharedReplica {
             return;
         }
         let is_forwarded = state.links.peers().len() > 1;
-        let Ok((messages, bytes)) = state.open_envelope(sender, &envelope, bytes, is_forwarded) else {
-            return;
+        let (messages, bytes) = match state.open_envelope(sender, &envelope, bytes, is_forwarded) {
+            Ok(opened) => opened,
+            Err(EnvelopeError::Invalid(_)) => return state.links.record_violation(sender),
+            Err(EnvelopeError::Unauthorized) => return,
         };
         state.gossip_to_network(bytes);
         for message in messages {

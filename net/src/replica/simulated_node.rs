@@ -3,7 +3,13 @@
 
 use std::{future::poll_fn, sync::Arc, task::Poll, time::Duration};
 
-use gossipstore_core::{id::Peer, membership::Credential, replica::Input, roster::Envelope, time::Timestamp};
+use gossipstore_core::{
+    id::Peer,
+    membership::Credential,
+    replica::Input,
+    roster::{Envelope, Roster},
+    time::Timestamp,
+};
 use libp2p::PeerId;
 
 use super::{
@@ -108,6 +114,16 @@ impl SimulatedNode {
     /// Returns whether a linked member is known to hold the same data.
     pub fn is_in_sync(&self, peer: Peer) -> bool {
         self.store.read(|replica| replica.in_sync(peer)) == Some(true)
+    }
+
+    /// Returns whether a linked member has sent a message that no honest member sends.
+    pub fn blames(&self, peer: Peer) -> bool {
+        self.store.has_refused(peer)
+    }
+
+    /// Calls `read` with the roster. It must not use the store.
+    pub fn read_roster<T>(&self, read: impl FnOnce(&Roster) -> T) -> T {
+        self.store.read_roster(|roster, _| read(roster))
     }
 
     /// Takes the next message for a member, with its description.

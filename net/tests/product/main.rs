@@ -9,6 +9,7 @@ mod cell;
 mod device;
 mod disk;
 mod history;
+mod members;
 mod network;
 mod oracle;
 mod world;
@@ -17,6 +18,7 @@ mod writes;
 use std::{
     env,
     io::{Write as _, stdout},
+    ops::Range,
     panic::{AssertUnwindSafe, catch_unwind},
 };
 
@@ -53,14 +55,7 @@ const LIMITED: Promise = Promise::MissedRemovalKeepsWrites;
 
 #[test]
 fn every_schedule_keeps_the_promises() {
-    let seeds = match env::var("GOSSIPSTORE_SEED") {
-        Ok(seed) => seed
-            .parse()
-            .map(|seed| seed..seed + 1)
-            .expect("GOSSIPSTORE_SEED is a number"),
-        Err(_) if env::var("GOSSIPSTORE_TESTS").is_ok_and(|form| form == "long") => 0..10_000,
-        Err(_) => 0..150,
-    };
+    let seeds = seeds(150, 10_000);
     let mut failed = Vec::new();
     let mut limited = 0;
     for seed in seeds.clone() {
@@ -75,8 +70,7 @@ fn every_schedule_keeps_the_promises() {
             failed.push(seed);
         }
     }
-    // Unlike `println!`, this is shown if the test passes.
-    writeln!(stdout(), "product: seeds {seeds:?}: {limited} break {LIMITED:?}").unwrap();
+    report(&format!("product: seeds {seeds:?}: {limited} break {LIMITED:?}"));
     assert!(failed.is_empty(), "the schedules {failed:?} break a promise");
 }
 
@@ -130,4 +124,25 @@ fn run(seed: u64, setup: Setup) -> World {
         world.log.join("\n")
     );
     world
+}
+
+/// Returns the seeds of this run, given their number in the short and in the long form.
+fn seeds(short: u64, long: u64) -> Range<u64> {
+    let number = |text: &str| {
+        text.parse::<u64>()
+            .expect("GOSSIPSTORE_SEED is a number, or a range like 10..20")
+    };
+    match env::var("GOSSIPSTORE_SEED") {
+        Ok(text) => match text.split_once("..") {
+            Some((start, end)) => number(start)..number(end),
+            None => number(&text)..number(&text) + 1,
+        },
+        Err(_) if env::var("GOSSIPSTORE_TESTS").is_ok_and(|form| form == "long") => 0..long,
+        Err(_) => 0..short,
+    }
+}
+
+/// Prints a line. Unlike `println!`, this is shown if the test passes.
+fn report(line: &str) {
+    writeln!(stdout(), "{line}").unwrap();
 }

@@ -38,7 +38,7 @@ pub struct Network {
 pub struct Relay {
     pub mailboxes: SimulatedMailboxes,
     pub is_up: bool,
-    peer: PeerId,
+    pub peer: PeerId,
 }
 
 enum Message {

@@ -1,7 +1,7 @@
 //! Deliberate bugs of the log, which the simulation must find (mutation testing).
 
 /// A deliberate bug. Only a build with the feature `mutations` can have one.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum LogBug {
     /// An admin's operation is valid although its remover had not seen it.
     UnseenActCounts,
@@ -33,41 +33,22 @@ pub enum LogBug {
     AnybodyListsPacks,
     /// Signatures are not verified.
     SignatureUnchecked,
-}
-
-impl LogBug {
-    /// All of them.
-    pub const ALL: [Self; 15] = [
-        Self::UnseenActCounts,
-        Self::LowerEndsHigher,
-        Self::HigherRoleWins,
-        Self::SeenNotRequired,
-        Self::InvalidStored,
-        Self::InvitationOutlivesAdmin,
-        Self::InvitationStaysOpen,
-        Self::CloseIgnored,
-        Self::SurplusListed,
-        Self::LowerClosesAdminInvitation,
-        Self::NewcomersUnchecked,
-        Self::JoinListsItself,
-        Self::PacksIgnored,
-        Self::AnybodyListsPacks,
-        Self::SignatureUnchecked,
-    ];
+    /// A relay serves a reader as a writer.
+    RelayTakesReaders,
 }
 
 /// The deliberate bug of a log, if it has one.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Bugs(#[cfg(feature = "mutations")] pub(super) Option<LogBug>);
+pub(crate) struct Bugs(#[cfg(feature = "mutations")] pub(super) Option<LogBug>);
 
 impl Bugs {
     #[cfg(feature = "mutations")]
-    pub(super) fn has(self, bug: LogBug) -> bool {
+    pub(crate) fn has(self, bug: LogBug) -> bool {
         self.0 == Some(bug)
     }
 
     #[cfg(not(feature = "mutations"))]
-    pub(super) fn has(self, _: LogBug) -> bool {
+    pub(crate) fn has(self, _: LogBug) -> bool {
         false
     }
 }

@@ -100,7 +100,7 @@ pub struct Log {
     pub(super) roles: Roles,
     /// The digests without and with names.
     digests: [LogDigest; 2],
-    pub(super) bugs: Bugs,
+    pub(crate) bugs: Bugs,
 }
 
 impl Log {
@@ -109,10 +109,11 @@ impl Log {
         Self::of(owner, Vec::new(), Bugs::default())
     }
 
-    /// Returns an empty log with a deliberate bug.
+    /// Returns the same operations in a log with a deliberate bug.
     #[cfg(feature = "mutations")]
-    pub fn with_bug(owner: Identity, bug: Option<LogBug>) -> Self {
-        Self::of(owner, Vec::new(), Bugs(bug))
+    #[must_use]
+    pub fn with_bug(&self, bug: LogBug) -> Self {
+        Self::of(self.owner, self.operations.clone(), Bugs(Some(bug)))
     }
 
     /// Reads the result of [`Self::encode`] from the own disk. It verifies no signature.

@@ -2,13 +2,16 @@
 
 use std::sync::Arc;
 
-use gossipstore_relay_protocol::mailbox::FileId;
+use gossipstore_relay_protocol::{
+    mailbox::{AccessKey, FileId, PackId},
+    members::{Identity, Log},
+};
 use libp2p::PeerId;
 
 use super::{MailboxOptions, Payer, Refusal, Shared, blob, sweep::sweep_one};
 use crate::{
     source::Source,
-    storage::{Objects as _, memory::Memory},
+    storage::{Name, Objects as _, memory::Memory},
 };
 
 /// Mailboxes for a simulation, with the rules of a real relay. Times are seconds since 1970. A
@@ -67,6 +70,23 @@ impl SimulatedMailboxes {
                 bytes[0] ^= u8::from(damaged.contains(object));
             }
         }
+    }
+
+    /// Returns the log of a mailbox, and the packs that it lists.
+    pub fn inspect(&self, access: &AccessKey, store: Identity) -> (Arc<Log>, Vec<PackId>) {
+        let found = self.shared.update(Name::of(access, store), "", 0, |mailbox| {
+            let packs = mailbox.index().packs.iter().map(|pack| pack.pack_id()).collect();
+            Ok((self.shared.logs.read(mailbox, store)?, packs))
+        });
+        found.unwrap_or_else(|_| (Log::new(store).into(), Vec::new()))
+    }
+
+    /// Replaces the log of a mailbox, for example by one with a deliberate bug.
+    pub fn set_log(&self, access: &AccessKey, log: &Arc<Log>, now: u64) {
+        // Memory does not fail.
+        let _ = self.shared.update(Name::of(access, log.owner()), "", now, |mailbox| {
+            Ok(self.shared.logs.write(mailbox, log)?)
+        });
     }
 
     /// Returns whether there is no mailbox.

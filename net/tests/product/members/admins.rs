@@ -1,11 +1,13 @@
-//! The acts of honest admins. They take the steps of `net/src/members`.
+//! The acts of honest admins.
 
 use gossipstore_core::{
     id::MemberId,
-    membership::{Identity, Invitation, Membership, OperationId, PackHash, Role, Secret, Terms},
+    membership::{Body, Identity, Invitation, OperationId, Role, Secret, Terms},
+    roster::Roster,
 };
+use gossipstore_net::{InviteOptions, Options};
 
-use super::{Checked, DEVICES_MAX, World, check, mailboxes::Contents, oracle::Operations};
+use super::{Checked, DEVICES_MAX, World, check, oracle::Operations};
 
 /// An invitation of an honest admin.
 #[derive(Clone)]
@@ -34,16 +36,30 @@ impl World {
             ]),
         };
         let expires = self.seconds() + 3 + self.random.below(25) as u64;
-        let device = &mut self.devices[at];
-        let terms = Terms { role, uses, expires };
-        let Ok(ticket) = device.roster.invite(terms, self.now) else {
+        let options = InviteOptions {
+            role: Some(role.into()),
+            uses: Some(uses),
+            expires: Some(expires),
+            is_public: uses == 0,
+        };
+        let members = self.devices[at].store().members();
+        let inviters_log = self.devices[at].known.clone();
+        let Ok(text) = self.call(at, async move { members.invite(options).await })? else {
             return Ok(());
         };
+        let invitation = Invitation::decode(&text).unwrap();
+        let keys = invitation.ticket.keys().public;
+        let log = self.devices[at].log();
         let invited = Invited {
-            id: device.roster.log().operations().last().unwrap().id,
-            terms,
-            invitation: device.roster.invitation_for("store", ticket),
-            inviters_log: device.known.clone(),
+            id: log
+                .invitations()
+                .iter()
+                .find(|logged| logged.keys == keys)
+                .ok_or("an invitation is not in the log")?
+                .id,
+            terms: Terms { role, uses, expires },
+            invitation,
+            inviters_log,
         };
         self.invitations.push(invited.clone());
         self.count("invitations");
@@ -57,12 +73,8 @@ impl World {
     }
 
     pub(super) fn change_any(&mut self, at: usize) -> Checked {
-        let members = self.devices[at]
-            .roster
-            .log()
-            .members()
-            .iter()
-            .map(|member| member.identity);
+        let log = self.devices[at].log();
+        let members = log.members().iter().map(|member| member.identity);
         let members = Vec::from_iter(members.chain(self.adversary.identities().repeat(2)));
         let role = self.random.pick(&[
             None,
@@ -77,20 +89,42 @@ impl World {
     }
 
     pub(super) fn change(&mut self, at: usize, member: Identity, role: Option<Role>) -> Checked {
-        let (packs, have_all_answered) = self.valid_packs(at)?;
-        self.may_lose_writes |= !have_all_answered;
-        let roster = &mut self.devices[at].roster;
-        let before = roster.log().role(&member);
-        if before == role || roster.set_role(MemberId::of(&member), role, &packs, self.now).is_err() {
-            return Ok(());
-        }
+        self.reach_some_relays(at)?;
+        let before = self.devices[at].log();
+        let members = self.devices[at].store().members();
+        let change = async move {
+            members
+                .set_role(MemberId::of(&member), role.map(Into::into), true)
+                .await
+        };
+        let is_done = self.call(at, change)?.is_ok();
+        let log = self.devices[at].log();
+        let Some(change) = log.operations().iter().find(|operation| {
+            is_done
+                && !before.contains(&operation.id)
+                && matches!(operation.draft.body, Body::Change(_, Some(_), _))
+                && operation.draft.member == self.devices[at].identity()
+        }) else {
+            check(
+                !is_done || log.role(&member) == role,
+                "a change has resolved without an effect",
+            )?;
+            return self.announce(at);
+        };
+        let before = before.role(&member);
+        let pack_count = (0..self.relays.len())
+            .flat_map(|relay| self.held_vectors(relay))
+            .count();
+        check(
+            self.may_lose_writes || role > before || change.draft.packs.len() == pack_count,
+            "a change leaves out a valid pack",
+        )?;
         self.trace(|| format!("    {member:?} becomes {role:?}"));
         self.count(if role.is_none() {
             "removals"
         } else {
             "changes of a role"
         });
-        self.pump(at)?;
         let meaning = self.meaning(&self.devices[at].known.clone());
         check(
             meaning.roles.get(&member).copied() == role,
@@ -115,21 +149,10 @@ impl World {
         let Some(invited) = self.any(&self.invitations.clone()) else {
             return Ok(());
         };
-        let (packs, _) = self.valid_packs(at)?;
-        let _ = self.devices[at].roster.revoke(&invited.id, &packs, self.now);
+        self.reach_some_relays(at)?;
+        let members = self.devices[at].store().members();
+        let _ = self.call(at, async move { members.revoke(&invited.id.to_string(), true).await })?;
         self.announce(at)
-    }
-
-    pub(super) fn close_finished(&mut self, at: usize) -> Checked {
-        if self.devices[at].roster.finished_invitations(self.now).is_empty() {
-            return Ok(());
-        }
-        if let (packs, true) = self.valid_packs(at)? {
-            self.devices[at].roster.close_finished(&packs, self.now);
-            self.pump(at)?;
-            (0..self.relays.len()).try_for_each(|relay| self.exchange_logs(at, relay).map(drop))?;
-        }
-        Ok(())
     }
 
     /// Gives an invitation to a newcomer, to a former member, or to the adversary.
@@ -145,21 +168,24 @@ impl World {
         let former = self
             .devices
             .iter()
-            .position(|device| device.roster.role().is_none() && !device.roster.is_visitor());
+            .position(|device| device.role().is_none() && !device.roster(Roster::is_visitor));
         let at = match former.filter(|_| !invited.invitation.ticket.is_public && self.random.chance(40)) {
             Some(at) => {
                 let device = &mut self.devices[at];
-                device.roster.use_ticket(&invited.invitation.ticket, self.now);
-                if device.roster.membership().ticket.as_ref() == Some(&invited.invitation.ticket) {
+                device
+                    .store()
+                    .members()
+                    .introduce(Some(&invited.invitation), None)
+                    .unwrap();
+                if device.store().membership().ticket.as_ref() == Some(&invited.invitation.ticket) {
                     device.owed = invited.inviters_log;
                 }
-                device.visits.clear();
                 at
             }
             None if self.devices.len() >= DEVICES_MAX => return Ok(()),
             None => {
-                let membership = Membership::by_invitation(Secret::new(self.random.bytes()), invited.invitation);
-                let device = self.new_device(membership, invited.inviters_log);
+                let options = Options::join(invited.invitation).secret(Secret::new(self.random.bytes()));
+                let device = self.new_member(options, invited.inviters_log);
                 self.devices.push(device);
                 self.devices.len() - 1
             }
@@ -171,41 +197,32 @@ impl World {
                 invited.id
             )
         });
-        self.pump(at)?;
+        self.leave_relays(at)?;
         let relay = self.random.below(self.relays.len());
         self.visit(at, relay)
     }
 
-    /// Returns the valid packs of the mailboxes that answer, and whether all have.
-    fn valid_packs(&mut self, at: usize) -> Result<(Vec<PackHash>, bool), String> {
-        let (mut hashes, mut answers) = (Vec::new(), 0);
+    fn reach_some_relays(&mut self, at: usize) -> Checked {
+        self.leave_relays(at)?;
         for relay in 0..self.relays.len() {
-            if self.random.chance(self.profile.reachable)
-                && let Some((packs, stored)) = self.list(at, relay)?
-            {
-                let count = stored
-                    .iter()
-                    .filter(|pack| matches!(pack.contents, Contents::Events(..)))
-                    .count();
-                check(
-                    self.may_lose_writes || packs.hashes().count() == count,
-                    "a change would leave out a valid pack",
-                )?;
-
-                hashes.extend(packs.hashes());
-                answers += 1;
+            if self.random.chance(self.profile.reachable) {
+                self.reach_relay(at, relay)?;
             }
         }
-        Ok((hashes, answers == self.relays.len()))
+        self.answer_all(at)
     }
 
     /// Brings the relays the log. The tab may be closed before it has made a new key.
     fn announce(&mut self, at: usize) -> Checked {
-        self.pump(at)?;
+        self.leave_relays(at)?;
         for relay in 0..self.relays.len() {
             match (self.random.chance(self.profile.reachable), self.random.chance(50)) {
                 (true, true) => self.visit(at, relay)?,
-                (true, false) => drop(self.exchange_logs(at, relay)?),
+                (true, false) => {
+                    self.reach_relay(at, relay)?;
+                    while self.is_listing(at) && self.answer_next(at)? {}
+                    self.leave_relay(at, relay)?;
+                }
                 (false, _) => {}
             }
         }

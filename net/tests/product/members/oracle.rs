@@ -9,24 +9,24 @@
 //! 7. If each removal reaches the mailboxes at once, no acknowledged write is lost.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
+    collections::{BTreeMap, BTreeSet, HashMap},
     rc::Rc,
     sync::Arc,
 };
 
 use gossipstore_core::{
     causality::VersionVector,
-    id::{Dot, Peer},
+    id::Dot,
+    mailbox::PackId,
     membership::{Body, Identity, Log, Names, Operation, OperationId, Role, Sender},
-    replica::Scan,
-    roster::Envelope,
+    replica::{Replica, Scan},
 };
 
 use super::{
     Checked, World, check,
-    device::Device,
-    mailboxes::{Contents, StoredPack},
     meaning::Meaning,
+    member::Member,
+    packs::{Contents, SentPack},
 };
 
 /// A set of operations, by their positions in [`Oracle::all`].
@@ -43,8 +43,6 @@ pub(super) struct Oracle {
     pub(super) saved: VersionVector,
     /// The keys of the adversary's entries that some device was right to take.
     licensed: BTreeSet<String>,
-    /// The envelopes that each device has seen.
-    envelopes: HashSet<(Peer, Vec<u8>)>,
 }
 
 /// A write of an honest device.
@@ -75,17 +73,12 @@ impl Oracle {
             .collect()
     }
 
-    pub(super) fn on_write(&mut self, device: &Device) {
+    pub(super) fn on_write(&mut self, device: &Member) {
         self.writes.push(Written {
-            dot: device.driver.replica.last_event().unwrap(),
+            dot: device.store().read(Replica::last_event).unwrap(),
             log: &device.known | &device.owed,
             is_leaked: false,
         });
-    }
-
-    /// Returns whether an envelope is new to a device.
-    pub(super) fn mark_seen(&mut self, device: Peer, envelope: &[u8]) -> bool {
-        self.envelopes.insert((device, Envelope::invariant(envelope).into()))
     }
 
     fn evaluate(&self, owner: Identity, set: &Operations, waiting: Option<OperationId>) -> Meaning {
@@ -109,10 +102,9 @@ impl World {
     /// Notes the log of a device, and compares it with the model if it has changed.
     pub(super) fn observe_log(&mut self, at: usize) -> Checked {
         let device = &mut self.devices[at];
-        let log = Arc::clone(device.roster.log());
+        let log = device.log();
         for operation in device
-            .roster
-            .application()
+            .roster(|roster| roster.application().to_vec())
             .iter()
             .filter(|operation| !operation.is_name())
         {
@@ -161,10 +153,11 @@ impl World {
 
     /// Invariant 2.
     pub(super) fn check_entries(&mut self, at: usize) -> Checked {
-        let all = Scan::default();
-        let keys = self.devices[at].driver.replica.scan(&all).map(|item| item.key);
-        let new = keys.filter(|key| key.starts_with("hostile") && !self.oracle.licensed.contains(key.as_str()));
-        let new = Vec::from_iter(new.map(ToString::to_string));
+        if !self.adversary.is_present() {
+            return Ok(());
+        }
+        let mut new = keys(&self.devices[at]);
+        new.retain(|key| key.starts_with("hostile") && !self.oracle.licensed.contains(key));
         if !new.is_empty() {
             check(
                 self.has_hostile_writer(at),
@@ -177,8 +170,8 @@ impl World {
     }
 
     /// Notes that a device has found these packs valid, if it takes their signers for writers.
-    pub(super) fn license_packs(&mut self, at: usize, packs: &[Rc<StoredPack>]) {
-        for pack in packs {
+    pub(super) fn license_packs(&mut self, at: usize, listed: &[PackId]) {
+        for pack in self.packs.clone().iter().filter(|pack| listed.contains(&pack.id)) {
             if let Contents::Hostile(Some(key)) = &pack.contents
                 && self.has_hostile_writer(at)
             {
@@ -197,7 +190,7 @@ impl World {
 
     /// Invariant 3, for writes that a device has sent to the adversary, or that its upload has made
     /// readable in a pack.
-    pub(super) fn leak(&mut self, at: usize, is_sent: &dyn Fn(&Dot) -> bool, pack: Option<&StoredPack>) -> Checked {
+    pub(super) fn leak(&mut self, at: usize, is_sent: &dyn Fn(&Dot) -> bool, pack: Option<&SentPack>) -> Checked {
         for number in 0..self.oracle.writes.len() {
             let (write, device) = (&mut self.oracle.writes[number], &self.devices[at]);
             if !is_sent(&write.dot) || std::mem::replace(&mut write.is_leaked, true) {
@@ -205,7 +198,7 @@ impl World {
             }
             // A newcomer gets the old keys, too, from a writer who knows more than this device.
             let ever = &device.ever | &write.log;
-            let is_for_newcomer = |keys: &Rc<StoredPack>| {
+            let is_for_newcomer = |keys: &Rc<SentPack>| {
                 matches!(&keys.contents, Contents::Keys(log) if !log.is_subset(&ever))
                     && pack.is_some_and(|pack| keys.key_ids().contains(&pack.key_ids()[0]))
             };
@@ -248,9 +241,9 @@ impl World {
         }
     }
 
-    fn readable_packs(&self) -> Vec<Rc<StoredPack>> {
+    fn readable_packs(&self) -> Vec<Rc<SentPack>> {
         let keys = &self.adversary.keys;
-        let is_readable = |pack: &&Rc<StoredPack>| {
+        let is_readable = |pack: &&Rc<SentPack>| {
             !keys.is_empty() && matches!(pack.contents, Contents::Events(..)) && keys.contains(&pack.key_ids()[0])
         };
         self.packs.iter().filter(is_readable).cloned().collect()
@@ -305,11 +298,11 @@ impl World {
 
     /// Invariant 5: each honest member turns hostile, and signs whatever it can.
     pub(super) fn probe(&mut self) -> Checked {
-        let log = self.relays[0].log.clone();
+        let log = self.relays[0].log();
         let known = self.oracle.positions(&log);
         let before = self.meaning(&known);
         for at in 1..self.devices.len() {
-            let keys = self.devices[at].roster.keys().clone();
+            let keys = self.devices[at].keys.clone();
             let offered = [self.forge(&keys)];
             let Ok(Some(after)) = log.merge(&offered, Sender::Peer(keys.credential()), self.seconds()) else {
                 continue;
@@ -330,7 +323,7 @@ impl World {
 
     /// Invariants 6 and 7.
     pub(super) fn check_agreement(&mut self) -> Checked {
-        let log = self.relays[0].log.clone();
+        let log = self.relays[0].log();
         self.check_log(&log)?;
         let known = self.oracle.positions(&log);
         let meaning = self.meaning(&known);
@@ -339,9 +332,10 @@ impl World {
             .identities()
             .iter()
             .any(|intruder| meaning.is_writer(intruder));
-        let owner = self.devices[0].driver.replica.store();
+        let owner = &self.devices[0];
+        let digest = |member: &Member| member.store().read(|replica| replica.store().content_digest());
         for (at, device) in self.devices.iter().enumerate() {
-            let (role, store) = (device.roster.role(), device.driver.replica.store());
+            let role = device.role();
             check(
                 role == meaning.roles.get(&device.identity()).copied(),
                 &format!("device {at} is wrong about its role"),
@@ -354,12 +348,12 @@ impl World {
                 &format!("device {at} has another log than the relay"),
             )?;
             check(
-                store.vector().dominates(owner.vector()),
+                device.vector().dominates(&owner.vector()),
                 &format!("device {at} lacks events"),
             )?;
             let may_have_more = role == Some(Role::Reader)
-                && (has_hostile_writer || self.profile.loses_devices || device.has_rejected_writes);
-            let is_equal = store.vector() == owner.vector() && store.content_digest() == owner.content_digest();
+                && (has_hostile_writer || self.profile.loses_devices || device.store().status().writes_rejected);
+            let is_equal = device.vector() == owner.vector() && digest(device) == digest(owner);
             check(
                 is_equal || may_have_more,
                 &format!(
@@ -393,15 +387,15 @@ impl World {
     }
 }
 
-fn keys(device: &Device) -> Vec<String> {
-    device
-        .driver
-        .replica
-        .scan(&Scan::default())
-        .map(|item| item.key.to_string())
-        .collect()
+pub(super) fn keys(device: &Member) -> Vec<String> {
+    device.store().read(|replica| {
+        replica
+            .scan(&Scan::default())
+            .map(|item| item.key.to_string())
+            .collect()
+    })
 }
 
-fn holds(pack: &StoredPack, dot: &Dot) -> bool {
+fn holds(pack: &SentPack, dot: &Dot) -> bool {
     matches!(&pack.contents, Contents::Events(_, [since, vector]) if vector.covers(dot) && !since.covers(dot))
 }

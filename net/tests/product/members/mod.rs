@@ -1,41 +1,38 @@
-//! Schedules with members, roles and mailboxes. Honest devices run the real roster, replica and
-//! packs, with real signatures and encryption. One adversary controls all hostile members and
-//! relays, and shares their keys.
+//! Schedules with members, roles and an adversary. Honest members run the real node, and honest
+//! relays the real mailboxes. The adversary controls all hostile members and relays, and shares
+//! their keys.
 //!
-//! * `device`, `links`, `mailboxes` and `admins` are the honest parties.
+//! * `member` and `admins` make the calls of honest people.
+//! * `links` and `relays` carry the messages, one at a time, and `packs` reads the uploads.
 //! * `adversary` has the attacks.
 //! * `meaning` is a model of the log, and `oracle` has the invariants.
 //!
-//! `npm run test:long` runs 20,000 schedules. `GOSSIPSTORE_SEED=42 cargo test --test simulation
-//! members` runs one, and prints its steps.
+//! `GOSSIPSTORE_SEED=42 cargo test --test product members::no` prints the steps of one schedule.
 
 mod admins;
 mod adversary;
-mod device;
 mod links;
-mod mailboxes;
 mod meaning;
+mod member;
 mod oracle;
+mod packs;
+mod relays;
 
 use std::{collections::BTreeMap, rc::Rc, sync::Mutex, thread, time::Duration};
 
 use gossipstore_core::{
     id::Peer,
-    membership::{LogBug, Membership, Role, Secret},
+    membership::{LogBug, Role, Secret},
     mutation::Mutation,
     sim::Random,
     time::Timestamp,
 };
+use gossipstore_net::Options;
 
 use self::{
-    admins::Invited,
-    adversary::Adversary,
-    device::Device,
-    links::Wire,
-    mailboxes::{Relay, StoredPack},
-    oracle::Oracle,
+    admins::Invited, adversary::Adversary, links::Wire, member::Member, oracle::Oracle, packs::SentPack, relays::Relay,
 };
-use crate::schedules::{report, seeds_of};
+use crate::{report, seeds};
 
 const STEPS: usize = 70;
 const DEVICES_MAX: usize = 6;
@@ -49,16 +46,45 @@ type Checked = Result<(), String>;
 /// The weight and the name of a step, and its function.
 type Step<'a> = (usize, &'a str, &'a dyn Fn(&mut World) -> Checked);
 
-/// A deliberate bug.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Bug {
-    OfLog(LogBug),
-    OfDevice(Mutation),
-    /// The log in a key pack is not merged.
-    KeyPackLogIgnored,
-    /// An honest relay takes the packs of a reader.
-    RelayTakesReaders,
-}
+/// Each deliberate bug, and the seed at which the search begins. That seed has found it last.
+const BUGS: [(Mutation, u64); 36] = [
+    (Mutation::OfLog(LogBug::UnseenActCounts), 0),
+    (Mutation::OfLog(LogBug::LowerEndsHigher), 0),
+    (Mutation::OfLog(LogBug::HigherRoleWins), 0),
+    (Mutation::OfLog(LogBug::SeenNotRequired), 0),
+    (Mutation::OfLog(LogBug::InvalidStored), 0),
+    (Mutation::OfLog(LogBug::InvitationOutlivesAdmin), 0),
+    (Mutation::OfLog(LogBug::InvitationStaysOpen), 0),
+    (Mutation::OfLog(LogBug::CloseIgnored), 0),
+    (Mutation::OfLog(LogBug::SurplusListed), 0),
+    (Mutation::OfLog(LogBug::LowerClosesAdminInvitation), 0),
+    (Mutation::OfLog(LogBug::NewcomersUnchecked), 0),
+    (Mutation::OfLog(LogBug::JoinListsItself), 0),
+    (Mutation::OfLog(LogBug::PacksIgnored), 0),
+    (Mutation::OfLog(LogBug::AnybodyListsPacks), 0),
+    (Mutation::OfLog(LogBug::SignatureUnchecked), 0),
+    (Mutation::OfLog(LogBug::RelayTakesReaders), 0),
+    (Mutation::KeyPackLogIgnored, 0),
+    (Mutation::ReaderIsSource, 0),
+    (Mutation::ReaderGossipApplied, 0),
+    (Mutation::ForeignAuthorGossiped, 0),
+    (Mutation::GossipUnverified, 0),
+    (Mutation::GossipOvertakesLog, 0),
+    (Mutation::RemovedStaysLinked, 0),
+    (Mutation::ReaderNeverReloads, 0),
+    (Mutation::ReaderKeepsLies, 0),
+    (Mutation::StageSurvivesRemoval, 0),
+    (Mutation::ReaderRenewsAuthor, 0),
+    (Mutation::InvitationsNeverClosed, 0),
+    (Mutation::FormerWritersPackRead, 0),
+    (Mutation::PackHashUnchecked, 0),
+    (Mutation::UnverifiedStageKept, 0),
+    (Mutation::NoRotation, 0),
+    (Mutation::ExpiryKeepsKey, 0),
+    (Mutation::OldKeysDropped, 0),
+    (Mutation::LockedPackReplaced, 0),
+    (Mutation::LockedPackUnlisted, 0),
+];
 
 /// The conditions of a schedule. Chances are in percent.
 #[derive(Clone, Copy, Debug)]
@@ -72,6 +98,8 @@ struct Profile {
     loses_devices: bool,
     /// The chance that an admin reaches a relay.
     reachable: usize,
+    /// The chance that a device stays connected after a visit.
+    stays: usize,
     /// The chance that an invitation is for an admin.
     admins: usize,
 }
@@ -83,6 +111,7 @@ const CALM: Profile = Profile {
     has_links: true,
     loses_devices: false,
     reachable: 80,
+    stays: 25,
     admins: 25,
 };
 
@@ -104,19 +133,21 @@ const PROFILES: [Profile; 11] = [
 struct World {
     random: Random,
     profile: Profile,
-    bug: Option<Bug>,
+    bug: Option<Mutation>,
     now: Timestamp,
     is_traced: bool,
     /// Whether a removal may miss a mailbox, or the adversary takes part.
     may_lose_writes: bool,
     /// The first is the owner's.
-    devices: Vec<Device>,
+    devices: Vec<Member>,
     /// What is on its way from one party to another.
     wires: BTreeMap<(Peer, Peer), Wire>,
     relays: Vec<Relay>,
     invitations: Vec<Invited>,
     /// All packs that were ever made. The adversary is given each of them.
-    packs: Vec<Rc<StoredPack>>,
+    packs: Vec<Rc<SentPack>>,
+    /// The bytes of each pack, as far as they were sent.
+    parts: BTreeMap<[u8; 16], Vec<u8>>,
     adversary: Adversary,
     oracle: Oracle,
     /// How often things have happened.
@@ -124,34 +155,35 @@ struct World {
 }
 
 impl World {
-    fn new(seed: u64, bug: Option<Bug>) -> Self {
+    fn new(seed: u64, bug: Option<Mutation>) -> Self {
         let mut random = Random::new(seed);
-        let owner = Membership::of_owner(Secret::new(random.bytes()));
+        let owner = Options::new("store").secret(Secret::new(random.bytes()));
         let profile = PROFILES[seed as usize % PROFILES.len()];
-        let relay = |at| Relay::new(owner.owner(), bug, at < profile.hostile_relays);
         let mut world = Self {
             random,
             profile,
             bug,
             now: Timestamp(1_700_000_000_000),
-            is_traced: std::env::var_os("GOSSIPSTORE_SEED").is_some(),
+            is_traced: seeds(0, 0).count() == 1,
             may_lose_writes: profile.reachable < 100 || profile.hostile_members > 0,
             devices: Vec::new(),
             wires: BTreeMap::new(),
-            relays: (0..2).map(relay).collect(),
+            relays: Vec::new(),
+            parts: BTreeMap::new(),
             invitations: Vec::new(),
             packs: Vec::new(),
             adversary: Adversary::default(),
             oracle: Oracle::default(),
             counts: BTreeMap::new(),
         };
-        let device = world.new_device(owner, Default::default());
+        let device = world.new_member(owner, Default::default());
         world.devices.push(device);
+        world.relays = (0..2).map(|number| world.new_relay(number)).collect();
         world
     }
 
     fn run(&mut self) -> Checked {
-        self.pump(0)?;
+        self.leave_relays(0)?;
         for step in 0..STEPS {
             self.wait(Duration::from_secs(1))?;
             self.step(step)
@@ -162,7 +194,7 @@ impl World {
 
     fn step(&mut self, step: usize) -> Checked {
         let at = self.random.below(self.devices.len());
-        let admins = (0..self.devices.len()).filter(|at| self.devices[*at].roster.role() == Some(Role::Admin));
+        let admins = (0..self.devices.len()).filter(|at| self.devices[*at].role() == Some(Role::Admin));
         let admin = self.any(&Vec::from_iter(admins)).unwrap_or(at);
         let (relay, links) = (
             self.random.below(self.relays.len()),
@@ -197,14 +229,12 @@ impl World {
     /// Leaves only honest parties. In every second schedule, the owner removes all hostile members.
     fn rest(&mut self) -> Checked {
         self.profile.reachable = 100;
-        self.relays.retain(|relay| !relay.is_hostile);
-        if self.relays.is_empty() {
-            self.relays.push(Relay::new(self.store(), self.bug, false));
-        }
+        self.profile.stays = 100;
         for at in 0..self.devices.len() {
-            self.devices[at].visits.clear();
+            self.leave_relays(at)?;
             self.cut(at)?;
         }
+        self.relays.iter_mut().for_each(|relay| relay.is_hostile = false);
         if !self.may_lose_writes {
             (0..self.devices.len()).try_for_each(|at| self.lose(at))?;
         }
@@ -244,10 +274,10 @@ impl World {
         self.now = self.now + time;
         self.adversary.wait(time);
         for at in 0..self.devices.len() {
-            self.devices[at].driver.advance_time(time);
+            self.devices[at].device.system.advance(time);
             self.pump(at)?;
         }
-        Ok(())
+        (0..self.devices.len()).try_for_each(|at| self.answer_all(at))
     }
 
     fn seconds(&self) -> u64 {
@@ -271,10 +301,10 @@ impl World {
 
     /// Returns the access, the operations and the entries of each device.
     fn describe(&self) -> String {
-        let describe =
-            |Device {
-                 roster, known, driver, ..
-             }: &Device| { format!(" | {:?} {}/{}", roster.access(), known.len(), driver.replica.len()) };
+        let describe = |member: &Member| {
+            let access = member.store().status().access;
+            format!(" | {access:?} {}/{}", member.known.len(), oracle::keys(member).len())
+        };
         self.devices.iter().map(describe).collect()
     }
 
@@ -291,8 +321,7 @@ fn check(condition: bool, violation: &str) -> Checked {
 
 #[test]
 fn no_schedule_violates_a_promise_to_members() {
-    // A schedule takes as long as ten without cryptography.
-    let seeds = seeds_of(330);
+    let seeds = seeds(110, 5_000);
     let workers = thread::available_parallelism().map_or(1, Into::into);
     let (counts, violations) = (Mutex::new(BTreeMap::<_, u64>::new()), Mutex::new(Vec::new()));
     let sweep = |worker| {
@@ -318,14 +347,23 @@ fn no_schedule_violates_a_promise_to_members() {
 
 #[test]
 fn schedules_find_each_deliberate_bug_of_members() {
-    let bugs = [Bug::KeyPackLogIgnored, Bug::RelayTakesReaders].into_iter();
-    let bugs = bugs
-        .chain(LogBug::ALL.map(Bug::OfLog))
-        .chain(Mutation::OF_MEMBERS.map(Bug::OfDevice));
-    let is_hidden = |bug: &Bug| {
-        let found = (0..SCHEDULES_PER_BUG).find_map(|seed| Some((seed, World::new(seed, Some(*bug)).run().err()?)));
+    let is_hidden = |(bug, first): &(Mutation, u64)| {
+        if std::env::var("BUG").is_ok_and(|b| !format!("{bug:?}").contains(&b)) {
+            return false;
+        } // TMP
+        let violation = |seed, bug| World::new(seed, bug).run().err();
+        let mut seeds = *first..first + SCHEDULES_PER_BUG;
+        if std::env::var("BUG").is_ok() {
+            seeds = crate::seeds(0, 0);
+        } // TMP
+        let found = seeds.find_map(|seed| {
+            Some((
+                seed,
+                violation(seed, Some(*bug)).filter(|_| violation(seed, None).is_none())?,
+            ))
+        });
         println!("{bug:?}: {found:?}");
         found.is_none()
     };
-    assert_eq!(Vec::from_iter(bugs.filter(is_hidden)), []);
+    assert_eq!(Vec::from_iter(BUGS.into_iter().filter(is_hidden)), []);
 }

@@ -3,28 +3,32 @@
 
 use std::{collections::BTreeSet, rc::Rc, sync::Arc, time::Duration};
 
+use futures::FutureExt as _;
 use gossipstore_core::{
+    budget::Budget,
     causality::{Event, Kind, Op, Txn},
+    disk::{DiskReader, Import, Sizes},
     id::{AuthorId, MemberId, Peer},
-    mailbox::{AccessKey, Action, KeyId, Keyring, Packs, Part, Request},
+    mailbox::{Action, KeyId, Keyring, Listing, LogOffer, PackId, Packs, Part, Request, Upload},
     membership::{
-        Act, Body, Draft, Identity, KeyPair, Keys, Log, Operation, OperationId, Role, Secret, Target, Terms,
-        read_operations,
+        Act, Body, Draft, Identity, KeyPair, Keys, Operation, OperationId, Role, Secret, Target, Terms, read_operations,
     },
     mutation::Mutated,
-    replica::{Config, Input},
-    roster::Envelope,
-    testing::{Driver, Subscriber},
+    replica::{Config, Input, Opener, Replica},
+    roster::{Envelope, Roster},
+    testing::Driver,
     time::Hlc,
-    wire::{AuthorTable, Base, Gossip, Hello, HelloFlags, LogFrame, Message, PartKind, Tag, bytes::Reader},
+    wire::{AuthorTable, Base, Gossip, Hello, HelloFlags, LogFrame, Message, PartKind, Tag},
 };
 
 use super::{
-    Bug, Checked, World,
+    Checked, World,
     admins::Invited,
     check,
     links::Wire,
-    mailboxes::{Contents, StoredPack, record},
+    member::LONG_VALUE_BYTES,
+    oracle,
+    packs::{Contents, SentPack},
 };
 
 const INTRUDERS_MAX: usize = 3;
@@ -37,7 +41,7 @@ pub(super) struct Adversary {
     /// The pack keys that it has.
     pub(super) keys: BTreeSet<KeyId>,
     /// The key packs that it has opened.
-    pub(super) opened: Vec<Rc<StoredPack>>,
+    pub(super) opened: Vec<Rc<SentPack>>,
     entries: usize,
 }
 
@@ -64,7 +68,7 @@ impl Adversary {
     }
 
     /// Tries all its keys on a key pack.
-    pub(super) fn open_key_pack(&mut self, pack: &Rc<StoredPack>) {
+    pub(super) fn open_key_pack(&mut self, pack: &Rc<SentPack>) {
         let members = self.intruders.iter().map(|intruder| &intruder.keys.pair);
         let own = Vec::from_iter(members.chain(self.tickets.iter().map(|(_, keys)| keys)).cloned());
         if matches!(pack.contents, Contents::Keys(_))
@@ -117,19 +121,6 @@ impl Adversary {
     fn next_key(&mut self) -> String {
         self.entries += 1;
         format!("hostile {}", self.entries)
-    }
-}
-
-impl StoredPack {
-    /// Returns the key of a pack, or all keys of a key pack, from the header.
-    pub(super) fn key_ids(&self) -> Vec<KeyId> {
-        let mut reader = Reader::new(&self.header[40..self.header.len() - 64]);
-        let _ = (reader.varint(), reader.take(32));
-        if reader.byte() != Ok(1) {
-            return vec![*self.header[16..].first_chunk().unwrap()];
-        }
-        let _ = (reader.take(16), reader.varint());
-        reader.rest().as_chunks().0.into()
     }
 }
 
@@ -215,37 +206,52 @@ impl World {
     }
 
     /// Returns the list of a hostile relay: some of all packs, of which it may have rewritten one.
-    pub(super) fn hostile_list(&mut self) -> Vec<Rc<StoredPack>> {
+    pub(super) fn hostile_list(&mut self) -> Vec<Rc<SentPack>> {
         let mut list = self.packs[self.packs.len().saturating_sub(12)..].to_vec();
         list.retain(|_| self.random.chance(90));
-        let can_rewrite = |pack: &&mut Rc<StoredPack>| {
+        let can_rewrite = |pack: &&mut Rc<SentPack>| {
             matches!(pack.contents, Contents::Events(..)) && self.adversary.keys.contains(&pack.key_ids()[0])
         };
         if let Some(pack) = list.iter_mut().rfind(can_rewrite).filter(|_| self.random.chance(70))
-            && let Contents::Events(upload, [since, vector]) = pack.contents.clone()
+            && let Contents::Events(Some(upload), [since, vector]) = pack.contents.clone()
             && let Some((author, n)) = vector.beyond(&since).next()
         {
             // Other entries under the same dots, encrypted with the key that every reader has.
-            let mut driver = self.hostile_driver(author.member());
-            driver.replica.resume_author(Some(author));
-            driver.feed(Input::Mailbox { is_reachable: true });
-            (0..n).for_each(|_| driver.set(&self.adversary.next_key(), "value"));
-            let (bytes, _) = record(
-                &upload,
-                driver.replica.store(),
-                self.devices[0].roster.keys(),
-                self.store(),
-            );
-            *pack = Rc::new(StoredPack {
+            let keys = Vec::from_iter((0..n).map(|_| self.adversary.next_key()));
+            let mut rewrite = |padding: usize| {
+                let mut driver = self.hostile_driver(author.member());
+                driver.replica.resume_author(Some(author));
+                driver.feed(Input::Mailbox { is_reachable: true });
+                for (left, key) in keys.iter().enumerate().rev() {
+                    driver.set(key, &"v".repeat(if left == 0 { padding } else { 0 }));
+                }
+                record(&upload, &driver, &self.devices[0].keys, self.store()).0
+            };
+            // The header names the length. A long pack is cut short, after its first chunks.
+            let length = pack.bytes.len();
+            let wanted = length + usize::from(length > LONG_VALUE_BYTES);
+            let mut padding = wanted;
+            let mut bytes = Vec::new();
+            for _ in 0..3 {
+                bytes = rewrite(padding);
+                padding = (padding + wanted).saturating_sub(bytes.len());
+            }
+            bytes.resize(length, 0);
+            self.count("rewritten packs");
+            *pack = Rc::new(SentPack {
                 bytes,
-                ..StoredPack::clone(pack)
+                ..SentPack::clone(pack)
             });
         }
         list
     }
 
     fn hostile_driver(&mut self, member: MemberId) -> Driver {
-        self.new_driver(&self.devices[0].roster.membership().clone(), member)
+        let config = Config {
+            member,
+            ..Config::new(self.devices[0].store().store(), self.random.bytes())
+        };
+        Driver::open(config, self.now, Vec::new()).unwrap()
     }
 
     fn hostile_join(&mut self, ticket: usize, again: Option<usize>) -> Checked {
@@ -310,7 +316,7 @@ impl World {
             ),
         );
         let mut bytes = draft.sign(&keys.pair.signing, owner).bytes().to_vec();
-        bytes[..32].copy_from_slice(&self.devices[0].roster.keys().pair.public.signing.0);
+        bytes[..32].copy_from_slice(&self.devices[0].keys.pair.public.signing.0);
         self.spread(by, read_operations(&bytes).unwrap().pop())
     }
 
@@ -332,24 +338,22 @@ impl World {
             .random
             .below(self.relays.len() + self.devices.len() * usize::from(self.profile.has_links) / 2);
         let (before, after) = if target < self.relays.len() {
-            let request = self.signed(&keys, Action::List(None, None));
-            let ((request, signature), seconds) = (Request::decode(&request).unwrap(), self.seconds());
-            let log = &mut self.relays[target].log;
-            let before = log.clone();
-            log.merge_offer(&request, &signature, &bytes, seconds)
-                .into_iter()
-                .flatten()
-                .for_each(|merged| *log = merged);
-            (before, log.clone())
+            let before = self.relays[target].log();
+            let offer = LogOffer {
+                ids: Vec::new(),
+                operations: &bytes,
+            };
+            self.request(target, &keys, Action::List(None, Some(offer)));
+            (before, self.relays[target].log())
         } else {
             let at = self.random.below(self.devices.len());
             self.connect_intruder(by, at)?;
-            let roster = &mut self.devices[at].roster;
-            let before = Log::clone(roster.log());
+            let device = &self.devices[at];
+            let before = device.log();
             for frame in PartKind::Push.frames(&bytes) {
-                roster.receive(peer, Message::parse(&frame).unwrap(), self.now);
+                device.node().receive(peer, frame);
             }
-            let after = Log::clone(roster.log());
+            let after = device.log();
             check(
                 forged.as_ref().is_none_or(|forged| !after.contains(&forged.id)),
                 "a forged signature is accepted",
@@ -366,14 +370,12 @@ impl World {
 
     fn connect_intruder(&mut self, by: usize, at: usize) -> Checked {
         let (intruder, device) = (&self.adversary.intruders[by], &mut self.devices[at]);
-        if device.roster.is_visitor() || self.wires.contains_key(&(device.peer, intruder.peer)) {
+        if device.roster(Roster::is_visitor) || self.wires.contains_key(&(device.peer, intruder.peer)) {
             return Ok(());
         }
         self.wires
             .extend([(device.peer, intruder.peer), (intruder.peer, device.peer)].map(|ends| (ends, Wire::default())));
-        device
-            .roster
-            .connect(intruder.peer, intruder.keys.credential(), self.now);
+        device.node().link(intruder.peer, intruder.keys.credential()).unwrap();
         self.pump(at)?;
         self.deliver_all()
     }
@@ -387,7 +389,7 @@ impl World {
         );
         let (me, honest) = (
             MemberId::of(&keys.identity()),
-            self.any(&Vec::from_iter(self.devices.iter().map(|device| device.roster.me())))
+            self.any(&Vec::from_iter(self.devices.iter().map(|device| device.store().me())))
                 .unwrap(),
         );
         let (signer, author) = match self.random.below(10) {
@@ -401,9 +403,8 @@ impl World {
         let lacking = self
             .devices
             .iter()
-            .flat_map(|other| other.driver.replica.frontier())
-            .copied()
-            .find(|tip| !self.devices[at].driver.replica.vector().covers(&tip.dot));
+            .flat_map(|other| other.store().read(|replica| replica.frontier().to_vec()))
+            .find(|tip| !self.devices[at].vector().covers(&tip.dot));
         let txn = Txn {
             author: AuthorId(
                 *[self.random.next_u64().to_le_bytes(), author.0]
@@ -431,37 +432,37 @@ impl World {
             self.store(),
         );
         // Its own LOG is an echo of the device's.
-        self.devices[at].roster.stamp(&mut envelope);
-        self.receive_gossip(at, peer, envelope)?;
+        self.devices[at].roster(|roster| roster.stamp(&mut envelope));
+        self.devices[at].node().receive(peer, envelope);
+        self.pump(at)?;
         check(
-            signer == me || self.devices[at].driver.get(&key).is_none(),
-            "gossip with a forged signature is applied",
+            author == me || !oracle::keys(&self.devices[at]).contains(&key),
+            "gossip in the name of another member is applied",
         )
     }
 
     /// Writes an entry. Or else it poses as a copy of a reader, without one of its entries.
     fn change_own_replica(&mut self, by: usize, mut at: usize, key: Option<&str>) -> Checked {
-        let driver = &mut self.adversary.intruders[by].driver;
         if let Some(key) = key {
-            driver.set(key, "value");
+            self.adversary.intruders[by].driver.set(key, "value");
         } else if let Some(reader) = self
             .devices
             .iter()
-            .position(|device| device.roster.role() == Some(Role::Reader))
+            .position(|device| device.role() == Some(Role::Reader))
+            && let Some(Ok(file)) = self.devices[reader].store().export().now_or_never()
         {
             at = reader;
-            *driver = Driver::open(
-                Config {
-                    seed: self.random.bytes(),
-                    ..driver.config.clone()
-                },
-                self.now,
-                self.devices[at].driver.batches.clone(),
-            )
-            .unwrap();
-            let first = driver.replica.live_dots().next();
-            first.iter().for_each(|dot| driver.replica.drop_entry(dot));
-            driver.subscriber = Subscriber::new(&driver.replica);
+            let mut driver = self.hostile_driver(MemberId::of(&self.adversary.identities()[by]));
+            let mut import = Import::new(file).unwrap();
+            while !import.check(1 << 20).unwrap() {}
+            let (id, records) = import.records().unwrap();
+            let opener = Opener::new(driver.config.clone(), self.now, DiskReader::new(id, Sizes::default()));
+            let records = records.into_iter().map(|(key, record)| (key.to_vec(), record.to_vec()));
+            let mut copy = opener.open_all(records).unwrap().unwrap().replica;
+            let first = copy.live_dots().next();
+            first.iter().for_each(|dot| copy.drop_entry(dot));
+            driver.replace(copy);
+            self.adversary.intruders[by].driver = driver;
         }
         self.cut(at)?;
         self.connect_intruder(by, at)
@@ -470,10 +471,13 @@ impl World {
     /// Claims to have events of the device's author that do not exist.
     fn claim_events(&mut self, at: usize, peer: Peer) -> Checked {
         let device = &mut self.devices[at];
-        let (Some(author), Some(Role::Reader)) = (device.driver.replica.author(), device.roster.peer_role(peer)) else {
+        let (Some(author), Some(Role::Reader)) = (
+            device.store().read(Replica::author),
+            device.roster(|roster| roster.peer_role(peer)),
+        ) else {
             return Ok(());
         };
-        let (store, base) = (device.driver.config.store, (Base::Empty, 7));
+        let (store, base) = (device.store().store(), (Base::Empty, 7));
         for frame in Hello::frames(
             store,
             Tag(7),
@@ -482,11 +486,11 @@ impl World {
             AuthorTable::default(),
             [(author, 1_000)],
         ) {
-            device.roster.receive(peer, Message::parse(&frame).unwrap(), self.now);
+            device.node().receive(peer, frame);
         }
         self.pump(at)?;
         check(
-            self.devices[at].driver.replica.author() == Some(author),
+            self.devices[at].store().read(Replica::author) == Some(author),
             "a reader makes a writer give up its author id",
         )
     }
@@ -494,66 +498,78 @@ impl World {
     /// Uploads a key pack for some log, and an entry under that key.
     fn upload_hostile_pack(&mut self, by: usize) -> Checked {
         let (keys, key) = (self.adversary.intruders[by].keys.clone(), self.adversary.next_key());
-        let log = Arc::clone(self.devices[self.random.below(self.devices.len())].roster.log());
+        let log = self.devices[self.random.below(self.devices.len())].log();
         let mut packs = Packs::new(&[], &Keyring::default(), &log, Mutated::default());
         let mut rotation = packs.rotate(self.pack_id(), &self.random.bytes(), &log, self.seconds());
-        let made = std::iter::repeat_with(|| rotation.step(&keys, &log))
+        let (bytes, header) = std::iter::repeat_with(|| rotation.step(&keys, &log))
             .flatten()
             .next()
             .unwrap();
-        let key_pack = StoredPack::new(rotation.id(), None, made, Contents::Hostile(None));
-        packs.on_rotated(rotation, &mut Keyring::default());
+        let mut key_pack = SentPack::new(rotation.id(), bytes, header, Contents::Hostile(None));
+        packs.on_rotated(rotation, &mut key_pack.keyring);
         packs.choose_key(&log, self.seconds());
         let mut driver = self.hostile_driver(MemberId::of(&keys.identity()));
         driver.set(&key, "value");
         let upload = packs
             .plan(self.pack_id(), driver.replica.vector(), true, keys.identity())
             .unwrap();
-        let (bytes, sealed) = record(&upload, driver.replica.store(), &keys, self.store());
-        let pack = StoredPack::new(upload.id, None, (bytes, sealed.header), Contents::Hostile(Some(key)));
+        let (bytes, header) = record(&upload, &driver, &keys, self.store());
+        let pack = SentPack::new(upload.id, bytes, header, Contents::Hostile(Some(key)));
         self.adversary.keys.extend(key_pack.key_ids());
 
         let relay = self.random.below(self.relays.len());
-        let request = self.signed(
-            &keys,
-            Action::Put(Part {
+        let known = self.oracle.positions(&self.relays[relay].log());
+        let mut replaces = self.some(&self.relays[relay].packs());
+        for pack in [key_pack, pack] {
+            let part = Part {
                 id: pack.id,
                 offset: 0,
-                listing: None,
-                bytes: &[],
-            }),
-        );
-        let (request, signature) = Request::decode(&request).unwrap();
-        let log = self.relays[relay].log.clone();
-        let required = request.action.required_role().min(
-            Some(Role::Reader)
-                .filter(|_| self.bug == Some(Bug::RelayTakesReaders))
-                .or(Some(Role::Admin)),
-        );
-        let is_allowed = log.role_for(&request, &signature, self.seconds()) >= required;
-        let known = self.oracle.positions(&log);
-        check(
-            !is_allowed || self.meaning(&known).is_writer(&keys.identity()),
-            "a non-writer changes an honest mailbox",
-        )?;
-        let replaces = self.some(&Vec::from_iter(self.relays[relay].packs.iter().map(|pack| pack.id)));
-        for pack in [key_pack, pack].map(Rc::new) {
-            self.packs.push(Rc::clone(&pack));
-            if is_allowed && self.relays[relay].put(pack, &replaces) {
+                listing: Some(Listing {
+                    parent: None,
+                    replaces: std::mem::take(&mut replaces),
+                    summary: &pack.header,
+                }),
+                bytes: &pack.bytes,
+            };
+            if self.request(relay, &keys, Action::Put(part)) {
+                check(
+                    self.meaning(&known).is_writer(&keys.identity()),
+                    "a non-writer changes an honest mailbox",
+                )?;
                 self.count("packs of hostile writers");
             }
+            self.packs.push(Rc::new(pack));
         }
         Ok(())
     }
 
-    fn signed(&self, keys: &Keys, action: Action<'_>) -> Vec<u8> {
+    /// Sends a request to the real mailboxes of a relay. Returns whether they have carried it out.
+    fn request(&self, relay: usize, keys: &Keys, action: Action<'_>) -> bool {
         let request = Request {
-            access: AccessKey([0; 32]),
+            access: self.relays[relay].access.clone(),
             store: self.store(),
             signer: keys.identity(),
             time: self.seconds(),
             action,
         };
-        request.encode(&keys.pair.signing)
+        let mailboxes = &self.relays[relay].server.mailboxes;
+        mailboxes
+            .respond(&request.encode(&keys.pair.signing), self.seconds())
+            .is_ok()
     }
+
+    fn pack_id(&mut self) -> PackId {
+        PackId(*self.random.bytes().first_chunk().unwrap())
+    }
+}
+
+/// Returns the bytes and the signed header of a pack.
+fn record(upload: &Upload, driver: &Driver, keys: &Keys, owner: Identity) -> (Vec<u8>, Vec<u8>) {
+    let store = driver.replica.store();
+    let mut recorder = upload.record(store);
+    let vector = std::iter::repeat_with(|| recorder.step(store, &mut Budget::unlimited()))
+        .flatten()
+        .next();
+    let sealed = upload.seal(&recorder, vector.unwrap(), keys, owner).unwrap();
+    (recorder.take(), sealed.header)
 }

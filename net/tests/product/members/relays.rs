@@ -1,0 +1,234 @@
+//! Carries the requests of devices to the relay's real mailboxes, or to the adversary.
+
+use std::{collections::BTreeMap, rc::Rc, sync::Arc};
+
+use gossipstore_core::{
+    causality::VersionVector,
+    mailbox::{AccessKey, Action, AnswerChecksum, ListHead, LogOffer, PackId, Request},
+    membership::{Body, Identity, Log, LogDigest, OperationId},
+    mutation::Mutation,
+};
+use gossipstore_net::mailbox::HttpError;
+
+use super::{
+    Checked, World, check,
+    packs::{Contents, SentPack},
+};
+use crate::{device::address_of, network};
+
+/// The most requests that a device may send while no time passes.
+const REQUESTS_MAX: usize = 200;
+
+pub(super) struct Relay {
+    pub(super) is_hostile: bool,
+    pub(super) server: network::Relay,
+    pub(super) access: AccessKey,
+    store: Identity,
+    /// The lies of a hostile relay, for each device that is connected.
+    lies: BTreeMap<usize, Lies>,
+}
+
+struct Lies {
+    hidden: Vec<OperationId>,
+    packs: Vec<Rc<SentPack>>,
+}
+
+impl Relay {
+    pub(super) fn log(&self) -> Arc<Log> {
+        self.server.mailboxes.inspect(&self.access, self.store).0
+    }
+
+    pub(super) fn packs(&self) -> Vec<PackId> {
+        self.server.mailboxes.inspect(&self.access, self.store).1
+    }
+}
+
+impl World {
+    pub(super) fn new_relay(&self, number: usize) -> Relay {
+        let server = network::Relay::new(number);
+        let owner = &self.devices[0];
+        let access = owner
+            .store()
+            .membership()
+            .discovery
+            .mailbox_access(&server.peer.to_bytes());
+        if matches!(self.bug, Some(Mutation::OfLog(_))) {
+            server.mailboxes.set_log(&access, &owner.log(), self.seconds());
+        }
+        Relay {
+            is_hostile: number < self.profile.hostile_relays,
+            server,
+            access,
+            store: self.store(),
+            lies: BTreeMap::new(),
+        }
+    }
+
+    /// Connects a device anew, and answers all its requests. It may stay connected.
+    pub(super) fn visit(&mut self, at: usize, relay: usize) -> Checked {
+        self.leave_relay(at, relay)?;
+        self.reach_relay(at, relay)?;
+        self.answer_all(at)?;
+        match self.random.chance(self.profile.stays) {
+            true => Ok(()),
+            false => self.leave_relay(at, relay),
+        }
+    }
+
+    pub(super) fn reach_relay(&mut self, at: usize, relay: usize) -> Checked {
+        let app = self.devices[at].app();
+        app.relays.insert(relay, Some(self.now.0));
+        app.node
+            .connect_relay(&address_of(relay), self.relays[relay].server.peer, self.now);
+        self.pump(at)
+    }
+
+    pub(super) fn leave_relay(&mut self, at: usize, relay: usize) -> Checked {
+        let device = &mut self.devices[at];
+        device.requests.retain(|request| request.relay != relay);
+        device.app().relays.insert(relay, None);
+        device.node().disconnect_relay(&address_of(relay));
+        self.relays[relay].lies.remove(&at);
+        self.pump(at)
+    }
+
+    pub(super) fn leave_relays(&mut self, at: usize) -> Checked {
+        (0..self.relays.len()).try_for_each(|relay| self.leave_relay(at, relay))
+    }
+
+    /// Puts the requests of a device on their way.
+    pub(super) fn take_requests(&mut self, at: usize) -> Checked {
+        while let Ok(request) = self.devices[at].app().requests.try_recv() {
+            if let Action::Put(part) = Request::decode(&request.body).unwrap().0.action {
+                self.on_part_sent(at, &part)?;
+            }
+            if self.devices[at].app().relays[&request.relay].is_some() {
+                self.devices[at].requests.push_back(request);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn is_listing(&self, at: usize) -> bool {
+        let mut requests = self.devices[at].requests.iter();
+        requests.any(|request| matches!(Request::decode(&request.body).unwrap().0.action, Action::List(..)))
+    }
+
+    pub(super) fn answer_all(&mut self, at: usize) -> Checked {
+        for _ in 0..REQUESTS_MAX {
+            if !self.answer_next(at)? {
+                return Ok(());
+            }
+        }
+        Err(format!("the requests of device {at} never end"))
+    }
+
+    /// Answers the oldest request of a device. Returns whether there was one.
+    pub(super) fn answer_next(&mut self, at: usize) -> Result<bool, String> {
+        let Some(request) = self.devices[at].requests.pop_front() else {
+            return Ok(false);
+        };
+        let relay = request.relay;
+        let action = Request::decode(&request.body).unwrap().0.action;
+        let before = self.held_events(relay);
+        let answer = match self.relays[relay].is_hostile {
+            true => Ok(self.lie(at, relay, &action, AnswerChecksum::new(&request.body))),
+            false => self.relays[relay]
+                .server
+                .mailboxes
+                .respond(&request.body, self.seconds()),
+        };
+        self.trace(|| {
+            format!(
+                "      {at} to relay {relay}: {:.40} {:?}",
+                format!("{action:?}"),
+                answer.as_ref().err()
+            )
+        });
+        if matches!(action, Action::List(..)) {
+            check(answer.is_ok(), "a relay refuses an honest log")?;
+        } else if !self.may_lose_writes {
+            let after = self.held_events(relay);
+            check(after.dominates(&before), "an upload takes events out of a mailbox")?;
+            self.oracle.saved.merge(&after);
+        }
+        // The node may have given up.
+        let _ = request.reply.send(answer.map_err(|(status, reason)| HttpError {
+            status: Some(status),
+            reason,
+        }));
+        self.pump(at)?;
+        if self.adversary.is_present() {
+            let listed = match self.relays[relay].lies.get(&at) {
+                Some(lies) => lies.packs.iter().map(|pack| pack.id).collect(),
+                None => self.relays[relay].packs(),
+            };
+            self.license_packs(at, &listed);
+        }
+        Ok(true)
+    }
+
+    /// Returns the vectors of the packs of events in a mailbox.
+    pub(super) fn held_vectors(&self, relay: usize) -> impl Iterator<Item = &VersionVector> {
+        self.relays[relay]
+            .packs()
+            .into_iter()
+            .filter_map(|id| match &self.pack(id)?.contents {
+                Contents::Events(_, [_, vector]) => Some(vector),
+                _ => None,
+            })
+    }
+
+    fn held_events(&self, relay: usize) -> VersionVector {
+        let mut held = VersionVector::new();
+        if !self.may_lose_writes {
+            self.held_vectors(relay).for_each(|vector| held.merge(vector));
+        }
+        held
+    }
+
+    /// Returns the answer of a hostile relay. It hides operations, and confirms every upload.
+    fn lie(&mut self, at: usize, relay: usize, action: &Action<'_>, mut checksum: AnswerChecksum) -> Vec<u8> {
+        let mut answer = vec![0];
+        if let Action::List(_, offer) = action {
+            let lies = self.relays[relay]
+                .lies
+                .remove(&at)
+                .unwrap_or_else(|| self.choose_lies());
+            let known = offer.as_ref().map_or(&[][..], |offer| &offer.ids);
+            let mut shown = self.oracle.all();
+            shown.retain(|operation| !lies.hidden.contains(&operation.id) && !known.contains(&operation.id));
+            let operations = Vec::from_iter(shown.iter().map(|operation| operation.bytes())).concat();
+            answer = ListHead {
+                under_notice: Vec::new(),
+                is_unchanged: false,
+                has_files: false,
+                time: self.seconds(),
+                log: LogDigest::default(),
+                denied_by: None,
+                offer: offer.as_ref().map(|_| LogOffer {
+                    ids: known.into(),
+                    operations: &operations,
+                }),
+            }
+            .encode();
+            lies.packs.iter().for_each(|pack| pack.listed().write(&mut answer));
+            self.relays[relay].lies.insert(at, lies);
+        }
+        checksum.update(&answer);
+        answer.extend(checksum.finish());
+        answer
+    }
+
+    fn choose_lies(&mut self) -> Lies {
+        let hides_changes = self.random.chance(90);
+        let hidden = self.oracle.all().into_iter().filter(|operation| match hides_changes {
+            true => matches!(operation.draft.body, Body::Change(..)),
+            false => self.random.chance(10),
+        });
+        Lies {
+            hidden: hidden.map(|operation| operation.id).collect(),
+            packs: self.hostile_list(),
+        }
+    }
+}
