@@ -43,6 +43,29 @@ async function inNode() {
   await store.close();
 }
 
+async function withUndo() {
+  const store = await GossipStore.open('undo', { relays: [], storage: { directory } });
+  const rows = store.collection('rows');
+  const whileFull = async (...writes) => {
+    const free = fillDisk();
+    for (const write of writes) await assert.rejects(write(), { code: 'QuotaExceeded' });
+    while (!store.status.storage.problem) await once(store, 'status');
+    free();
+    while (store.status.storage.problem) await once(store, 'status');
+  };
+  await rows.insertMany([['a', { n: 0 }]]);
+  await rows.update('a', { n: 1 });
+  await whileFull(() => store.set('large', randomBytes(SIZES[1])), () => store.undo());
+  await store.undo();
+  assert.equal((await rows.get('a')).n, 0, 'a refused undo keeps its step');
+
+  await store.redo();
+  await whileFull(() => rows.upsert('b', { large: randomBytes(SIZES[1]) }));
+  await store.undo();
+  assert.equal((await rows.get('a')).n, 1, 'an undo skips no visible write');
+  await store.close();
+}
+
 async function inReplicate() {
   const store = await GossipStore.open('s', { relays: [relay], storage: 'memory' });
   const file = `--file=${join(directory, 'replica')}`;
@@ -67,5 +90,5 @@ async function inReplicate() {
 
 // An open store does not keep a process running.
 const deadline = setTimeout(() => assert.fail('writing did not go on'), 90_000);
-await (program === 'node' ? inNode() : inReplicate());
+await (program === 'node' ? inNode().then(withUndo) : inReplicate());
 clearTimeout(deadline);

@@ -2,7 +2,7 @@
  * The steps that this tab can undo and redo. A step is a list of the engine's undo records, which
  * alone knows what they mean.
  */
-import type { WriteReply } from '../engine/host.js';
+import type { Failure, WriteReply } from '../engine/host.js';
 
 /**
  * Changes that follow each other within this time are undone together, such as a word being typed.
@@ -15,6 +15,9 @@ const BYTES_MAX = 32 * 1024 * 1024;
 
 /** A step is undone in one transaction, so it takes no more writes than that may have. */
 const WRITES_MAX = 65_536;
+
+/** A step that is refused with one of these codes can be reversed later. */
+const TRANSIENT_CODES = ['QuotaExceeded', 'NotDurable', 'ReadOnly'];
 
 interface Step {
   readonly number: number;
@@ -57,6 +60,7 @@ export class History {
     // In the order of the writes, which is not always that of their replies.
     this.#recorded = Promise.allSettled([reply, this.#recorded]).then(([outcome]) => {
       this.#pendingCount -= 1;
+      if (outcome.status === 'rejected' && isVisible(outcome.reason)) this.#clear();
       if (outcome.status === 'fulfilled' && this.#push('undo', number, outcome.value)) this.#stacks.redo.length = 0;
     });
   }
@@ -69,14 +73,25 @@ export class History {
     await this.#recorded;
     this.#lastChangeAt = Number.NEGATIVE_INFINITY;
     const step = this.#stacks[direction].pop();
-    if (step) this.#push(direction === 'undo' ? 'redo' : 'undo', ++lastStepNumber, await reverse(step.records));
+    if (!step) return;
+    try {
+      this.#push(direction === 'undo' ? 'redo' : 'undo', ++lastStepNumber, await reverse(step.records));
+    } catch (error) {
+      if (isVisible(error)) this.#clear();
+      else if (TRANSIENT_CODES.includes((error as Failure).code)) this.#stacks[direction].push(step);
+      throw error;
+    }
+  }
+
+  /** Handles a write whose record is lost. Without it, the wrong step would be undone. */
+  #clear(): void {
+    for (const steps of Object.values(this.#stacks)) steps.length = 0;
   }
 
   /** Returns whether the reply has brought a record. */
   #push(direction: Direction, number: number, { undoRecord, isPartial }: WriteReply): boolean {
     const stack = this.#stacks[direction];
-    // The record was lost with a leader. Without it, the wrong step would be undone.
-    if (isPartial) for (const steps of Object.values(this.#stacks)) steps.length = 0;
+    if (isPartial) this.#clear();
     if (!undoRecord) return false;
     if (stack.at(-1)?.number !== number) stack.push({ number, records: [], bytes: 0 });
     const step = stack.at(-1) as Step;
@@ -88,4 +103,9 @@ export class History {
     while (stack.length > STEPS_MAX || (stack.length > 1 && isTooLarge())) stack.shift();
     return true;
   }
+}
+
+/** Returns whether a write was executed, and has then failed in the storage. */
+function isVisible(error: unknown): boolean {
+  return /^the change is visible/.test((error as Failure | undefined)?.message ?? '');
 }

@@ -18,7 +18,7 @@ const ERRORS: Partial<Record<ErrorCode, string>> = {
   NoSuchRow: 'That is no longer on the board.',
   ValueTooLarge: 'That is too long to be saved. Please shorten it.',
   InvalidFile: 'That photo could not be read. Please choose it again.',
-  QuotaExceeded: 'This device has no space left, so the change is not saved yet. Please free some.',
+  QuotaExceeded: 'This device has no space left, so it cannot save. Please free some, and check your last change.',
   NotDurable: 'The browser could not save the change on this device yet.',
   StorageLost: 'The browser has deleted this board from this device. It comes back from the mailbox and the others.',
   StorageUnreadable: 'The copy on this device is damaged. Delete the data of this site, and open an invitation again.',
