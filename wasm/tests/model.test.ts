@@ -41,6 +41,12 @@ const BUGS: [name: string, code: RegExp, replacement: string, difference: RegExp
     'if (true)',
     /the contents of a file differs|never ends/,
   ],
+  [
+    'a repeated restore begins anew',
+    /(?<=\.fromOtherStore, )\w+\.began/,
+    'store.beginRestore()',
+    /a write during a restore/,
+  ],
   ['a call overtakes the file of its row', /overlap\(held\.scope, \w+\)/, 'false', /differs/],
 ];
 

@@ -55,7 +55,10 @@ async function withUndo() {
   };
   await rows.insertMany([['a', { n: 0 }]]);
   await rows.update('a', { n: 1 });
-  await whileFull(() => store.set('large', randomBytes(SIZES[1])), () => store.undo());
+  await whileFull(
+    () => store.set('large', randomBytes(SIZES[1])),
+    () => store.undo(),
+  );
   await store.undo();
   assert.equal((await rows.get('a')).n, 0, 'a refused undo keeps its step');
 

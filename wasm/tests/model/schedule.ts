@@ -19,13 +19,22 @@ export interface Counts {
   failovers: number;
   expiries: number;
   restores: number;
+  interruptedRestores: number;
 }
 
 /** Runs schedules on one set of members. Rejects at the first difference from the model. */
 export async function runSchedules(testing: typeof Testing, seed: number, count: number): Promise<Counts> {
   const dice = new Dice(seed);
   const world = new World(testing, `model ${seed}`, dice.pick([10, 100_000]));
-  const counts = { schedules: 0, calls: 0, undoSteps: 0, failovers: 0, expiries: 0, restores: 0 };
+  const counts = {
+    schedules: 0,
+    calls: 0,
+    undoSteps: 0,
+    failovers: 0,
+    expiries: 0,
+    restores: 0,
+    interruptedRestores: 0,
+  };
   await world.open();
   for (; counts.schedules < count; counts.schedules += 1) {
     await new Schedule(world, `s${counts.schedules}`, fork(dice), counts).run();
@@ -98,13 +107,41 @@ class Schedule {
     const rows = new Map(model.rows);
     return async () => {
       this.#scene.isRestoring = true;
-      await this.#client(this.#dice.pick(TABS)).store.restore(backup);
+      if (this.#dice.chance(0.5)) await this.#restoreWithFailover(backup);
+      else await this.#client(this.#dice.pick(TABS)).store.restore(backup);
       model.keys.clear();
       model.rows.clear();
       for (const [id, fields] of rows) model.insert(id, fields);
       this.#counts.restores += 1;
       await this.#checkAll();
     };
+  }
+
+  /**
+   * The page restores, and the frame leads. The frame writes a file when it sees the restore take
+   * effect, and crashes. Or it crashes earlier, after some reads of its own.
+   */
+  async #restoreWithFailover(backup: Blob): Promise<void> {
+    this.#world.separate();
+    await this.#handOverToFrame();
+    const leader = this.#client(FRAME).store;
+    const { store } = this.#client(PAGE);
+    const writesFile = this.#dice.chance(0.5);
+    await leader.set('not in the backup', true);
+    this.#world.withholdRestoreReply();
+    const restored = store.restore(backup);
+    for (let reads = writesFile ? Infinity : this.#dice.below(20); reads > 0; reads -= 1) {
+      if (!(await leader.has('not in the backup'))) break;
+      await new Promise((resolve) => setTimeout(resolve));
+    }
+    const key = `during ${this.#scene.name}`;
+    if (writesFile) await leader.set(key, new File([key], key));
+    this.#world.crashFrame();
+    await restored;
+    expectEqual(await store.has('not in the backup'), false, 'a key that the backup lacks');
+    if (writesFile) expectEqual(await ((await store.get(key)) as File)?.text(), key, 'a write during a restore');
+    await this.#replaceFrame();
+    this.#counts.interruptedRestores += 1;
   }
 
   /** Lets rows and keys expire. The rounds then use their ids again. */
@@ -183,25 +220,43 @@ class Schedule {
 
   /** The page closes while the frame calls, and then the frame crashes while the page calls. */
   async #callWithFailovers(): Promise<void> {
-    const world = this.#world;
-    const page = this.#client(PAGE);
     const others = [2, 3].map((tab) => this.#call(tab));
     const frameCalls = this.#call(FRAME, 20);
     await this.#call(PAGE, 2);
+    await this.#handOverToFrame(frameCalls);
+    const pageCalls = this.#call(PAGE, 20);
+    // Its chunks are on their way when the leader crashes.
+    const { store } = this.#client(PAGE);
+    const text = this.#scene.name.padEnd(this.#dice.pick([0, 600_000]), 'abcdefg');
+    const added = store.set('file', new Blob([text]));
+    for (let reads = this.#dice.below(4); reads > 0; reads -= 1) await store.has('wait');
+    this.#world.crashFrame();
+    await Promise.all([pageCalls, added, ...others]);
+    expectEqual(
+      (await ((await store.get('file')) as Blob).text().catch(String)) === text,
+      true,
+      'the contents of a file',
+    );
+    await store.delete('file');
+    await this.#replaceFrame();
+  }
+
+  async #handOverToFrame(frameCalls?: Promise<void>): Promise<void> {
+    const page = this.#client(PAGE);
     page.close();
     await page.store.close();
     await frameCalls;
     await this.#client(FRAME).store.has('leads');
-    await world.openPage();
+    await this.#world.openPage();
     this.#clients[PAGE] = this.#newClient(PAGE);
-    const pageCalls = this.#call(PAGE, 20);
-    for (let reads = this.#dice.below(4); reads > 0; reads -= 1) await this.#client(PAGE).store.has('wait');
-    world.crashFrame();
-    await Promise.all([pageCalls, ...others]);
+    this.#counts.failovers += 1;
+  }
+
+  async #replaceFrame(): Promise<void> {
     await this.#client(PAGE).store.has('leads');
-    await world.openFrame();
+    await this.#world.openFrame();
     this.#clients[FRAME] = this.#newClient(FRAME);
-    this.#counts.failovers += 2;
+    this.#counts.failovers += 1;
   }
 
   /** Returns what `conflicts` must list when the members have met. */

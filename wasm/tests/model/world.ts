@@ -73,6 +73,18 @@ export class World {
     this.#frame?.remove();
   }
 
+  /** Loses all messages of the frame from its reply to a restore on, as if it had crashed then. */
+  withholdRestoreReply(): void {
+    const realm = this.#frame?.contentWindow as unknown as typeof globalThis;
+    const { prototype } = realm.BroadcastChannel;
+    const post = prototype.postMessage;
+    let isLost = false;
+    prototype.postMessage = function (message) {
+      isLost ||= message.reply?.deleted !== undefined;
+      if (!isLost) post.call(this, message);
+    };
+  }
+
   /** Links all members. The page must lead. */
   async connect(): Promise<void> {
     if (this.#links.length > 0) return;
