@@ -213,13 +213,6 @@ impl Mutation {
         Self::DefaultsNotIndexed,
     ];
 
-    /// The deliberate bugs of files.
-    pub const OF_FILES: [Self; 3] = [
-        Self::MemberAllowsEviction,
-        Self::SiblingFilesIgnored,
-        Self::GarbageNamedWhileBehind,
-    ];
-
     /// The deliberate bugs of expiry.
     pub const OF_EXPIRY: [Self; 5] = [
         Self::ExpiredWithoutEvent,

@@ -8,6 +8,7 @@ mod deferred;
 mod descents;
 mod divergence;
 mod eviction;
+mod files;
 mod forks;
 mod gossip;
 mod hostile;

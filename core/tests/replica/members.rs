@@ -1,4 +1,4 @@
-//! Attacks on the membership log that need exact bytes. `tests/simulation/members` has the others.
+//! Attacks on the membership log that need exact bytes. `net/tests/product` has the others.
 
 use std::sync::Arc;
 

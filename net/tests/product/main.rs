@@ -31,8 +31,10 @@ use self::{
 
 /// Each deliberate bug, the promise that it breaks, and the seed at which the search begins. That
 /// seed has found it last, which keeps the test short.
-const BUGS: [(Mutation, Promise, u64); 12] = [
-    (Mutation::SavedWithoutFiles, Promise::MailboxHasFiles, 1),
+const BUGS: [(Mutation, Promise, u64); 14] = [
+    (Mutation::SiblingFilesIgnored, Promise::MailboxHasFiles, 30),
+    (Mutation::GarbageNamedWhileBehind, Promise::MailboxHasFiles, 136),
+    (Mutation::SavedWithoutFiles, Promise::MailboxHasFiles, 13),
     (Mutation::FilesNotCopied, Promise::Progress, 21),
     (Mutation::DamagedFileUnreported, Promise::MailboxHasFiles, 14),
     (Mutation::GarbageAgedByUse, Promise::UndoKeepsFiles, 71),

@@ -41,6 +41,12 @@ pub enum Promise {
     MissedRemovalKeepsWrites,
     /// If `status.sync` is `saved`, the loss of the device loses none of its writes and files.
     Saved,
+    /// The same if nothing is `pending`, which `forget` and `upload` rely on.
+    NothingPending,
+    /// A file with a reference can be read, unless a fault has destroyed a copy.
+    FilesKept,
+    /// Devices and mailboxes delete a file some days after its last reference.
+    GarbageCollected,
     /// A member keeps its role until an admin changes it.
     Membership,
     /// Work ends once the faults have ended, or the status says why it cannot.
@@ -133,10 +139,64 @@ impl World {
     }
 
     /// Checks that a device which says `saved` could be destroyed now.
-    pub fn check_copies(&mut self, device: usize) {
+    pub fn check_saved(&mut self, device: usize) {
+        if self.store(device).status().sync == SyncState::Saved {
+            self.check_copies(device, Promise::Saved);
+        }
+    }
+
+    /// Checks that the owner can read each file that has never lost its first reference.
+    pub fn check_files_kept(&mut self) {
+        let readable = self.fetch_files(OWNER);
+        for (id, number) in self.shown_files(&self.store(OWNER), &self.time(OWNER)) {
+            let (earlier, later) = self.history.calls.split_at(id.0);
+            let is_put_back = earlier
+                .iter()
+                .any(|call| call.effect.adds.iter().any(|value| value.number == number));
+            let may_be_lost =
+                id.0 < self.calls_at_loss || self.has_dropped_relay || self.people[later[0].device].was_demoted;
+            if !is_put_back && !may_be_lost && !readable.contains(&number) {
+                self.report(Promise::FilesKept, format!("the file {number} is lost"));
+            }
+        }
+    }
+
+    /// Returns the files to which nothing refers.
+    pub fn garbage(&self) -> BTreeSet<i64> {
+        let mut garbage = BTreeSet::from_iter(self.files.keys().copied());
+        for cell in self.history.cells() {
+            for (_, value) in self.history.live(cell, &self.vector(OWNER)) {
+                if *value.expires.end() > self.network.now {
+                    garbage.remove(&value.number);
+                }
+            }
+        }
+        garbage
+    }
+
+    pub fn check_collected(&self, garbage: &BTreeSet<i64>) {
+        for relay in &self.relays {
+            if let Some(file) = self.check_mailbox(*relay).1.intersection(garbage).next() {
+                self.report(
+                    Promise::GarbageCollected,
+                    format!("relay {relay} keeps the file {file}"),
+                );
+            }
+        }
+        for device in (0..self.people.len()).filter(|device| self.store(*device).status().access.is_writer()) {
+            if let Some(file) = garbage
+                .iter()
+                .find(|file| self.store(device).files().has_all(&self.files[file]))
+            {
+                self.report(Promise::GarbageCollected, format!("{device} keeps the file {file}"));
+            }
+        }
+    }
+
+    /// Checks that all writes and files of a device have a copy elsewhere.
+    pub fn check_copies(&mut self, device: usize, promise: Promise) {
         let store = self.store(device);
-        let status = store.status();
-        if status.sync != SyncState::Saved || self.people[device].was_demoted {
+        if self.people[device].was_demoted {
             return;
         }
         let mut copies = VersionVector::new();
@@ -149,17 +209,21 @@ impl World {
         let others = self.people.iter().enumerate().filter(|(other, _)| *other != device);
         others.for_each(|(_, other)| copies.merge(&other.vector));
         // The device cannot know of each loss elsewhere.
-        let is_promised = |call: usize| call >= self.calls_at_loss && self.is_own(device, call);
+        let is_promised = |call: usize| {
+            call >= self.calls_at_loss
+                && self.is_own(device, call)
+                && (promise == Promise::Saved || self.history.calls[call].is_acknowledged)
+        };
         let vector = self.vector(device);
         for (at, call) in self.history.calls.iter().enumerate() {
             if is_promised(at) && vector.covers(&call.dot) && !copies.covers(&call.dot) {
-                self.report(Promise::Saved, format!("only {device} has the call {at}"));
+                self.report(promise, format!("only {device} has the call {at}"));
             }
         }
         for (id, number) in self.shown_files(&store, &self.time(device)) {
             let live = self.history.live(self.history.calls[id.0].effect.cell, &copies);
             if is_promised(id.0) && live.iter().any(|(other, _)| *other == id) && !files.contains(&number) {
-                self.report(Promise::Saved, format!("no mailbox has the file {number} of {device}"));
+                self.report(promise, format!("no mailbox has the file {number} of {device}"));
             }
         }
     }

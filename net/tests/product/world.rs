@@ -2,6 +2,7 @@
 
 use std::{cell::RefCell, collections::BTreeMap};
 
+use futures::executor::block_on;
 use gossipstore_core::{
     causality::VersionVector,
     files::Reference,
@@ -10,7 +11,7 @@ use gossipstore_core::{
     sim::Random,
     time::Timestamp,
 };
-use gossipstore_net::{FileLimit, Handle, Invitation, InviteOptions, MemberRole, Options, Secret};
+use gossipstore_net::{FileLimit, Handle, Invitation, InviteOptions, MemberRole, Options, Secret, summarize};
 
 use crate::{
     device::{Device, address_of},
@@ -52,6 +53,7 @@ const KINDS: &[(&str, usize, Step)] = &[
     ("fill or free the disk", 1, World::switch_disk),
     ("set the clock", 1, World::set_clock),
     ("destroy the device", 1, World::destroy),
+    ("forget", 1, World::forget),
     ("stop or start a relay", 2, World::switch_relay),
     ("lose a mailbox", 1, World::lose_mailbox),
     ("damage a file", 2, World::damage_file),
@@ -83,6 +85,7 @@ pub struct World {
     pub files: BTreeMap<i64, Reference>,
     pub backups: Vec<Backup>,
     pub has_restored: bool,
+    pub has_dropped_relay: bool,
     /// For each relay, whether a removal was made without it, or it has lost data since one.
     pub has_missed_removal: [bool; RELAYS],
     pub log: Vec<String>,
@@ -118,6 +121,7 @@ impl World {
             files: BTreeMap::new(),
             backups: Vec::new(),
             has_restored: false,
+            has_dropped_relay: false,
             has_missed_removal: [false; RELAYS],
             log: Vec::new(),
             violations: RefCell::default(),
@@ -153,7 +157,17 @@ impl World {
         }
         (0..RELAYS).for_each(|relay| drop(self.check_mailbox(relay)));
         self.heal();
-        self.check_end()
+        self.check_end();
+        self.check_files_kept();
+        if !self.files.is_empty() && self.random.chance(15) {
+            let garbage = self.garbage();
+            for _ in 0..3 {
+                self.stay_away_for(2);
+                self.heal();
+            }
+            self.check_files_kept();
+            self.check_collected(&garbage);
+        }
     }
 
     pub fn has_removal(&self) -> bool {
@@ -262,13 +276,28 @@ impl World {
 
     /// Its owner comes back on a new device, with the same secret.
     fn destroy(&mut self, device: usize) {
-        self.check_copies(device);
+        self.check_saved(device);
         self.crash(device);
         let options = self.network.devices[device].options.clone();
         self.network.devices[device] = Device::new(options, self.random.bytes(), self.network.now);
         self.calls_at_loss = self.history.calls.len();
         self.people[device].calls_before_device = self.calls_at_loss;
         self.people[device].vector = VersionVector::new();
+    }
+
+    /// `forget` deletes a store that has nothing pending, and `upload` skips it. For a store that
+    /// is not open, both go by its disk.
+    fn forget(&mut self, device: usize) {
+        let disk = Box::new(self.network.devices[device].disk.clone());
+        let pending = match self.random.chance(50) {
+            true => self.store(device).status().pending,
+            false => block_on(summarize("store", disk)).unwrap().unwrap().pending,
+        };
+        self.note(format!("{pending} pending"));
+        if pending == 0 {
+            self.check_copies(device, Promise::NothingPending);
+            self.destroy(device);
+        }
     }
 
     fn upload(&mut self, device: usize) {
@@ -284,7 +313,7 @@ impl World {
             );
         }
         self.check();
-        self.check_copies(device)
+        self.check_saved(device)
     }
 
     fn change_role(&mut self, device: usize) {
@@ -393,7 +422,10 @@ impl World {
     fn move_relays(&mut self, device: usize) {
         match self.relays[..] {
             [only] => self.relays.extend((only + 1 < RELAYS).then_some(only + 1)),
-            _ => drop(self.relays.remove(0)),
+            _ => {
+                self.relays.remove(0);
+                self.has_dropped_relay = true;
+            }
         }
         self.close(device)
     }
@@ -404,11 +436,15 @@ impl World {
     }
 
     fn stay_away(&mut self, _: usize) {
+        let days = self.random.pick(&[2, 8, 91, 365]);
+        self.stay_away_for(days)
+    }
+
+    fn stay_away_for(&mut self, days: u64) {
         self.network
             .open_devices()
             .into_iter()
             .for_each(|device| self.close(device));
-        let days = self.random.pick(&[2, 8, 91, 365]);
         self.network.wait(days * DAY);
         for (relay, promised) in self.network.relays.iter().zip(&mut self.promised) {
             relay.mailboxes.sweep(self.network.now / SECOND);

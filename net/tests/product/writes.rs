@@ -230,7 +230,7 @@ impl World {
     }
 
     /// Returns the files of a device that it can read.
-    fn fetch_files(&mut self, device: usize) -> BTreeSet<i64> {
+    pub fn fetch_files(&mut self, device: usize) -> BTreeSet<i64> {
         let shown = self.shown_files(&self.store(device), &self.time(device));
         let wanted = shown
             .into_values()

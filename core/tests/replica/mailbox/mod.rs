@@ -2,7 +2,6 @@
 //! packs at a relay. Random schedules let members work with outdated lists, lose answers and merge
 //! packs at the same time.
 
-mod files;
 mod slices;
 
 use std::{collections::BTreeSet, sync::LazyLock};

@@ -199,7 +199,12 @@ impl World {
         });
         self.leave_relays(at)?;
         let relay = self.random.below(self.relays.len());
-        self.visit(at, relay)
+        self.visit(at, relay)?;
+        // A new admin may act before any writer has given it the keys of the packs.
+        match !self.may_lose_writes && self.devices[at].role() == Some(Role::Admin) && self.random.chance(50) {
+            true => self.change_any(at),
+            false => Ok(()),
+        }
     }
 
     fn reach_some_relays(&mut self, at: usize) -> Checked {

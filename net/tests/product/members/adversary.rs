@@ -26,7 +26,6 @@ use super::{
     admins::Invited,
     check,
     links::Wire,
-    member::LONG_VALUE_BYTES,
     oracle,
     packs::{Contents, SentPack},
 };
@@ -212,12 +211,16 @@ impl World {
         let can_rewrite = |pack: &&mut Rc<SentPack>| {
             matches!(pack.contents, Contents::Events(..)) && self.adversary.keys.contains(&pack.key_ids()[0])
         };
-        if let Some(pack) = list.iter_mut().rfind(can_rewrite).filter(|_| self.random.chance(70))
+        if let Some(pack) = list
+            .iter_mut()
+            .filter(can_rewrite)
+            .max_by_key(|pack| pack.is_long())
+            .filter(|_| self.random.chance(70))
             && let Contents::Events(Some(upload), [since, vector]) = pack.contents.clone()
             && let Some((author, n)) = vector.beyond(&since).next()
         {
             // Other entries under the same dots, encrypted with the key that every reader has.
-            let keys = Vec::from_iter((0..n).map(|_| self.adversary.next_key()));
+            let keys = Vec::from_iter((0..n + u64::from(pack.is_long())).map(|_| self.adversary.next_key()));
             let mut rewrite = |padding: usize| {
                 let mut driver = self.hostile_driver(author.member());
                 driver.replica.resume_author(Some(author));
@@ -229,7 +232,7 @@ impl World {
             };
             // The header names the length. A long pack is cut short, after its first chunks.
             let length = pack.bytes.len();
-            let wanted = length + usize::from(length > LONG_VALUE_BYTES);
+            let wanted = length + usize::from(pack.is_long());
             let mut padding = wanted;
             let mut bytes = Vec::new();
             for _ in 0..3 {

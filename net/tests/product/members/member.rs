@@ -33,6 +33,8 @@ pub(super) struct Member {
     /// Its log, and all that its log has ever had.
     pub(super) known: Operations,
     pub(super) ever: Operations,
+    /// Its events at the last check.
+    pub(super) checked: VersionVector,
 }
 
 impl Member {
@@ -84,6 +86,7 @@ impl World {
             observed: None,
             known: Operations::new(),
             ever: Operations::new(),
+            checked: VersionVector::new(),
         }
     }
 

@@ -48,42 +48,42 @@ type Step<'a> = (usize, &'a str, &'a dyn Fn(&mut World) -> Checked);
 
 /// Each deliberate bug, and the seed at which the search begins. That seed has found it last.
 const BUGS: [(Mutation, u64); 36] = [
-    (Mutation::OfLog(LogBug::UnseenActCounts), 0),
-    (Mutation::OfLog(LogBug::LowerEndsHigher), 0),
-    (Mutation::OfLog(LogBug::HigherRoleWins), 0),
+    (Mutation::OfLog(LogBug::UnseenActCounts), 1),
+    (Mutation::OfLog(LogBug::LowerEndsHigher), 48),
+    (Mutation::OfLog(LogBug::HigherRoleWins), 24),
     (Mutation::OfLog(LogBug::SeenNotRequired), 0),
     (Mutation::OfLog(LogBug::InvalidStored), 0),
-    (Mutation::OfLog(LogBug::InvitationOutlivesAdmin), 0),
-    (Mutation::OfLog(LogBug::InvitationStaysOpen), 0),
-    (Mutation::OfLog(LogBug::CloseIgnored), 0),
-    (Mutation::OfLog(LogBug::SurplusListed), 0),
-    (Mutation::OfLog(LogBug::LowerClosesAdminInvitation), 0),
-    (Mutation::OfLog(LogBug::NewcomersUnchecked), 0),
-    (Mutation::OfLog(LogBug::JoinListsItself), 0),
+    (Mutation::OfLog(LogBug::InvitationOutlivesAdmin), 3),
+    (Mutation::OfLog(LogBug::InvitationStaysOpen), 1),
+    (Mutation::OfLog(LogBug::CloseIgnored), 3),
+    (Mutation::OfLog(LogBug::SurplusListed), 64),
+    (Mutation::OfLog(LogBug::LowerClosesAdminInvitation), 6),
+    (Mutation::OfLog(LogBug::NewcomersUnchecked), 3),
+    (Mutation::OfLog(LogBug::JoinListsItself), 8),
     (Mutation::OfLog(LogBug::PacksIgnored), 0),
-    (Mutation::OfLog(LogBug::AnybodyListsPacks), 0),
-    (Mutation::OfLog(LogBug::SignatureUnchecked), 0),
-    (Mutation::OfLog(LogBug::RelayTakesReaders), 0),
-    (Mutation::KeyPackLogIgnored, 0),
-    (Mutation::ReaderIsSource, 0),
-    (Mutation::ReaderGossipApplied, 0),
-    (Mutation::ForeignAuthorGossiped, 0),
-    (Mutation::GossipUnverified, 0),
-    (Mutation::GossipOvertakesLog, 0),
-    (Mutation::RemovedStaysLinked, 0),
-    (Mutation::ReaderNeverReloads, 0),
-    (Mutation::ReaderKeepsLies, 0),
-    (Mutation::StageSurvivesRemoval, 0),
-    (Mutation::ReaderRenewsAuthor, 0),
+    (Mutation::OfLog(LogBug::AnybodyListsPacks), 6),
+    (Mutation::OfLog(LogBug::SignatureUnchecked), 6),
+    (Mutation::OfLog(LogBug::RelayTakesReaders), 7),
+    (Mutation::KeyPackLogIgnored, 118),
+    (Mutation::ReaderIsSource, 14),
+    (Mutation::ReaderGossipApplied, 32),
+    (Mutation::ForeignAuthorGossiped, 25),
+    (Mutation::GossipUnverified, 25),
+    (Mutation::GossipOvertakesLog, 13),
+    (Mutation::RemovedStaysLinked, 6),
+    (Mutation::ReaderNeverReloads, 35),
+    (Mutation::ReaderKeepsLies, 105),
+    (Mutation::StageSurvivesRemoval, 94),
+    (Mutation::ReaderRenewsAuthor, 94),
     (Mutation::InvitationsNeverClosed, 0),
-    (Mutation::FormerWritersPackRead, 0),
-    (Mutation::PackHashUnchecked, 0),
-    (Mutation::UnverifiedStageKept, 0),
-    (Mutation::NoRotation, 0),
-    (Mutation::ExpiryKeepsKey, 0),
-    (Mutation::OldKeysDropped, 0),
-    (Mutation::LockedPackReplaced, 0),
-    (Mutation::LockedPackUnlisted, 0),
+    (Mutation::FormerWritersPackRead, 3),
+    (Mutation::PackHashUnchecked, 19),
+    (Mutation::UnverifiedStageKept, 228),
+    (Mutation::NoRotation, 6),
+    (Mutation::ExpiryKeepsKey, 3),
+    (Mutation::OldKeysDropped, 4),
+    (Mutation::LockedPackReplaced, 26),
+    (Mutation::LockedPackUnlisted, 400),
 ];
 
 /// The conditions of a schedule. Chances are in percent.
@@ -348,14 +348,8 @@ fn no_schedule_violates_a_promise_to_members() {
 #[test]
 fn schedules_find_each_deliberate_bug_of_members() {
     let is_hidden = |(bug, first): &(Mutation, u64)| {
-        if std::env::var("BUG").is_ok_and(|b| !format!("{bug:?}").contains(&b)) {
-            return false;
-        } // TMP
         let violation = |seed, bug| World::new(seed, bug).run().err();
         let mut seeds = *first..first + SCHEDULES_PER_BUG;
-        if std::env::var("BUG").is_ok() {
-            seeds = crate::seeds(0, 0);
-        } // TMP
         let found = seeds.find_map(|seed| {
             Some((
                 seed,

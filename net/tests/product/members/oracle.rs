@@ -7,6 +7,7 @@
 //! 5. A non-admin changes no role and does not make the log grow. No admin changes one above it.
 //! 6. At rest, all agree on the roles, members on the data, and no invitation has too many members.
 //! 7. If each removal reaches the mailboxes at once, no acknowledged write is lost.
+//! 8. Among honest members, no write arrives before the removals that its writer knew.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -153,8 +154,8 @@ impl World {
 
     /// Invariant 2.
     pub(super) fn check_entries(&mut self, at: usize) -> Checked {
-        if !self.adversary.is_present() {
-            return Ok(());
+        if self.adversary.identities().is_empty() {
+            return self.check_removals_known(at);
         }
         let mut new = keys(&self.devices[at]);
         new.retain(|key| key.starts_with("hostile") && !self.oracle.licensed.contains(key));
@@ -167,6 +168,28 @@ impl World {
             self.count("entries of hostile writers");
         }
         Ok(())
+    }
+
+    /// Invariant 8. Otherwise the device would pass the write on to the removed member.
+    fn check_removals_known(&mut self, at: usize) -> Checked {
+        let device = &mut self.devices[at];
+        let vector = device.vector();
+        let before = std::mem::replace(&mut device.checked, vector.clone());
+        let new = self
+            .oracle
+            .writes
+            .iter()
+            .filter(|write| vector.covers(&write.dot) && !before.covers(&write.dot));
+        let known = &device.known | &device.owed;
+        let missing = Operations::from_iter(new.flat_map(|write| &write.log - &known));
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let [own, complete] = [&known, &(&known | &missing)].map(|set| self.meaning(set));
+        check(
+            own.roles.keys().all(|member| complete.roles.contains_key(member)),
+            &format!("device {at} has a write that has overtaken a removal"),
+        )
     }
 
     /// Notes that a device has found these packs valid, if it takes their signers for writers.

@@ -10,7 +10,7 @@ use gossipstore_core::{
     wire::bytes::Reader,
 };
 
-use super::{Checked, World, oracle::Operations};
+use super::{Checked, World, member::LONG_VALUE_BYTES, oracle::Operations};
 
 #[derive(Clone)]
 pub(super) struct SentPack {
@@ -43,6 +43,10 @@ impl SentPack {
             contents,
             keyring: Keyring::default(),
         }
+    }
+
+    pub(super) fn is_long(&self) -> bool {
+        self.bytes.len() > LONG_VALUE_BYTES
     }
 
     pub(super) fn listed(&self) -> Listed<'_> {
@@ -98,6 +102,13 @@ impl World {
                 .ok_or("a device sends a pack that nobody can read")?;
             self.count("packs");
         }
+        self.trace(|| {
+            let keys = Vec::from_iter(pack.key_ids().iter().map(|key| key[0]));
+            format!(
+                "      {:?} with the keys {keys:?} replaces {:?}",
+                pack.id, listing.replaces
+            )
+        });
         let pack = Rc::new(pack);
         self.adversary.open_key_pack(&pack);
         self.packs.push(pack);
