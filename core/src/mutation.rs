@@ -137,6 +137,8 @@ pub enum Mutation {
     ExpiryKeepsKey,
     /// A new key pack drops the keys that are in use.
     OldKeysDropped,
+    /// A pack is listed although its key pack was replaced, and its key may be gone.
+    KeyPackNotRequired,
     /// A pack whose key this device lacks is replaced.
     LockedPackReplaced,
     /// A removal does not list the packs whose keys this device lacks.

@@ -128,6 +128,7 @@ impl Client {
         };
         let listing = Listing {
             parent: None,
+            key_pack: None,
             replaces: rotation.replaces.clone(),
             summary: &header,
         };
@@ -224,7 +225,10 @@ impl Client {
         let Some(spooled) = self.spooled(is_merge) else {
             return Ok(None);
         };
-        let Some((upload, sealed)) = packs.resume(&spooled) else {
+        let Some((upload, sealed)) = packs
+            .resume(&spooled)
+            .filter(|(upload, _)| packs.key_pack_of(upload).is_some())
+        else {
             return self.remove_spooled(&spooled).await.map(|()| None);
         };
 
@@ -279,18 +283,19 @@ impl Client {
         is_merge: bool,
         bytes: &[u8],
     ) -> Result<Uploaded, SyncError> {
+        // Packs may have been added during a merge.
+        let latest = self.visits().packs.clone().filter(|_| is_merge);
+        let latest = latest.as_deref().unwrap_or(packs);
         if is_merge {
-            // Packs may have been added during the upload.
-            let latest = self.visits().packs.clone();
-            latest
-                .as_deref()
-                .unwrap_or(packs)
-                .update_replaced(&mut uploaded.upload, &uploaded.sealed.vector);
+            latest.update_replaced(&mut uploaded.upload, &uploaded.sealed.vector);
         }
         let Uploaded { upload, sealed } = &uploaded;
         let offset = sealed.bytes.length - bytes.len() as u64;
-        self.put(upload.id, offset, bytes, Some(listing(upload, &sealed.header)))
-            .await?;
+        let listing = Listing {
+            key_pack: latest.key_pack_of(upload).or(packs.key_pack_of(upload)),
+            ..listing(upload, &sealed.header)
+        };
+        self.put(upload.id, offset, bytes, Some(listing)).await?;
         Ok(uploaded)
     }
 
@@ -384,6 +389,7 @@ fn record_at_once(recorder: &mut Recorder, replica: &Replica) -> Option<VersionV
 fn listing<'a>(upload: &Upload, summary: &'a [u8]) -> Listing<'a> {
     Listing {
         parent: upload.parent,
+        key_pack: None,
         replaces: upload.replaces.clone(),
         summary,
     }

@@ -6,6 +6,7 @@
 //! passes for one. `core/PROTOCOL.md`, section 7, defines the bytes.
 
 mod answer;
+mod listing;
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -13,13 +14,14 @@ use core::fmt;
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
 pub use self::answer::{AnswerChecksum, Listed, read_list};
+pub use self::listing::Listing;
 use crate::{
     bytes::{DecodeError, Reader, Writer as _},
     log_offer::LogOffer,
     members::{Identity, OperationId, PublicKey, Purpose, Role, Signature, SigningKey},
 };
 
-const VERSION: u8 = 4;
+const VERSION: u8 = 5;
 
 const LIST: u8 = 1;
 const GET: u8 = 2;
@@ -213,17 +215,6 @@ pub struct Part<'a> {
     pub bytes: &'a [u8],
 }
 
-/// Adds a complete pack to the list and removes others, in one step.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Listing<'a> {
-    /// The pack that this one builds on. `None` for a snapshot.
-    pub parent: Option<PackId>,
-    /// The packs whose contents this one includes.
-    pub replaces: Vec<PackId>,
-    /// Members read this before they request the pack.
-    pub summary: &'a [u8],
-}
-
 /// Why bytes are not a valid request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RequestError {
@@ -341,11 +332,7 @@ impl<'a> Request<'a> {
                 out.varint(part.offset);
                 out.byte(part.listing.is_some().into());
                 if let Some(listing) = &part.listing {
-                    out.put(&listing.parent.unwrap_or(PackId::NONE).0);
-                    out.varint(listing.replaces.len() as u64);
-                    listing.replaces.iter().for_each(|id| out.put(&id.0));
-                    out.varint(listing.summary.len() as u64);
-                    out.put(listing.summary);
+                    listing.write(&mut out);
                 }
                 out.put(part.bytes);
             }
@@ -473,23 +460,6 @@ impl<'a> Action<'a> {
 /// Reads the digest that may end a request.
 fn read_digest(reader: &mut Reader<'_>) -> Result<Option<ListDigest>, DecodeError> {
     (!reader.is_empty()).then(|| reader.array().map(ListDigest)).transpose()
-}
-
-impl<'a> Listing<'a> {
-    fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
-        let parent = PackId::read(reader)?;
-        let count = reader.length("replaced packs", PACKS_MAX)?;
-        let replaces = (0..count)
-            .map(|_| PackId::read_required(reader))
-            .collect::<Result<_, _>>()?;
-        let length = reader.length("summary", SUMMARY_BYTES_MAX)?;
-        let summary = reader.take(length)?;
-        Ok(Self {
-            parent,
-            replaces,
-            summary,
-        })
-    }
 }
 
 fn truncated(hash: blake3::Hash) -> [u8; CHECKSUM_BYTES] {

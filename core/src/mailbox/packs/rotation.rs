@@ -3,7 +3,7 @@
 
 use alloc::vec::Vec;
 
-use super::{PackId, Packs};
+use super::{PackId, Packs, Upload};
 use crate::{
     mailbox::{
         KeyId, Keyring,
@@ -66,6 +66,18 @@ impl Packs {
                 .current
                 .as_ref()
                 .is_some_and(|(_, expires)| now < *expires || self.mutated.is(Mutation::ExpiryKeepsKey))
+    }
+
+    /// Returns the newest valid key pack that has the key of a new pack.
+    pub fn key_pack_of(&self, upload: &Upload) -> Option<PackId> {
+        let key = upload.key.id();
+        let found = self
+            .key_packs
+            .iter()
+            .rfind(|listed| listed.is_valid && listed.keys.contains(&key));
+        found
+            .map(|listed| listed.id)
+            .filter(|_| !self.mutated.is(Mutation::KeyPackNotRequired))
     }
 
     /// Begins a key pack for the members and open invitations of a log. `seed` must be random.

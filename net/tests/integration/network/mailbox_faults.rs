@@ -291,6 +291,7 @@ async fn upload_false_pack(relay: &RunningRelay, is_sealed: bool) {
 pub(super) fn put_whole<'a>(id: PackId, bytes: &'a [u8], summary: &'a [u8]) -> Action<'a> {
     let listing = Some(Listing {
         parent: None,
+        key_pack: None,
         replaces: Vec::new(),
         summary,
     });

@@ -529,6 +529,7 @@ impl World {
                 offset: 0,
                 listing: Some(Listing {
                     parent: None,
+                    key_pack: None,
                     replaces: std::mem::take(&mut replaces),
                     summary: &pack.header,
                 }),

@@ -47,7 +47,8 @@ type Checked = Result<(), String>;
 type Step<'a> = (usize, &'a str, &'a dyn Fn(&mut World) -> Checked);
 
 /// Each deliberate bug, and the seed at which the search begins. That seed has found it last.
-const BUGS: [(Mutation, u64); 36] = [
+const BUGS: [(Mutation, u64); 37] = [
+    (Mutation::KeyPackNotRequired, 389),
     (Mutation::OfLog(LogBug::UnseenActCounts), 1),
     (Mutation::OfLog(LogBug::LowerEndsHigher), 48),
     (Mutation::OfLog(LogBug::HigherRoleWins), 24),

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, rc::Rc, sync::Arc};
 
 use gossipstore_core::{
     causality::VersionVector,
+    id::MemberId,
     mailbox::{AccessKey, Action, AnswerChecksum, ListHead, LogOffer, PackId, Request},
     membership::{Body, Identity, Log, LogDigest, OperationId},
     mutation::Mutation,
@@ -158,7 +159,20 @@ impl World {
             check(answer.is_ok(), "a relay refuses an honest log")?;
         } else if !self.may_lose_writes {
             let after = self.held_events(relay);
-            check(after.dominates(&before), "an upload takes events out of a mailbox")?;
+            // "Counts are not exact at once": a newcomer beyond the uses of its invitation has a role
+            // for a while.
+            let log = self.relays[relay].log();
+            let is_surplus = |id: MemberId| {
+                log.find_members(&id.0).all(|member| member.role.is_none())
+                    && !log.operations().iter().any(|operation| {
+                        matches!(operation.draft.body, Body::Change(_, Some(target), _) if MemberId::of(&target.member) == id)
+                    })
+            };
+            check(
+                before.beyond(&after).all(|(author, _)| is_surplus(author.member())),
+                "an upload takes events out of a mailbox",
+            )?;
+            self.may_lose_writes = !after.dominates(&before);
             self.oracle.saved.merge(&after);
         }
         // The node may have given up.

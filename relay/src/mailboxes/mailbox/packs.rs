@@ -187,6 +187,9 @@ impl Mailbox {
         if listing.parent.is_some_and(|parent| !is_listed(&parent)) {
             return Err(Refusal::Conflict("the new pack's parent is not listed"));
         }
+        if listing.key_pack.is_some_and(|key_pack| !is_listed(&key_pack)) {
+            return Err(Refusal::Conflict("the new pack's key pack is not listed"));
+        }
         if listing.parent.is_some_and(|parent| replaced.contains(&parent)) {
             return Err(Refusal::Conflict("the new pack replaces its own parent"));
         }

@@ -98,6 +98,7 @@ impl Mailbox {
     async fn put_whole(&self, pack: u128, replaces: &[u128], bytes: &[u8], summary: &[u8]) {
         let listing = Listing {
             parent: None,
+            key_pack: None,
             replaces: replaces.iter().copied().map(id).collect(),
             summary,
         };
@@ -126,6 +127,7 @@ impl Mailbox {
         for index in 0..3 {
             let listing = Listing {
                 parent: parent.map(id),
+                key_pack: None,
                 replaces: replaces.iter().copied().map(id).collect(),
                 summary: b"summary",
             };
