@@ -4,7 +4,7 @@
 //! `mutations` contains none of them: `Mutated::is` is then constant and the compiler removes the
 //! branches.
 
-use crate::membership::LogBug;
+use gossipstore_relay_protocol::members::LogBug;
 
 /// A deliberate bug.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -43,8 +43,8 @@ const BUGS: [name: string, code: RegExp, replacement: string, difference: RegExp
   ],
   [
     'a repeated restore begins anew',
-    /(?<=\.fromOtherStore, )\w+\.began/,
-    'store.beginRestore()',
+    /(store\.restore\(.*)request\.began\)/,
+    'store.beginRestore().then((began) => $1began))',
     /a write during a restore/,
   ],
   ['a call overtakes the file of its row', /overlap\(held\.scope, \w+\)/, 'false', /differs/],

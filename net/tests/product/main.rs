@@ -32,20 +32,20 @@ use self::{
 /// Each deliberate bug, the promise that it breaks, and the seed at which the search begins. That
 /// seed has found it last, which keeps the test short.
 const BUGS: [(Mutation, Promise, u64); 14] = [
-    (Mutation::SiblingFilesIgnored, Promise::MailboxHasFiles, 30),
+    (Mutation::SiblingFilesIgnored, Promise::MailboxHasFiles, 41),
     (Mutation::GarbageNamedWhileBehind, Promise::MailboxHasFiles, 136),
     (Mutation::SavedWithoutFiles, Promise::MailboxHasFiles, 13),
-    (Mutation::FilesNotCopied, Promise::Progress, 21),
-    (Mutation::DamagedFileUnreported, Promise::MailboxHasFiles, 14),
-    (Mutation::GarbageAgedByUse, Promise::UndoKeepsFiles, 71),
-    (Mutation::ForeignPacksRepeated, Promise::MissedRemovalKeepsWrites, 103),
-    (Mutation::RemovalWithoutNotice, Promise::RemovalKeepsWrites, 154),
-    (Mutation::RestoreCopiesSubtotals, Promise::Counts, 11),
-    (Mutation::RestoreBeforeMerge, Promise::Counts, 11),
+    (Mutation::FilesNotCopied, Promise::Progress, 50),
+    (Mutation::DamagedFileUnreported, Promise::MailboxHasFiles, 15),
+    (Mutation::GarbageAgedByUse, Promise::UndoKeepsFiles, 115),
+    (Mutation::ForeignPacksRepeated, Promise::MissedRemovalKeepsWrites, 272),
+    (Mutation::RemovalWithoutNotice, Promise::RemovalKeepsWrites, 275),
+    (Mutation::RestoreCopiesSubtotals, Promise::Counts, 19),
+    (Mutation::RestoreBeforeMerge, Promise::Counts, 82),
     (Mutation::UndoIgnoresAssignment, Promise::Undo, 650),
-    (Mutation::RowExpiresInPart, Promise::RowExpiry, 72),
-    (Mutation::FormerWriterKeepsSaving, Promise::Progress, 168),
-    (Mutation::ClockKeepsJump, Promise::Values, 40),
+    (Mutation::RowExpiresInPart, Promise::RowExpiry, 92),
+    (Mutation::FormerWriterKeepsSaving, Promise::Progress, 187),
+    (Mutation::ClockKeepsJump, Promise::Values, 54),
 ];
 
 /// The number of schedules that are tried for each bug.

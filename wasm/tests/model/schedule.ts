@@ -141,6 +141,9 @@ class Schedule {
     expectEqual(await store.has('not in the backup'), false, 'a key that the backup lacks');
     if (writesFile) expectEqual(await ((await store.get(key)) as File)?.text(), key, 'a write during a restore');
     await this.#replaceFrame();
+    // The next barrier must not be concurrent with the restored one.
+    await this.#world.connect();
+    await store.synced({ peers: 2 });
     this.#counts.interruptedRestores += 1;
   }
 

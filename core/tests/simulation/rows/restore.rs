@@ -4,8 +4,8 @@
 use gossipstore_core::{
     id::Dot,
     mutation::Mutation,
-    replica::{Operation, Replica, Restore, Value, Write},
-    rows::{Loaded, Part, Place, Row, entries_of},
+    replica::{Operation, Replica, Restore, Scan, Value, Write},
+    rows::{Loaded, Row},
     testing::reopen,
 };
 
@@ -30,9 +30,10 @@ pub(super) fn run(seed: u64, bug: Option<Mutation>) -> Result<(), String> {
     let store = world.devices[0].driver.replica.store();
     let is_counted = |id: &str| {
         let key = rows::key(id);
-        entries_of(store, &key)
-            .iter()
-            .any(|entry| matches!(key.place(&entry.key), Place::Field(_, Part::Subtotal)))
+        let subtotals = format!("\0{COUNTER}\0+");
+        store
+            .entries(&Scan::default())
+            .any(|entry| key.contains(entry.key) && entry.key.contains(&subtotals))
     };
     let mut expected = reading(&backup(), |_| unreachable!("a backup is in memory"), is_counted);
     let mut restore = Restore::new(&world.devices[0].driver.replica, backup(), false);
