@@ -146,5 +146,5 @@ fn seeds(short: u64, long: u64) -> Range<u64> {
 
 /// Prints a line. Unlike `println!`, this is shown if the test passes.
 fn report(line: &str) {
-    writeln!(stdout(), "{line}").unwrap();
+    writeln!(stdout(), "{line}").expect("standard output is open");
 }
