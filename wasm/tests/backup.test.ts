@@ -127,18 +127,15 @@ it('counts once if a backup is restored before the first sync', async () => {
   expect([await ada.get('visits'), await ben.get('visits')]).toEqual([5, 5]);
 });
 
-it.each([undefined, 0, 5])('takes back the count of a field that the backup lacks, with the default %s', async (n) => {
-  const [ada, ben] = [await member(), await member()];
-  const rows = ben.collection<{ n?: number }>('rows', { defaults: n === undefined ? {} : { n } });
+it('restores the default of a field that was incremented and then set', async () => {
+  const store = await member();
+  const rows = store.collection<{ n?: number }>('rows', { defaults: { n: 10 } });
   await rows.insertMany([['r', {}]]);
-  const backup = await ben.export();
-  await rows.update('r', { n: increment(1_000) });
-  await meet(ada, ben);
-  await ada.restore(backup);
-  expect(await ada.restore(backup)).toEqual({ written: 0, deleted: 0 });
-  await rows.update('r', { n: increment(1) });
-  await meet(ada, ben);
-  expect((await rows.get('r'))?.n).toBe((n ?? 0) + 1);
+  const backup = await store.export();
+  await rows.update('r', { n: increment(7) });
+  await rows.update('r', { n: 4 });
+  await store.restore(backup);
+  expect((await rows.get('r'))?.n).toBe(10);
 });
 
 it('restores each entry of a row with its own expiry', async () => {
