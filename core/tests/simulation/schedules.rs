@@ -33,17 +33,12 @@ fn is_long() -> bool {
 
 /// Returns the seeds of this run.
 pub(crate) fn seeds() -> Range<u64> {
-    seeds_of(SCHEDULES / 10)
-}
-
-/// Returns the seeds of this run, of which the short form has `short`.
-pub(crate) fn seeds_of(short: u64) -> Range<u64> {
     match env::var("GOSSIPSTORE_SEED") {
         Ok(seed) => {
             let seed = seed.parse().expect("GOSSIPSTORE_SEED must be a number");
             seed..seed + 1
         }
-        Err(_) => 0..if is_long() { SCHEDULES } else { short },
+        Err(_) => 0..some_of(SCHEDULES),
     }
 }
 
