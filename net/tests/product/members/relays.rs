@@ -159,8 +159,8 @@ impl World {
             check(answer.is_ok(), "a relay refuses an honest log")?;
         } else if !self.may_lose_writes {
             let after = self.held_events(relay);
-            // "Counts are not exact at once": a newcomer beyond the uses of its invitation has a role
-            // for a while.
+            // "Counts are not exact at once": a newcomer beyond the uses of its invitation has a
+            // role for a while.
             let log = self.relays[relay].log();
             let is_surplus = |id: MemberId| {
                 log.find_members(&id.0).all(|member| member.role.is_none())
