@@ -153,6 +153,12 @@ pub enum Mutation {
     DamagedFileUnreported,
     /// The ten minutes of a file without a reference count from its last use.
     GarbageAgedByUse,
+    /// A device never deletes a file without a reference.
+    GarbageKept,
+    /// A file without a copy does not count as pending.
+    UnsentFilesIgnored,
+    /// The pack of a removed writer is replaced, although only it has the events of others.
+    StrandedPackReplaced,
     /// A pack of a few new events replaces the packs of other members.
     ForeignPacksRepeated,
     /// An admin does not announce a removal to the mailboxes.

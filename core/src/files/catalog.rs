@@ -282,6 +282,7 @@ impl Catalog {
                             .get(&id)
                             .is_some_and(|at| now < *at + CONFIRMATION_LIFETIME)
                 }
+                false if self.mutated.is(Mutation::GarbageKept) => false,
                 false if bytes > bytes_max && self.mutated.is(Mutation::GarbageAgedByUse) => {
                     used_at + GARBAGE_RETENTION_MIN <= now
                 }

@@ -205,6 +205,18 @@ impl Roster {
         }
     }
 
+    /// Makes packs of former writers valid. Without any, it only checks the right to do so.
+    ///
+    /// # Errors
+    /// If this member is no admin.
+    pub fn vouch_for(&mut self, packs: &[PackHash], now: Timestamp) -> Result<(), MemberError> {
+        let act = self.next_act()?;
+        if packs.is_empty() {
+            return Ok(());
+        }
+        self.change(self.log.draft_vouch(self.keys.identity(), act, packs), now)
+    }
+
     /// Returns the invitations that are used up or expired, and that this member has to close.
     pub fn finished_invitations(&self, now: Timestamp) -> Vec<&LoggedInvitation> {
         // Closing cannot be undone, so both clocks have to agree.

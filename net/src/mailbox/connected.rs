@@ -6,8 +6,8 @@ use futures::future::{Either, select};
 use gossipstore_core::{
     files::Reference,
     id::MemberId,
-    mailbox::Action,
-    membership::{PackHash, Role},
+    mailbox::{Action, Packs},
+    membership::Role,
     mutation::Mutation,
 };
 
@@ -49,7 +49,7 @@ impl ConnectedMailbox for Client {
         })
     }
 
-    fn valid_packs(&self, demoted: Option<MemberId>) -> Pending<Option<Vec<PackHash>>> {
+    fn list_packs(&self, demoted: Option<MemberId>) -> Pending<Option<Packs>> {
         let client = self.clone();
         Box::pin(async move {
             let previous = client.visits().packs.as_deref().cloned();
@@ -71,11 +71,10 @@ impl ConnectedMailbox for Client {
             // Those who lose their roles with an invitation get no notice, and may replace these
             // packs. Then this device uploads their events again.
             let reading = pin!(client.read_missing(Some(listed.clone())));
-            let packs = match select(reading, client.store.sleep(READ_TIMEOUT)).await {
+            Some(match select(reading, client.store.sleep(READ_TIMEOUT)).await {
                 Either::Left((Ok(read), _)) => read,
                 _ => listed,
-            };
-            Some(packs.hashes().collect())
+            })
         })
     }
 }

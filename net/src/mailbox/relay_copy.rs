@@ -326,6 +326,11 @@ impl RelayCopy {
             url: self.client.as_ref().map(|client| client.relay.url.clone()),
             stored: self.stored.clone(),
             log: self.log,
+            has_stranded_writes: self
+                .client
+                .as_ref()
+                .zip(self.packs.as_ref())
+                .is_some_and(|(client, packs)| client.store.read(|replica| packs.has_stranded(replica.vector()))),
             error: if self.client.is_some() {
                 self.error.clone()
             } else {

@@ -53,12 +53,12 @@ impl Members {
                 invitation.terms.expires < roster.seconds(now).saturating_sub(OVERDUE_SECONDS)
             };
             let is_overdue = has_waited || roster.finished_invitations(now).iter().any(is_old);
-            let is_informed = match reading.answers {
+            let is_informed = match reading.lists.len() {
                 0 => reading.count == 0 && roster.is_level_with_writer(),
                 answers => answers == reading.count || is_overdue,
             };
             if is_informed {
-                roster.close_finished(&reading.packs, now);
+                roster.close_finished(&reading.valid_packs(), now);
             }
         });
     }

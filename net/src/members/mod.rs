@@ -12,6 +12,7 @@ use futures::{
 };
 use gossipstore_core::{
     id::MemberId,
+    mailbox::Packs,
     membership::{Invitation, InvitationError, PackHash, Role, Terms},
     replica::CommandError,
     roster::{MemberError, Roster},
@@ -137,6 +138,24 @@ impl Members {
         self.change(|roster, now| Ok(roster.revoke(&id, &packs, now)?)).await
     }
 
+    /// Accepts the uploads of removed writers that are the only copy of other members' writes; see
+    /// [`MailboxStatus::has_stranded_writes`](crate::MailboxStatus::has_stranded_writes). All else
+    /// in these uploads is accepted, too. No role changes.
+    ///
+    /// # Errors
+    /// Fails if this member is no admin, or if no mailbox answers.
+    pub async fn accept_stranded_writes(&self) -> Result<(), MembersError> {
+        let reading = self.read_mailboxes(None).await;
+        reading.check_answered()?;
+        let vector = self.store.read(|replica| replica.vector().clone());
+        let packs: Vec<_> = reading
+            .lists
+            .iter()
+            .flat_map(|list| list.stranded_hashes(&vector))
+            .collect();
+        self.change(|roster, now| Ok(roster.vouch_for(&packs, now)?)).await
+    }
+
     /// Takes the invitation and the member's name of another call that opens this store; see
     /// [`Options`](crate::Options). An invitation to another store is left out.
     ///
@@ -191,31 +210,28 @@ impl Members {
 
     /// Returns the valid packs of the mailboxes that answer, after merging their logs.
     async fn valid_packs(&self, demoted: Option<MemberId>, force: bool) -> Result<Vec<PackHash>, MembersError> {
-        match self.read_mailboxes(demoted).await {
-            Reading {
-                count: 1.., answers: 0, ..
-            } if !force => Err(MembersError::MailboxUnreachable),
-            reading => Ok(reading.packs),
+        let reading = self.read_mailboxes(demoted).await;
+        if !force {
+            reading.check_answered()?;
         }
+        Ok(reading.valid_packs())
     }
 
     async fn read_mailboxes(&self, demoted: Option<MemberId>) -> Reading {
         let mut events = self.store.subscribe(Some(WatchedPrefixes::default()));
         while self.store.is_connecting_to_mailbox() && events.next().await.is_some() {}
         let (count, connected) = self.store.connected_mailboxes();
-        let mut lists: FuturesUnordered<_> = connected.iter().map(|mailbox| mailbox.valid_packs(demoted)).collect();
+        let mut lists: FuturesUnordered<_> = connected.iter().map(|mailbox| mailbox.list_packs(demoted)).collect();
         let mut reading = Reading {
             count,
-            answers: 0,
-            packs: Vec::new(),
+            lists: Vec::new(),
         };
         let mut deadline = self.store.sleep(READING_TIMEOUT);
         while let Either::Left((Some(list), _)) = select(lists.next(), &mut deadline).await {
-            if list.is_some() && reading.answers == 0 {
+            if list.is_some() && reading.lists.is_empty() {
                 deadline = self.store.sleep(STRAGGLER_TIMEOUT);
             }
-            reading.answers += usize::from(list.is_some());
-            reading.packs.extend(list.into_iter().flatten());
+            reading.lists.extend(list);
         }
         reading
     }
@@ -223,10 +239,23 @@ impl Members {
 
 /// The result of asking all mailboxes for their lists.
 struct Reading {
-    /// The number of mailboxes, and of those that have answered.
+    /// The number of mailboxes.
     count: usize,
-    answers: usize,
-    packs: Vec<PackHash>,
+    /// The lists of those that have answered.
+    lists: Vec<Packs>,
+}
+
+impl Reading {
+    fn check_answered(&self) -> Result<(), MembersError> {
+        match self.count > 0 && self.lists.is_empty() {
+            true => Err(MembersError::MailboxUnreachable),
+            false => Ok(()),
+        }
+    }
+
+    fn valid_packs(&self) -> Vec<PackHash> {
+        self.lists.iter().flat_map(Packs::hashes).collect()
+    }
 }
 
 impl InviteOptions {

@@ -7,7 +7,8 @@ use gossipstore_core::{
     files::Reference,
     id::AuthorId,
     id::MemberId,
-    membership::{LogDigest, Names, PackHash},
+    mailbox::Packs,
+    membership::{LogDigest, Names},
 };
 
 use super::{Phase, SharedReplica, State, events::NodeEvent};
@@ -28,9 +29,9 @@ pub(crate) trait ConnectedMailbox: MaybeSend + MaybeSync {
     /// Reads the packs that are missing here. Fails with the reason if the relay does not answer.
     fn read_packs(&self) -> Pending<Result<(), String>>;
 
-    /// Merges the logs, and returns the packs that are valid now. `None` if it does not answer.
+    /// Merges the logs, and returns the present list of packs. `None` if it does not answer.
     /// It first announces that `demoted` will lose its right to write.
-    fn valid_packs(&self, demoted: Option<MemberId>) -> Pending<Option<Vec<PackHash>>>;
+    fn list_packs(&self, demoted: Option<MemberId>) -> Pending<Option<Packs>>;
 }
 
 /// The facts about a mailbox. The status compares them with the replica each time it is read, so it
@@ -44,6 +45,7 @@ pub(crate) struct MailboxReport {
     pub(crate) stored: Option<Arc<VersionVector>>,
     /// The last log that the mailbox has got, with a key for it.
     pub(crate) log: Option<LogDigest>,
+    pub(crate) has_stranded_writes: bool,
     pub(crate) error: Option<String>,
 }
 
@@ -207,6 +209,7 @@ impl State {
                 },
                 error: mailbox.error.clone(),
                 missing_files: 0,
+                has_stranded_writes: mailbox.has_stranded_writes,
             };
             if status.state == MailboxState::Saved {
                 self.add_files_to(&mut status, mailbox.url.as_deref().unwrap_or_default());

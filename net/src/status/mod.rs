@@ -316,6 +316,12 @@ pub struct MailboxStatus {
     #[serde(skip_serializing_if = "is_zero")]
     #[cfg_attr(target_arch = "wasm32", tsify(optional))]
     pub missing_files: usize,
+    /// Whether it has writes of present members only in uploads of a removed one, which nobody
+    /// reads. They return when a writer that has them visits, or an admin accepts these uploads.
+    /// Absent if not.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[cfg_attr(target_arch = "wasm32", tsify(optional))]
+    pub has_stranded_writes: bool,
     /// Why the relay does not accept data at present.
     #[cfg_attr(target_arch = "wasm32", tsify(optional))]
     pub error: Option<String>,

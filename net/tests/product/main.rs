@@ -31,14 +31,17 @@ use self::{
 
 /// Each deliberate bug, the promise that it breaks, and the seed at which the search begins. That
 /// seed has found it last, which keeps the test short.
-const BUGS: [(Mutation, Promise, u64); 14] = [
+const BUGS: [(Mutation, Promise, u64); 17] = [
     (Mutation::SiblingFilesIgnored, Promise::MailboxHasFiles, 41),
     (Mutation::GarbageNamedWhileBehind, Promise::MailboxHasFiles, 136),
     (Mutation::SavedWithoutFiles, Promise::MailboxHasFiles, 13),
     (Mutation::FilesNotCopied, Promise::Progress, 50),
     (Mutation::DamagedFileUnreported, Promise::MailboxHasFiles, 15),
     (Mutation::GarbageAgedByUse, Promise::UndoKeepsFiles, 115),
-    (Mutation::ForeignPacksRepeated, Promise::MissedRemovalKeepsWrites, 272),
+    (Mutation::SiblingFilesIgnored, Promise::FilesKept, 0),
+    (Mutation::GarbageKept, Promise::GarbageCollected, 0),
+    (Mutation::UnsentFilesIgnored, Promise::NothingPending, 0),
+    (Mutation::StrandedPackReplaced, Promise::MissedRemovalKeepsWrites, 0),
     (Mutation::RemovalWithoutNotice, Promise::RemovalKeepsWrites, 275),
     (Mutation::RestoreCopiesSubtotals, Promise::Counts, 19),
     (Mutation::RestoreBeforeMerge, Promise::Counts, 82),
@@ -51,28 +54,24 @@ const BUGS: [(Mutation, Promise, u64); 14] = [
 /// The number of schedules that are tried for each bug.
 const BUG_SCHEDULES_MAX: u64 = 2_000;
 
-/// The product does not keep this promise in all schedules; `docs/security.md` names the limit
-/// under "Late writes". Its violations are counted.
-const LIMITED: Promise = Promise::MissedRemovalKeepsWrites;
-
 #[test]
 fn every_schedule_keeps_the_promises() {
     let seeds = seeds(150, 10_000);
     let mut failed = Vec::new();
-    let mut limited = 0;
+    let mut stranded = 0;
     for seed in seeds.clone() {
         let world = run(seed, Setup::default());
-        let mut violations = world.violations.take();
+        let violations = world.violations.take();
         if seeds.end - seeds.start == 1 {
             println!("{}\n{violations:#?}", world.log.join("\n"));
         }
-        limited += usize::from(violations.remove(&LIMITED).is_some());
+        stranded += usize::from(world.has_stranded.get());
         if !violations.is_empty() {
             println!("GOSSIPSTORE_SEED={seed}: {violations:?}");
             failed.push(seed);
         }
     }
-    report(&format!("product: seeds {seeds:?}: {limited} break {LIMITED:?}"));
+    report(&format!("product: seeds {seeds:?}: {stranded} with stranded writes"));
     assert!(failed.is_empty(), "the schedules {failed:?} break a promise");
 }
 
@@ -94,6 +93,16 @@ fn the_simulation_finds_every_deliberate_bug() {
         };
         println!("{bug:?}: seed {}", find(promise, setup, first));
     }
+}
+
+#[test]
+fn the_simulation_finds_that_repeating_foreign_packs_strands_writes() {
+    let setup = Setup {
+        bug: Some(Mutation::ForeignPacksRepeated),
+        ..Setup::default()
+    };
+    let strands = |seed, setup| run(seed, setup).has_stranded.get();
+    assert!((272..BUG_SCHEDULES_MAX).any(|seed| strands(seed, setup) && !strands(seed, Setup::default())));
 }
 
 /// A known defect of the membership log. The other schedules avoid it.

@@ -37,7 +37,8 @@ pub enum Promise {
     MailboxHasFiles,
     /// Taking the right of one member destroys no saved write of another.
     RemovalKeepsWrites,
-    /// The same at a relay that the admin did not reach, or that has lost data since.
+    /// The same at a relay that the admin did not reach, or that has lost data since. There
+    /// the status may ask an admin to accept the writes.
     MissedRemovalKeepsWrites,
     /// If `status.sync` is `saved`, the loss of the device loses none of its writes and files.
     Saved,
@@ -105,6 +106,9 @@ impl World {
 
     /// Checks that everything has come to rest, some minutes after the last fault.
     pub fn check_end(&mut self) {
+        if accept_stranded_writes(&mut self.network, OWNER) {
+            self.wait(4 * MINUTE);
+        }
         // The deletion of an expired value may be on its way.
         for _ in 0..3 {
             if !(0..self.people.len()).all(|device| self.is_at_rest(device)) {
@@ -246,6 +250,10 @@ impl World {
         }
         copy.update_connections();
         copy.wait(4 * SECOND);
+        if self.has_missed_removal[relay] && accept_stranded_writes(&mut copy, 0) {
+            self.has_stranded.set(true);
+            copy.wait(4 * SECOND);
+        }
         let store = copy.app(0).store.clone();
         let time = now..=copy.now;
         self.check_values(&store, &time, &format!("a newcomer at relay {relay}"));
@@ -386,7 +394,7 @@ impl World {
             let are_saved = status
                 .mailboxes
                 .iter()
-                .all(|mailbox| mailbox.state == MailboxState::Saved);
+                .all(|mailbox| mailbox.state == MailboxState::Saved && !mailbox.has_stranded_writes);
             // It has put back a file whose last copy is gone, and says so.
             let has_lost_file = status.files.problem.is_some()
                 && status
@@ -405,4 +413,18 @@ impl World {
         let has_reason = status.writes_rejected || status.access != Access::Reader;
         status.sync == SyncState::Saved || status.sync == SyncState::Blocked && has_reason
     }
+}
+
+/// Follows the advice of an admin's status. Returns whether it has stranded writes.
+pub fn accept_stranded_writes(network: &mut Network, admin: usize) -> bool {
+    let store = network.app(admin).store.clone();
+    let is_asked = store
+        .status()
+        .mailboxes
+        .iter()
+        .any(|mailbox| mailbox.has_stranded_writes);
+    if is_asked {
+        network.call(admin, async move { store.members().accept_stranded_writes().await });
+    }
+    is_asked
 }

@@ -1,6 +1,9 @@
 //! One schedule: people, their devices and the relays, and the faults that happen to them.
 
-use std::{cell::RefCell, collections::BTreeMap};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
+};
 
 use futures::executor::block_on;
 use gossipstore_core::{
@@ -17,7 +20,7 @@ use crate::{
     device::{Device, address_of},
     history::History,
     network::{DAY, MINUTE, Network, Relay, SECOND},
-    oracle::{Contents, Promise},
+    oracle::{Contents, Promise, accept_stranded_writes},
     writes::{Backup, UndoStep, readable},
 };
 
@@ -88,6 +91,8 @@ pub struct World {
     pub has_dropped_relay: bool,
     /// For each relay, whether a removal was made without it, or it has lost data since one.
     pub has_missed_removal: [bool; RELAYS],
+    /// Whether the oracle has had to accept stranded writes.
+    pub has_stranded: Cell<bool>,
     pub log: Vec<String>,
     pub violations: RefCell<BTreeMap<Promise, String>>,
     relay_backup: Option<(usize, Relay, Contents)>,
@@ -123,6 +128,7 @@ impl World {
             has_restored: false,
             has_dropped_relay: false,
             has_missed_removal: [false; RELAYS],
+            has_stranded: Cell::default(),
             log: Vec::new(),
             violations: RefCell::default(),
             relay_backup: None,
@@ -318,6 +324,7 @@ impl World {
 
     fn change_role(&mut self, device: usize) {
         self.open(OWNER);
+        accept_stranded_writes(&mut self.network, OWNER);
         let role = self
             .random
             .pick(&[None, Some(MemberRole::Reader), Some(MemberRole::Writer)]);

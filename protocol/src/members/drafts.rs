@@ -143,6 +143,14 @@ impl Log {
         }
     }
 
+    /// Drafts a change that only makes packs valid.
+    pub fn draft_vouch(&self, admin: Identity, act: Act, packs: &[PackHash]) -> Draft {
+        Draft {
+            packs: listed_packs(packs),
+            ..self.draft_close(admin, act, &[], &[])
+        }
+    }
+
     /// Returns the joins that stay when an invitation is closed: the first, as many as it has uses.
     fn accepted<'a>(&self, invitation: &'a Invitation) -> Vec<&'a Arc<Operation>> {
         let uses = match self.bugs.has(LogBug::SurplusListed) {

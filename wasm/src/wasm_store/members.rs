@@ -21,6 +21,7 @@ enum MemberChange {
     /// The invitation, and whether to force it.
     Revoke(String, bool),
     SetName(String),
+    AcceptStrandedWrites,
 }
 
 #[wasm_bindgen]
@@ -61,6 +62,7 @@ impl WasmStore {
                 }
                 MemberChange::Revoke(invitation, force) => members.revoke(&invitation, force).await?,
                 MemberChange::SetName(name) => members.set_name(&name).await?,
+                MemberChange::AcceptStrandedWrites => members.accept_stranded_writes().await?,
             }
             Ok("".into())
         }))

@@ -93,6 +93,15 @@ export class Members implements View<readonly Member[]> {
     await this.#change({ revoke: [checkId('revoke', id), checkForce('revoke', options)] });
   }
 
+  /**
+   * Recovers the writes behind `hasStrandedWrites` in `status.mailboxes`, for all members. They
+   * exist only in uploads of a removed member, so **all its changes in these are accepted, too**.
+   * It stays removed. For admins; await `synced()` afterwards to read the writes.
+   */
+  async acceptStrandedWrites(): Promise<void> {
+    await this.#change('acceptStrandedWrites');
+  }
+
   /** Sets the name of this device's member, up to 128 bytes. */
   async setName(name: string): Promise<void> {
     await this.#change({ setName: checkMemberName('setName', name ?? null) as string });

@@ -67,6 +67,10 @@ function* problemsOf(status: Status): Generator<[place: string, text: string]> {
           : 'Members who are online still get all writes. If this lasts, tell the operator of the relay.';
       yield [`mailbox ${address}`, `the mailbox at ${address} is not up to date: ${mailbox.error}. ${remedy}`];
     }
+    if (mailbox?.hasStrandedWrites) {
+      const remedy = 'Wait for a member that has them, or let an admin call `members.acceptStrandedWrites()`.';
+      yield [`stranded ${address}`, `${address} has some writes only from a member that was removed. ${remedy}`];
+    }
     if (clockAheadMs) {
       const minutes = Math.round(Math.abs(clockAheadMs) / 60_000);
       yield [

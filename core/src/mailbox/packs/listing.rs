@@ -5,11 +5,11 @@
 
 use alloc::{sync::Arc, vec::Vec};
 
-use super::{Health, Pack, PackId, Packs, read_summary, rotation::ListedKeys};
+use super::{Health, Pack, PackId, Packs, Summary, read_summary, rotation::ListedKeys};
 use crate::{
     causality::VersionVector,
     mailbox::{
-        Keyring, Listed,
+        KeyId, Keyring, Listed,
         cipher::PackCipher,
         header::{self, Contents, Header},
         keyring::Opened,
@@ -30,6 +30,7 @@ impl Packs {
             ..Self::default()
         };
         let mut events = Vec::new();
+        let mut late = Vec::new();
         // The newest first, so that only the tips cost a verification.
         for listed in list.iter().rev() {
             let Some(header) = Header::parse(listed.summary)
@@ -68,8 +69,9 @@ impl Packs {
             match is_built_on || log.vouches_for(&hash) || is_signed() {
                 true => events.push((listed, header, hash)),
                 false => {
-                    packs.late_count +=
-                        usize::from(header.is_signed(listed.summary, listed.id, listed.parent, log, None));
+                    if header.is_signed(listed.summary, listed.id, listed.parent, log, None) {
+                        late.push((listed, header, hash));
+                    }
                     packs.void.push(listed.id);
                 }
             }
@@ -80,7 +82,29 @@ impl Packs {
         }
         reports.into_iter().for_each(|id| packs.mark_reported(id));
         packs.update_vector();
+        for (listed, header, hash) in late.into_iter().rev() {
+            packs.add_late(listed, &header, hash, log);
+        }
+        packs.drop_late_orphans();
+        let keys: Vec<_> = packs.stranded(&packs.vector).iter().map(|pack| pack.key).collect();
+        keys.into_iter().for_each(|key| packs.mark_used(key));
         packs
+    }
+
+    /// Returns `None` if the summary of a pack cannot be unsealed.
+    pub(super) fn open_summary(&self, listed: &Listed<'_>, header: &Header<'_>) -> Option<Result<Summary, WireError>> {
+        let Contents::Events(sealed) = header.contents else {
+            return None;
+        };
+        let cipher = PackCipher::new(&self.key(&header.key)?.0, listed.id, listed.parent);
+        Some(read_summary(&cipher.open_summary(sealed)?))
+    }
+
+    /// Returns whether a key is only in key packs for others.
+    pub(super) fn is_locked(&self, key: &KeyId) -> bool {
+        self.key(key).is_none()
+            && self.key_packs.iter().any(|pack| pack.keys.contains(key))
+            && !self.mutated.is(Mutation::LockedPackReplaced)
     }
 
     /// Adds a valid pack, after its parent.
@@ -93,20 +117,11 @@ impl Packs {
                 .map(|parent| Arc::clone(&parent.vector)),
         };
         let key = self.key(&header.key).cloned();
-        let summary = match (&key, &header.contents) {
-            (Some(key), Contents::Events(sealed)) => {
-                PackCipher::new(&key.0, listed.id, listed.parent).open_summary(sealed)
-            }
-            _ => None,
-        };
-        let summary = summary.map(|summary| read_summary(&summary));
+        let summary = self.open_summary(listed, header);
         let is_newer = matches!(summary, Some(Err(WireError::Version(_))));
-        let is_locked = key.is_none()
-            && self.key_packs.iter().any(|pack| pack.keys.contains(&header.key))
-            && !self.mutated.is(Mutation::LockedPackReplaced);
         let has_unread_parent = self.unread.iter().any(|(id, _)| Some(*id) == listed.parent);
         match (since, key, summary) {
-            _ if is_newer || is_locked || has_unread_parent => {
+            _ if is_newer || self.is_locked(&header.key) || has_unread_parent => {
                 self.has_newer |= is_newer;
                 self.unread.push((listed.id, listed.parent));
                 self.unread_hashes.push(hash);
@@ -131,8 +146,6 @@ impl Packs {
             }
             _ => return self.void.push(listed.id),
         }
-        if !self.used_keys.contains(&header.key) {
-            self.used_keys.push(header.key);
-        }
+        self.mark_used(header.key);
     }
 }

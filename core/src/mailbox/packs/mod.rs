@@ -7,6 +7,7 @@
 //! A pack may be the only copy of its events. So it is replaced only by a pack that covers its
 //! vector, or if it is certain to hold nothing.
 
+mod late;
 mod listing;
 mod planning;
 mod rotation;
@@ -15,7 +16,7 @@ mod spooled;
 use alloc::{sync::Arc, vec::Vec};
 use core::mem;
 
-use self::rotation::ListedKeys;
+use self::{late::LatePack, rotation::ListedKeys};
 pub use self::{rotation::Rotation, spooled::Spooled};
 use super::{
     KeyId, ListDigest, PackId, PackReader, Recorder, SUMMARY_BYTES_MAX,
@@ -39,6 +40,9 @@ use crate::{
 /// The version of the summary and of the recorded session.
 const VERSION: u8 = 1;
 
+/// The last event of each author that a pack adds.
+type Summary = Vec<(AuthorId, u64)>;
+
 /// The packs that a mailbox lists.
 #[derive(Clone, Debug, Default)]
 pub struct Packs {
@@ -46,7 +50,7 @@ pub struct Packs {
     log: LogDigest,
     /// The keys that this device has, the most recent first.
     keys: Vec<(KeyId, PackKey)>,
-    /// The keys of the valid packs.
+    /// The keys of the valid and the stranded packs.
     used_keys: Vec<KeyId>,
     /// The key for new packs, and when it expires, in seconds since 1970.
     current: Option<(PackKey, u64)>,
@@ -56,8 +60,8 @@ pub struct Packs {
     packs: Vec<Pack>,
     /// The packs that nobody can use: they or their parents are invalid, or hold nothing.
     void: Vec<PackId>,
-    /// How many of these are late packs of former writers, and so no damage.
-    late_count: usize,
+    /// Those of them that former writers have signed, and so are no damage. Oldest first.
+    late: Vec<LatePack>,
     /// The valid packs that only others can read, each with its parent: those of a newer version,
     /// those whose keys this device lacks, and those that build on them.
     unread: Vec<(PackId, Option<PackId>)>,
@@ -244,7 +248,7 @@ impl Packs {
             Some(Defect::NewerVersion)
         } else if !self.unread.is_empty() {
             Some(Defect::Locked)
-        } else if self.packs.iter().any(is_missing) || self.void.len() > self.late_count && vector.is_empty() {
+        } else if self.packs.iter().any(is_missing) || self.void.len() > self.late.len() && vector.is_empty() {
             Some(Defect::Damaged)
         } else {
             None
@@ -284,6 +288,7 @@ impl Packs {
                 self.packs.push(pack);
             }
         }
+        self.drop_late_orphans();
         self.update_vector();
     }
 
@@ -330,9 +335,8 @@ impl Packs {
         let is_replaced = |id: &PackId| upload.replaces.contains(id);
         self.packs.retain(|pack| !is_replaced(&pack.id));
         self.void.retain(|id| !is_replaced(id));
-        if !self.used_keys.contains(&upload.key.id()) {
-            self.used_keys.push(upload.key.id());
-        }
+        self.late.retain(|pack| !is_replaced(&pack.id));
+        self.mark_used(upload.key.id());
         self.packs.push(Pack {
             id: upload.id,
             parent: upload.parent,
@@ -352,6 +356,12 @@ impl Packs {
 
     fn is_fully_known(&self) -> bool {
         self.unread.is_empty() && self.void.is_empty() && self.packs.iter().all(|pack| self.is_sound(pack))
+    }
+
+    fn mark_used(&mut self, key: KeyId) {
+        if !self.used_keys.contains(&key) {
+            self.used_keys.push(key);
+        }
     }
 
     fn mark_reported(&mut self, id: PackId) {
@@ -404,7 +414,7 @@ impl Pack {
     }
 }
 
-fn read_summary(summary: &[u8]) -> Result<Vec<(AuthorId, u64)>, WireError> {
+fn read_summary(summary: &[u8]) -> Result<Summary, WireError> {
     let mut reader = Reader::new(summary);
     match reader.byte()? {
         VERSION => {}

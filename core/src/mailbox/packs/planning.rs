@@ -42,6 +42,7 @@ impl Packs {
             has_all_values
                 && self.self_under_notice.is_none()
                 && !vector.is_empty()
+                && !pinned.contains(*id)
                 && self.unread.iter().all(|(_, parent)| *parent != Some(**id))
         };
         let mut replaces: Vec<_> = self.void.iter().filter(is_void_replaceable).copied().collect();
@@ -163,7 +164,10 @@ impl Packs {
             .filter(|(at, pack)| !vector.dominates(&pack.vector) || is_at_risk(*at, pack));
         let kept = kept.map(|(_, pack)| Some(pack.id));
         let kept = kept.chain(self.unread.iter().map(|(_, parent)| *parent));
-        kept.flat_map(|id| self.lineage(id)).map(|pack| pack.id).collect()
+        let stranded = self.stranded(vector);
+        let kept = kept.chain(stranded.iter().map(|pack| pack.parent));
+        let kept = kept.flat_map(|id| self.lineage(id)).map(|pack| pack.id);
+        kept.chain(stranded.iter().map(|pack| pack.id)).collect()
     }
 
     /// Returns the sound one of `packs` that `vector` covers and exceeds least: the best parent.

@@ -126,6 +126,7 @@ impl State {
         let catalog = &self.files.catalog;
         let pending: Vec<_> = catalog
             .unsent()
+            .filter(|_| !self.replica.config().mutated.is(Mutation::UnsentFilesIgnored))
             .filter_map(|(id, _)| self.replica.store().file(&id))
             .collect();
         let inventories = || self.relays.working_urls().map(|url| self.files.copies.0.get(url));

@@ -1,0 +1,86 @@
+//! The packs that a former writer has added before the relay knew of its removal (PROTOCOL.md,
+//! "Late packs").
+//!
+//! They are void, but may be the only copy of another member's events. Such a pack is *stranded*:
+//! it stays until a valid pack has these events, or an admin vouches for it.
+
+use alloc::vec::Vec;
+use core::mem;
+
+use super::{PackId, Packs, Summary};
+use crate::{
+    causality::VersionVector,
+    id::AuthorId,
+    mailbox::{KeyId, Listed, header::Header},
+    membership::{Log, PackHash, Role},
+    mutation::Mutation,
+};
+
+/// A void pack that a former writer has signed.
+#[derive(Clone, Debug)]
+pub(super) struct LatePack {
+    pub(super) id: PackId,
+    pub(super) parent: Option<PackId>,
+    pub(super) key: KeyId,
+    hash: PackHash,
+    /// The last events of present writers that it adds. `None` if its key is locked.
+    counts: Option<Summary>,
+}
+
+impl Packs {
+    /// Returns whether a late pack may have events of present writers that are neither in a valid
+    /// pack nor in this vector.
+    pub fn has_stranded(&self, vector: &VersionVector) -> bool {
+        !self.stranded(vector).is_empty()
+    }
+
+    /// Returns the hashes of the stranded packs that can be read here, for an admin to vouch for.
+    pub fn stranded_hashes(&self, vector: &VersionVector) -> Vec<PackHash> {
+        let readable = self.stranded(vector).into_iter().filter(|pack| pack.counts.is_some());
+        readable.map(|pack| pack.hash).collect()
+    }
+
+    /// Returns the stranded packs, and the late ones that they build on.
+    pub(super) fn stranded(&self, vector: &VersionVector) -> Vec<&LatePack> {
+        let is_missing = |(author, n): &(AuthorId, u64)| vector.get(author).max(self.vector.get(author)) < *n;
+        let mut stranded: Vec<&LatePack> = Vec::new();
+        for pack in self.late.iter().rev() {
+            let is_needed = pack.counts.as_ref().is_none_or(|counts| counts.iter().any(is_missing))
+                || stranded.iter().any(|child| child.parent == Some(pack.id));
+            if is_needed && !self.mutated.is(Mutation::StrandedPackReplaced) {
+                stranded.push(pack);
+            }
+        }
+        stranded
+    }
+
+    /// Adds a late pack, after its parent.
+    pub(super) fn add_late(&mut self, listed: &Listed<'_>, header: &Header<'_>, hash: PackHash, log: &Log) {
+        let mut counts = self
+            .open_summary(listed, header)
+            .and_then(Result::ok)
+            .unwrap_or_default();
+        counts.retain(|(author, _)| {
+            log.find_members(&author.member().0)
+                .any(|member| member.role >= Some(Role::Writer))
+        });
+        self.late.push(LatePack {
+            id: listed.id,
+            parent: listed.parent,
+            key: header.key,
+            hash,
+            counts: (!self.is_locked(&header.key)).then_some(counts),
+        });
+    }
+
+    /// Forgets the late packs whose parents hold nothing. The relay would refuse to replace such a
+    /// parent while its child stays.
+    pub(super) fn drop_late_orphans(&mut self) {
+        for pack in mem::take(&mut self.late) {
+            let is_usable = |id| !self.void.contains(&id) || self.late.iter().any(|late| late.id == id);
+            if pack.parent.is_none_or(is_usable) {
+                self.late.push(pack);
+            }
+        }
+    }
+}
