@@ -127,6 +127,36 @@ it('counts once if a backup is restored before the first sync', async () => {
   expect([await ada.get('visits'), await ben.get('visits')]).toEqual([5, 5]);
 });
 
+it.each([
+  [undefined, false],
+  [0, false],
+  [5, false],
+  [5, true],
+])('takes back the count of a field that the backup lacks (default %s, set since: %s)', async (n, isSet) => {
+  const [ada, ben] = [await member(), await member()];
+  const rows = ben.collection<{ n?: number }>('rows', { defaults: n === undefined ? {} : { n } });
+  await rows.insertMany([['r', {}]]);
+  const backup = await ben.export();
+  await rows.update('r', { n: increment(1_000) });
+  if (isSet) await rows.update('r', { n: 4 });
+  await meet(ada, ben);
+  await ada.restore(backup);
+  expect(await ada.restore(backup)).toEqual({ written: 0, deleted: 0 });
+  await rows.update('r', { n: increment(1) });
+  await meet(ada, ben);
+  expect((await rows.get('r'))?.n).toBe((n ?? 0) + 1);
+});
+
+it('forgets the undo steps from before a restore', async () => {
+  const store = await member();
+  const rows = store.collection('rows');
+  rows.insert({ text: 'kept' }, 'r');
+  await store.restore(await store.export());
+  expect(store.canUndo).toBe(false);
+  await store.undo();
+  expect(await rows.get('r')).toMatchObject({ text: 'kept' });
+});
+
 it('restores the default of a field that was incremented and then set', async () => {
   const store = await member();
   const rows = store.collection<{ n?: number }>('rows', { defaults: { n: 10 } });

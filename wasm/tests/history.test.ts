@@ -2,6 +2,7 @@
 import { add, assign, increment, remove } from '@gossipstore/core';
 import { describe, expect, it } from 'vitest';
 import { card, person, siblings, skipTime, two } from './cards.js';
+import { meet, member } from './store.js';
 
 describe('of plain keys', () => {
   it('begins a new step where one transaction could not undo it', async () => {
@@ -170,4 +171,16 @@ it('shows the default again after undoing any three sets, removals and increment
     for (const _ of order) await store.undo();
     expect((await cards.get(`${n}`))?.likes, `order ${n}`).toBe(5);
   }
+});
+
+it('undoes and redoes an upsert of a row that another member has seeded', async () => {
+  const [ada, ben] = [await member(), await member()];
+  const rows = ada.collection('rows');
+  await rows.upsert('settings', { theme: 'dark' });
+  await ben.collection('rows').insertMany([['settings', { theme: 'light' }]]);
+  await meet(ada, ben);
+  await ada.undo();
+  expect(await rows.get('settings')).toMatchObject({ theme: 'light' });
+  await ada.redo();
+  expect(await rows.get('settings')).toMatchObject({ theme: 'dark' });
 });

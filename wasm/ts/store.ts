@@ -328,7 +328,7 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
    * Progress counts the bytes of files, and `signal` ends it only until they are added.
    */
   async restore(backup: Blob | ArrayBuffer | Uint8Array, options?: RestoreOptions): Promise<Restored> {
-    const { scheduler, files, pending, views } = this.internals;
+    const { scheduler, files, pending, views, writer } = this.internals;
     const blob = checkFile('restore', backup);
     const { keepNewKeys: keepsNew = false, fromOtherStore = false, ...rest } = checkRestore(options);
     const apply = async (snapshot: Uint8Array) => {
@@ -336,6 +336,8 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
       const request = { call: 'restore', snapshot, keepsNew, fromOtherStore, began } as const;
       const { revision, ...restored } = await scheduler.callNow(request);
       views.expect(revision);
+      // An earlier step would change or delete restored rows.
+      await writer.history.forget();
       return restored;
     };
     const restore = async () => applyBackup(await readBackup(blob), files, rest, apply);

@@ -130,13 +130,13 @@ impl Restore {
         if subtotals.is_empty() || store.mutated().is(Mutation::RestoreCopiesSubtotals) {
             return wanted;
         }
-        keep_subtotals(&row, &wanted, &subtotals)
+        keep_subtotals(&row, &wanted, &subtotals, present)
     }
 }
 
 /// Returns entries that read like `wanted`, but have the present subtotals. Their authors go on
 /// counting from those, so the value of each counted field makes up the difference.
-fn keep_subtotals(row: &RowKey, wanted: &[Entry], subtotals: &[Entry]) -> Vec<Entry> {
+fn keep_subtotals(row: &RowKey, wanted: &[Entry], subtotals: &[Entry], present: &[Entry]) -> Vec<Entry> {
     let fields = Fields::new(row, wanted, Mutated::default());
     let mut entries = Vec::new();
     for of_field in subtotals.chunk_by(|one, other| row.field_of(&one.key) == row.field_of(&other.key)) {
@@ -147,9 +147,16 @@ fn keep_subtotals(row: &RowKey, wanted: &[Entry], subtotals: &[Entry]) -> Vec<En
             .iter()
             .map(|(value, entry)| Some((counter::decode(value)?, *entry)))
             .collect();
-        let Some(counts) = counts.filter(|counts| !counts.is_empty()) else {
+        let (Some(mut counts), Some(head)) = (counts, rows::siblings_in(wanted, row.head()).first()) else {
             continue;
         };
+        if counts.is_empty() {
+            // A field with subtotals cannot be missing. It goes back to its default, as by an undo.
+            let start = rows::siblings_in(present, &row.start(name)).first();
+            let start = start.and_then(|entry| Some((counter::decode(entry.value.loaded()?)?, entry)));
+            entries.extend(start.map(|(_, entry)| entry.clone()));
+            counts.push(start.unwrap_or((0, head)));
+        }
         let amount = |siblings| i128::from(Subtotal::of(siblings).amount);
         let by_author = of_field.chunk_by(|one, other| one.key == other.key);
         let added: i128 = by_author

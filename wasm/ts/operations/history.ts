@@ -83,6 +83,12 @@ export class History {
     }
   }
 
+  /** Forgets all steps, also those of writes that have no reply yet. */
+  async forget(): Promise<void> {
+    await this.#recorded;
+    this.#clear();
+  }
+
   /** Handles a write whose record is lost. Without it, the wrong step would be undone. */
   #clear(): void {
     for (const steps of Object.values(this.#stacks)) steps.length = 0;

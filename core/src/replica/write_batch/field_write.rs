@@ -102,6 +102,8 @@ impl FieldWriter<'_> {
             let is_removed = match self.field.part(&siblings[0]) {
                 // The author of a subtotal goes on counting from it, so a removed one would return.
                 Part::Subtotal => self.is(Mutation::AssignmentRemovesSubtotals),
+                // So the field cannot be missing again, and a restore needs its default.
+                Part::Start if self.field.sum().is_some() && is_integer(&siblings[0]) => false,
                 _ => !self.is(Mutation::AssignmentKeepsItems),
             };
             changes.remove(self.replaced(siblings).filter(|_| is_removed));
@@ -135,9 +137,9 @@ impl FieldWriter<'_> {
         if amount == 0 && !is_missing {
             return Ok(());
         }
-        // Also below a value: if that is undone, the subtotals stay and would hide the default.
+        // Also below a value: after an undo or a restore, the subtotals would hide the default.
         let start = self.row.start(&self.change.field);
-        let needs_start = is_missing || !self.field.whole.is_empty() && self.field.siblings(&start).is_empty();
+        let needs_start = is_missing || self.field.siblings(&start).is_empty();
         let default = self.change.default.as_deref().and_then(counter::decode);
         if let Some(default) = default.filter(|default| needs_start && *default != 0) {
             changes.put(start, &counter::encode(default));
@@ -263,4 +265,11 @@ pub(super) fn add_to_subtotal(field: &Field<'_>, key: Key, amount: i64, changes:
     changes.put(key, &Subtotal::of(siblings).plus(amount)?);
     changes.remove(siblings);
     Some(())
+}
+
+fn is_integer(entry: &Entry) -> bool {
+    entry
+        .value
+        .loaded()
+        .is_some_and(|value| Shape::of(value) == Shape::Integer)
 }

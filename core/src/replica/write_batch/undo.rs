@@ -13,7 +13,7 @@ use crate::{
     causality::{Entry, Key, Kind, counter},
     mutation::Mutation,
     ordered::OrderedMap,
-    rows::{Fields, Part, Place, RowKey, Subtotal, items_of},
+    rows::{Fields, Part, Place, RowKey, Subtotal, cbor, items_of},
 };
 
 /// Reverses the differences of the plain key or the row with this key.
@@ -63,7 +63,8 @@ impl Undo<'_> {
         let head = unit.get(row.head());
         if head.is_some_and(has_added) {
             if !self.is_as_inserted(row, unit) {
-                return Ok(());
+                let is_update = head.is_some_and(is_upsert) && self.draft.siblings(row.head()).len() > 1;
+                return if is_update { self.fields(row, unit) } else { Ok(()) };
             }
             self.changes.remove(&self.draft.entries);
             unit.iter()
@@ -111,7 +112,7 @@ impl Undo<'_> {
         let mut amounts = OrderedMap::<&str, i64>::new();
         // The field whose whole value somebody has replaced since. Its items stay removed.
         let mut replaced = None;
-        for (key, difference) in unit {
+        for (key, difference) in unit.iter().filter(|(key, _)| *key != row.head()) {
             match row.place(key) {
                 Place::Field(name, Part::Subtotal) if !self.draft.siblings(key).is_empty() => {
                     let amount = amount_of(&difference.removed).saturating_sub(amount_of(&difference.added));
@@ -197,6 +198,12 @@ impl Undo<'_> {
     fn may_remove(&self, entry: &Entry) -> bool {
         self.writer.owns(entry) || self.writer.store.mutated().is(Mutation::UndoRemovesOthers)
     }
+}
+
+/// Returns whether the difference of a head has created a row without initial values.
+fn is_upsert(head: &Difference) -> bool {
+    let is_empty = |added: &Recorded| added.value.loaded().is_some_and(|value| **value == *cbor::EMPTY_MAP);
+    head.removed.is_empty() && head.added.iter().all(is_empty)
 }
 
 fn was_added(difference: &Difference, entry: &Entry) -> bool {

@@ -4,13 +4,13 @@
 use gossipstore_core::{
     id::Dot,
     mutation::Mutation,
-    replica::{Operation, Replica, Restore, Value, Write},
+    replica::{Operation, Replica, Restore, Scan, Value, Write},
     rows::{Loaded, Row},
     testing::reopen,
 };
 
 use super::{
-    oracle::FIELDS,
+    oracle::{COUNTER, FIELDS},
     world::{IDS, World, operation},
 };
 use crate::support::{config, put, rows, stored};
@@ -24,10 +24,18 @@ pub(super) fn run(seed: u64, bug: Option<Mutation>) -> Result<(), String> {
     let driver = &world.devices[source].driver;
     let (batches, now) = (driver.batches.clone(), driver.now);
     let backup = || reopen(config(99), now, batches.clone()).expect("a valid disk");
-    let mut expected = reading(&backup(), |_| unreachable!("a backup is in memory"));
     random_steps(&mut world)?;
     world.settle();
 
+    let store = world.devices[0].driver.replica.store();
+    let is_counted = |id: &str| {
+        let key = rows::key(id);
+        let subtotals = format!("\0{COUNTER}\0+");
+        store
+            .entries(&Scan::default())
+            .any(|entry| key.contains(entry.key) && entry.key.contains(&subtotals))
+    };
+    let mut expected = reading(&backup(), |_| unreachable!("a backup is in memory"), is_counted);
     let mut restore = Restore::new(&world.devices[0].driver.replica, backup(), false);
     let is_disturbed = world.random.chance(30);
     if is_disturbed {
@@ -47,7 +55,7 @@ pub(super) fn run(seed: u64, bug: Option<Mutation>) -> Result<(), String> {
     world.settle();
     for device in &mut world.devices {
         device.flush();
-        let actual = reading(&device.driver.replica, |dot| device.load(dot));
+        let actual = reading(&device.driver.replica, |dot| device.load(dot), |_| false);
         if let Some((actual, expected)) = actual
             .iter()
             .zip(&expected)
@@ -87,8 +95,9 @@ fn random_steps(world: &mut World) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns all values of each key, and of each field of each row, the winner first.
-fn reading(replica: &Replica, load: impl Fn(&Dot) -> Value) -> Vec<String> {
+/// Returns all values of each key, and of each field of each row, the winner first. "A field
+/// that was ever incremented cannot be missing again": `is_counted` selects the rows of those.
+fn reading(replica: &Replica, load: impl Fn(&Dot) -> Value, is_counted: impl Fn(&str) -> bool) -> Vec<String> {
     let key = |key| {
         let siblings = replica.siblings(key).values;
         format!(
@@ -101,7 +110,11 @@ fn reading(replica: &Replica, load: impl Fn(&Dot) -> Value) -> Vec<String> {
             Loaded::Found(load(&evicted.dot))
         });
         let row = row.expect("nothing is pending").expect("a readable row");
-        format!("{:?}", row.map(|row| FIELDS.map(|field| rows::values_of(&row, field))))
+        let values = |row: &Row, field| match rows::values_of(row, field) {
+            values if values.is_empty() && field == COUNTER && is_counted(id) => vec![0.into()],
+            values => values,
+        };
+        format!("{:?}", row.map(|row| FIELDS.map(|field| values(&row, field))))
     };
     KEYS.map(key).into_iter().chain(IDS.map(row)).collect()
 }
