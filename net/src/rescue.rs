@@ -19,7 +19,7 @@ use crate::{
 ///
 /// # Errors
 /// Fails if the storage cannot be read at all, or if the system provides no random bytes.
-pub async fn rescue(name: &str, mut storage: impl Storage) -> Result<Option<Rescued>, OpenError> {
+pub async fn rescue(name: &str, mut storage: Box<dyn Storage>) -> Result<Option<Rescued>, OpenError> {
     let seed = Environment::default()
         .random_bytes()
         .map_err(|error| system_error(&error))?;

@@ -1,6 +1,6 @@
 //! Saves the readable part of a store that does not open.
 
-use gossipstore_net::{OpenError, Rescued};
+use gossipstore_net::{OpenError, Rescued, storage::Storage};
 use serde::Serialize;
 use tsify::Tsify;
 use wasm_bindgen::prelude::*;
@@ -9,6 +9,7 @@ use crate::{
     convert::{self, Bytes},
     error::Failure,
     indexed_db::IndexedDb,
+    record_store::{JsRecordStore, RecordStore},
 };
 
 /// How many unreadable parts are listed one by one. If there are more, their names are of no help.
@@ -24,12 +25,16 @@ struct RescuedFile {
     left_out: Vec<String>,
 }
 
-/// Reads as much as possible of a store in IndexedDB. Returns `undefined` if nothing is stored
-/// under the name.
+/// Reads as much as possible of a store in `records`, or else in IndexedDB. Returns `undefined` if
+/// nothing is stored there.
 #[wasm_bindgen(unchecked_return_type = "RescuedFile | undefined")]
-pub async fn rescue(name: String) -> Result<JsValue, Failure> {
-    let Some(storage) = IndexedDb::open_existing(&name).await.map_err(OpenError::Unreachable)? else {
-        return Ok(JsValue::UNDEFINED);
+pub async fn rescue(name: String, records: Option<JsRecordStore>) -> Result<JsValue, Failure> {
+    let storage: Box<dyn Storage> = match records {
+        Some(records) => Box::new(RecordStore::new(records)),
+        None => match IndexedDb::open_existing(&name).await.map_err(OpenError::Unreachable)? {
+            Some(database) => Box::new(database),
+            None => return Ok(JsValue::UNDEFINED),
+        },
     };
     let Some(rescued) = gossipstore_net::rescue(&name, storage).await? else {
         return Ok(JsValue::UNDEFINED);

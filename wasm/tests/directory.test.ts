@@ -231,3 +231,54 @@ describe.each([1, 3])('after %i visits', (visits) => {
     await store.close();
   });
 });
+
+describe('a damaged folder', () => {
+  const options = () => ({ storage: { directory }, relays: [] });
+  const pathsOf = (pattern: RegExp) =>
+    readdirSync(join(directory, 'notes'))
+      .filter((name) => pattern.test(name))
+      .map((name) => join(directory, 'notes', name));
+  const data = () => pathsOf(/\.(ldb|log)$/).map((path) => [path, readFileSync(path)]);
+  const rescue = () => GossipStore.rescue('notes', { storage: { directory } });
+
+  beforeEach(async () => {
+    for (let n = 0; n < 7; n += 1) {
+      const store = await GossipStore.open('notes', options());
+      await store.set(`key ${n % 3}`, n);
+      await store.close();
+    }
+  });
+
+  describe.each([/^CURRENT/, /^MANIFEST/])('whose file %s', (file) => {
+    it.each([
+      ['is missing', (path: string) => rmSync(path)],
+      ['is empty', (path: string) => writeFileSync(path, '')],
+      ['is overwritten', (path: string) => writeFileSync(path, readFileSync(path).fill(1, 9))],
+    ])('%s keeps its data, and is rescued whole', async (_, damage) => {
+      pathsOf(file).forEach(damage);
+      const before = data();
+      const error = await failure('StorageUnreadable', () => GossipStore.open('notes', options()));
+      expect(error.message).toContain('`rescue`');
+      const rescued = await rescue();
+      expect([rescued?.leftOut, data()]).toEqual([[], before]);
+      const copy = await GossipStore.import('copy', rescued?.file as Blob, options());
+      expect(await Promise.all([0, 1, 2].map((n) => copy.get(`key ${n}`)))).toEqual([6, 4, 5]);
+      await copy.close();
+    });
+  });
+
+  it('is rescued without its latest writes, and says so', async () => {
+    for (const log of pathsOf(/\.log$/)) rmSync(log);
+    expect(await rescue()).toMatchObject({ values: 3, leftOut: ['the latest writes'] });
+  });
+
+  it('opens if only the number of its writes is wrong', async () => {
+    for (const file of pathsOf(/^WRITES/)) writeFileSync(file, readFileSync(file).fill('9', 0, 1));
+    expect((await open(options(), 'notes')).size).toBe(3);
+  });
+});
+
+it('rescues nothing of a store that is not there', async () => {
+  expect(await GossipStore.rescue('notes', { storage: { directory } })).toBeUndefined();
+  expect(readdirSync(directory)).toEqual([]);
+});

@@ -217,7 +217,7 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
    * `import`. The result lists the parts that are missing; the store itself is not changed.
    * Resolves with `undefined` if nothing is stored under the name.
    */
-  static rescue(name: string, options?: EngineOptions): Promise<Rescued | undefined> {
+  static rescue(name: string, options?: ListOptions): Promise<Rescued | undefined> {
     return rescue(name, options);
   }
 

@@ -3,7 +3,15 @@
  * only one process can have a store open.
  */
 import { invalidOptions } from '../check.js';
-import { isStore, prepareFolder, removeFolder } from './folder.js';
+import {
+  hasData,
+  isStore,
+  prepareFolder,
+  removeFolder,
+  savedWriteCount,
+  WRITE_COUNT,
+  withCopyOfData,
+} from './folder.js';
 import type { Failure } from './host.js';
 import { type Level, LevelRecords, readWriteCount } from './level-records.js';
 import { importOnServer } from './server.js';
@@ -29,6 +37,13 @@ export interface RecordStore {
   close(): void;
 }
 
+interface LevelClass {
+  new (path: string, options: object): Level;
+  repair(path: string): Promise<void>;
+}
+
+const ENCODINGS = { keyEncoding: 'view', valueEncoding: 'view' };
+
 /** Databases that are open or being closed. Each promise resolves when its database is closed. */
 const openDatabases = new Map<string, Promise<unknown>>();
 
@@ -40,20 +55,51 @@ export async function openDirectory(path: string, store: string): Promise<Record
   await openDatabases.get(path);
   const level = await openLevel(path, store);
   try {
-    return toRecordStore(path, level, await readWriteCount(level, path));
+    const count = await readWriteCount(level);
+    if (count >= (await savedWriteCount(path))) return toRecordStore(path, level, count);
+    const remedy = `put back a copy of the folder, or delete its file ${WRITE_COUNT} to go on with the rest`;
+    throw new Error(`its files are damaged, and the latest writes are lost; ${remedy}`);
   } catch (error) {
     await level.close();
     throw unreadable(path, error);
   }
 }
 
-async function openLevel(path: string, store: string): Promise<Level> {
-  const imported = importOnServer<{ ClassicLevel: new (path: string, options: object) => Level }>('classic-level');
-  const { ClassicLevel } = await imported.catch((cause) => {
+/**
+ * Lends the records that can be found in the files of a damaged store, and tells whether the latest
+ * writes are among them. LevelDB changes what it opens, so it gets a copy.
+ */
+export async function salvageDirectory<T>(
+  path: string,
+  read: (records: RecordStore, hasLatest: boolean) => Promise<T>,
+): Promise<T | undefined> {
+  if (!(await isStore(path)) || !(await hasData(path))) return undefined;
+  const ClassicLevel = await importLevel();
+  return withCopyOfData(path, async (copy) => {
+    await ClassicLevel.repair(copy);
+    const level = new ClassicLevel(copy, ENCODINGS);
+    await level.open();
+    try {
+      const count = await readWriteCount(level);
+      return await read(new LevelRecords(level, copy, count, () => {}), count >= (await savedWriteCount(path)));
+    } finally {
+      await level.close();
+    }
+  }).catch((error) => Promise.reject(unreadable(path, error)));
+}
+
+async function importLevel(): Promise<LevelClass> {
+  const { ClassicLevel } = await importOnServer<{ ClassicLevel: LevelClass }>('classic-level').catch((cause) => {
     throw invalidOptions('open', '`storage: { directory }` needs a package: npm install classic-level', { cause });
   });
+  return ClassicLevel;
+}
+
+async function openLevel(path: string, store: string): Promise<Level> {
+  const ClassicLevel = await importLevel();
   await prepareFolder(path, store);
-  const level = new ClassicLevel(path, { keyEncoding: 'view', valueEncoding: 'view' });
+  // Without its file CURRENT, LevelDB would begin a new database and delete the tables.
+  const level = new ClassicLevel(path, { ...ENCODINGS, createIfMissing: !(await hasData(path)) });
   try {
     await level.open();
   } catch (error) {
@@ -92,6 +138,8 @@ function toRecordStore(path: string, level: Level, writeCount: number): RecordSt
 function unreadable(path: string, error: unknown): Failure {
   const { cause = error } = error as { cause?: unknown };
   const { code, message } = cause as { code?: string; message: string };
-  const reason = code === 'LEVEL_LOCKED' ? LOCKED : message;
+  const isDamaged = /^Corruption|does not exist|MANIFEST.*No such file/.test(message);
+  const problem = isDamaged ? `its files are damaged (${message}); save the readable part with \`rescue\`` : message;
+  const reason = code === 'LEVEL_LOCKED' ? LOCKED : problem;
   return { code: 'StorageUnreadable', message: `${path} cannot be opened: ${reason}` };
 }

@@ -5,9 +5,12 @@
 import { invalidOptions } from '../check.js';
 import { importOnServer } from './server.js';
 
-/** The parts of `node:fs/promises`, `node:path` and `node:crypto` that are used here. */
+/** The parts of `node:fs/promises`, `node:os`, `node:path` and `node:crypto` that are used here. */
 interface NodeModules {
   chmod(path: string, mode: number): Promise<void>;
+  copyFile(from: string, to: string): Promise<void>;
+  mkdtemp(prefix: string): Promise<string>;
+  tmpdir(): string;
   mkdir(path: string, options: object): Promise<unknown>;
   readdir(path: string): Promise<string[]>;
   readFile(path: string, encoding: 'utf8'): Promise<string>;
@@ -27,7 +30,10 @@ interface NodeModules {
 const MARKER = 'GOSSIPSTORE';
 
 /** The file with the least number of writes that the database must have. */
-const WRITE_COUNT = 'WRITES';
+export const WRITE_COUNT = 'WRITES';
+
+/** The files in which LevelDB keeps records: tables and logs. */
+const DATA_FILE = /^\d+\.(ldb|log)$/;
 
 /** Only the owner may enter the folder, because it contains the store secret. */
 const PRIVATE_MODE = 0o700;
@@ -60,6 +66,25 @@ export async function isStore(folder: string): Promise<boolean> {
   return (await filesIn(folder)).includes(MARKER);
 }
 
+/** Returns whether a folder has files with records. */
+export async function hasData(folder: string): Promise<boolean> {
+  return (await filesIn(folder)).some((file) => DATA_FILE.test(file));
+}
+
+/** Lends a private copy of the files with records. */
+export async function withCopyOfData<T>(folder: string, use: (copy: string) => Promise<T>): Promise<T> {
+  const { copyFile, join, mkdtemp, rm, tmpdir } = await importNode();
+  const copy = await mkdtemp(join(tmpdir(), 'gossipstore-'));
+  try {
+    for (const file of await filesIn(folder)) {
+      if (DATA_FILE.test(file)) await copyFile(join(folder, file), join(copy, file));
+    }
+    return await use(copy);
+  } finally {
+    await rm(copy, { recursive: true, force: true });
+  }
+}
+
 /** Returns the names of the stores in a directory. */
 export async function storesIn(directory: string): Promise<string[]> {
   const node = await importNode();
@@ -90,24 +115,24 @@ export async function prepareFolder(folder: string, store: string): Promise<void
   await writeFile(join(folder, MARKER), store, { flush: true }).catch(unusable(folder));
 }
 
-/** Records the number of durable writes. A file that lags behind causes no error. */
-export async function saveWriteCount(folder: string, digits: Uint8Array): Promise<void> {
+/**
+ * Records the number of durable writes, twice, so that damage to this file is not taken for a loss.
+ * It never fails: the write itself is durable, and a file that lags behind causes no error.
+ */
+export async function saveWriteCount(folder: string, count: number): Promise<void> {
   const { join, writeFile } = await importNode();
-  const write = (flag: string) => writeFile(join(folder, WRITE_COUNT), digits, { flag });
+  const write = (flag: string) => writeFile(join(folder, WRITE_COUNT), `${count} ${count}`, { flag });
   // The number never gets shorter, and truncating would make ext4 flush the file.
   await write('r+')
     .catch(() => write('wx'))
     .catch(() => {});
 }
 
-/** Rejects if more writes were durable than the database has. */
-export async function checkWriteCount(folder: string, count: number): Promise<void> {
+/** Returns how many writes were durable at least. */
+export async function savedWriteCount(folder: string): Promise<number> {
   const { join, readFile } = await importNode();
-  const file = join(folder, WRITE_COUNT);
-  if (Number(await readFile(file, 'utf8').catch(() => 0)) > count) {
-    const remedy = `put back a copy of the folder, or delete ${file} to go on with the rest`;
-    throw new Error(`its files are damaged, and the latest writes are lost; ${remedy}`);
-  }
+  const text = await readFile(join(folder, WRITE_COUNT), 'utf8').catch(() => '');
+  return Number(text.match(/^(\d+) \1/)?.[1] ?? 0);
 }
 
 /** Rejects if LevelDB has no room for a copy of its log and its manifest. */
@@ -171,7 +196,7 @@ let imported: NodeModules | undefined;
 async function importNode(): Promise<NodeModules> {
   if (imported) return imported;
   const modules = await Promise.all(
-    ['crypto', 'path', 'fs/promises'].map((name) => importOnServer(`node:${name}`)),
+    ['crypto', 'os', 'path', 'fs/promises'].map((name) => importOnServer(`node:${name}`)),
   ).catch((cause) => {
     throw invalidOptions('open', '`storage: { directory }` needs Node; leave it out in a browser', { cause });
   });

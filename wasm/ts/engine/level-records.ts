@@ -8,7 +8,7 @@
  * LevelDB also drops a damaged log without an error. So the number of writes is kept both in the
  * database and in a file beside it.
  */
-import { checkRoomForLog, checkWriteCount, saveWriteCount } from './folder.js';
+import { checkRoomForLog, saveWriteCount } from './folder.js';
 
 /** The part of `classic-level` that is used here. */
 export interface Level {
@@ -29,11 +29,12 @@ const NO_SPACE = /no space left|quota exceeded|not enough space/i;
 /** The key of the number of writes. It sorts before all keys of the engine. */
 const WRITE_COUNT_KEY = new Uint8Array();
 
-/** Returns the number of writes in a database. Rejects if it has lost some. */
-export async function readWriteCount(level: Level, path: string): Promise<number> {
-  const count = Number(new TextDecoder().decode(await level.get(WRITE_COUNT_KEY)));
-  await checkWriteCount(path, count);
-  return count;
+/** Returns the number of writes in a database. */
+export async function readWriteCount(level: Level): Promise<number> {
+  // After a repair, only an iterator is sure to find the latest record of a key.
+  const iterator = level.iterator({});
+  const [key, digits] = (await iterator.next().finally(() => iterator.close())) ?? [];
+  return key?.length === 0 ? Number(new TextDecoder().decode(digits)) : 0;
 }
 
 /** Implements `RecordStore`. */
@@ -73,8 +74,9 @@ export class LevelRecords {
       if (guard && (await this.#level.get(guard)) !== undefined) return false;
       const toOperation = (key: Uint8Array, i: number) =>
         values[i] ? { type: 'put', key, value: values[i] } : { type: 'del', key };
-      const count = new TextEncoder().encode(String(++this.#writeCount));
-      const operations = [...keys.map(toOperation), { type: 'put', key: WRITE_COUNT_KEY, value: count }];
+      const count = ++this.#writeCount;
+      const digits = new TextEncoder().encode(String(count));
+      const operations = [...keys.map(toOperation), { type: 'put', key: WRITE_COUNT_KEY, value: digits }];
       await this.#level.batch(operations, { sync: true });
       this.#savingCount = saveWriteCount(this.#path, count);
       await this.#savingCount;

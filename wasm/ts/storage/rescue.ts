@@ -1,10 +1,12 @@
 /** Saves the readable part of a store that does not open. */
 import { checkOptions, checkText, invalidOptions } from '../check.js';
 import { unlessDefect } from '../engine/defects.js';
+import { type RecordStore, salvageDirectory } from '../engine/directory.js';
 import { toError, toFailure } from '../engine/failure.js';
 import { loadWasm } from '../engine/load.js';
-import { locateWasm } from '../engine/wasm-source.js';
-import type { EngineOptions } from '../options.js';
+import { placeOf } from '../engine/place.js';
+import { checkOpen } from '../options.js';
+import type { ListOptions } from './list.js';
 
 /** The readable part of a damaged store. */
 export interface Rescued {
@@ -16,14 +18,20 @@ export interface Rescued {
   readonly leftOut: readonly string[];
 }
 
-export async function rescue(name: string, options: EngineOptions | undefined): Promise<Rescued | undefined> {
-  locateWasm('rescue', checkOptions('rescue', options, ['wasm']).wasm);
+export async function rescue(name: string, options: ListOptions | undefined): Promise<Rescued | undefined> {
+  const { storage } = checkOpen('any', checkOptions('rescue', options, ['storage', 'wasm']));
   const checked = checkText('rescue', 'name', name);
   if (!checked) throw invalidOptions('rescue', 'the store has no name; pass one');
   try {
     const engine = await loadWasm();
-    const rescued = await unlessDefect(engine.rescue(checked));
-    return rescued && { ...rescued, file: new Blob([rescued.file], { type: 'application/octet-stream' }) };
+    const read = async (records?: RecordStore, hasLatest = true) => {
+      const rescued = await unlessDefect(engine.rescue(checked, records));
+      if (!hasLatest) rescued?.leftOut.push('the latest writes');
+      return rescued && { ...rescued, file: new Blob([rescued.file], { type: 'application/octet-stream' }) };
+    };
+    const place = await placeOf(checked, storage);
+    if (place === 'memory') return undefined;
+    return await (place === 'indexeddb' ? read() : salvageDirectory(place.folder, read));
   } catch (error) {
     throw toError(toFailure(error));
   }
