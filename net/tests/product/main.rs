@@ -31,17 +31,16 @@ use self::{
 
 /// Each deliberate bug, the promise that it breaks, and the seed at which the search begins. That
 /// seed has found it last, which keeps the test short.
-const BUGS: [(Mutation, Promise, u64); 17] = [
+const BUGS: [(Mutation, Promise, u64); 16] = [
     (Mutation::SiblingFilesIgnored, Promise::MailboxHasFiles, 41),
     (Mutation::GarbageNamedWhileBehind, Promise::MailboxHasFiles, 136),
     (Mutation::SavedWithoutFiles, Promise::MailboxHasFiles, 13),
     (Mutation::FilesNotCopied, Promise::Progress, 50),
     (Mutation::DamagedFileUnreported, Promise::MailboxHasFiles, 15),
     (Mutation::GarbageAgedByUse, Promise::UndoKeepsFiles, 115),
-    (Mutation::SiblingFilesIgnored, Promise::FilesKept, 0),
     (Mutation::GarbageKept, Promise::GarbageCollected, 0),
-    (Mutation::UnsentFilesIgnored, Promise::NothingPending, 0),
-    (Mutation::StrandedPackReplaced, Promise::MissedRemovalKeepsWrites, 0),
+    (Mutation::UnsentFilesIgnored, Promise::NothingPending, 63),
+    (Mutation::StrandedPackReplaced, Promise::MissedRemovalKeepsWrites, 8),
     (Mutation::RemovalWithoutNotice, Promise::RemovalKeepsWrites, 275),
     (Mutation::RestoreCopiesSubtotals, Promise::Counts, 19),
     (Mutation::RestoreBeforeMerge, Promise::Counts, 82),
