@@ -26,8 +26,9 @@ export async function rescue(name: string, options: ListOptions | undefined): Pr
     const engine = await loadWasm();
     const read = async (records?: RecordStore, hasLatest = true) => {
       const rescued = await unlessDefect(engine.rescue(checked, records));
-      if (!hasLatest) rescued?.leftOut.push('the latest writes');
-      return rescued && { ...rescued, file: new Blob([rescued.file], { type: 'application/octet-stream' }) };
+      if (!rescued) return undefined;
+      const leftOut = hasLatest ? rescued.leftOut : [...rescued.leftOut, 'the latest writes'];
+      return { ...rescued, leftOut, file: new Blob([rescued.file], { type: 'application/octet-stream' }) };
     };
     const place = await placeOf(checked, storage);
     if (place === 'memory') return undefined;
