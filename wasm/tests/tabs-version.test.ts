@@ -13,6 +13,7 @@ import { TABS_VERSION } from '../ts/engine/host.js';
 const HASHES: Record<number, string> = {
   17: '69c73ab6ab90fa93',
   18: 'f6c818e64e507e53',
+  19: 'a6d5808ffde62136',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */
