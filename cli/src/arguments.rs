@@ -23,6 +23,8 @@ pub(crate) struct Arguments {
         value_name = "KEY",
         global = true,
         env = "GOSSIPSTORE_KEY",
+        // One in 64 keys begins with a hyphen.
+        allow_hyphen_values = true,
         hide_env_values = true
     )]
     pub(crate) key: Option<String>,

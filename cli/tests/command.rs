@@ -302,3 +302,10 @@ async fn failures_name_the_reason() {
         assert!(output.contains(reason), "{output}");
     }
 }
+
+#[tokio::test]
+async fn a_key_that_begins_with_a_hyphen_is_no_flag() {
+    let shell = Shell::new().await;
+    let answer = shell.run_as_guest("get a --key=-py8H", 2).await;
+    assert_eq!(shell.run_as_guest("get a --key -py8H", 2).await, answer);
+}
