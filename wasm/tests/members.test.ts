@@ -242,3 +242,10 @@ it.each([1, 2, 3, 4, 5, 6])('roles and data follow a model under random calls (s
     expect(new Map(await store.view({ prefix: '' }).ready)).toEqual(data);
   }
 });
+
+it('lets only an admin accept stranded writes', async () => {
+  const ada = await owner();
+  const ben = await add(ada);
+  await ada.members.acceptStrandedWrites();
+  await failure('NotAllowed', () => ben.members.acceptStrandedWrites());
+});
