@@ -20,6 +20,8 @@ use std::{
     io::{Write as _, stdout},
     ops::Range,
     panic::{AssertUnwindSafe, catch_unwind},
+    sync::Mutex,
+    thread,
 };
 
 use gossipstore_core::mutation::Mutation;
@@ -56,22 +58,20 @@ const BUG_SCHEDULES_MAX: u64 = 2_000;
 #[test]
 fn every_schedule_keeps_the_promises() {
     let seeds = seeds(150, 10_000);
-    let mut failed = Vec::new();
-    let mut stranded = 0;
-    for seed in seeds.clone() {
+    let stranded = sweep(&seeds, |seed| {
         let world = run(seed, Setup::default());
-        let violations = world.violations.take();
         if seeds.end - seeds.start == 1 {
-            println!("{}\n{violations:#?}", world.log.join("\n"));
+            println!("{}", world.log.join("\n"));
         }
-        stranded += usize::from(world.has_stranded.get());
-        if !violations.is_empty() {
-            println!("GOSSIPSTORE_SEED={seed}: {violations:?}");
-            failed.push(seed);
+        match world.violations.take() {
+            violations if violations.is_empty() => Ok(usize::from(world.has_stranded.get())),
+            violations => Err(format!("{violations:?}")),
         }
-    }
-    report(&format!("product: seeds {seeds:?}: {stranded} with stranded writes"));
-    assert!(failed.is_empty(), "the schedules {failed:?} break a promise");
+    });
+    let stranded: usize = stranded.iter().sum();
+    report(&format!(
+        "product: seeds {seeds:?}: no violation; {stranded} with stranded writes"
+    ));
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn the_simulation_finds_every_deliberate_bug() {
             bug: Some(bug),
             ..Setup::default()
         };
-        println!("{bug:?}: seed {}", find(promise, setup, first));
+        println!("{bug:?}: seed {}", find(breaks(promise), setup, first));
     }
 }
 
@@ -100,15 +100,14 @@ fn the_simulation_finds_that_repeating_foreign_packs_strands_writes() {
         bug: Some(Mutation::ForeignPacksRepeated),
         ..Setup::default()
     };
-    let strands = |seed, setup| run(seed, setup).has_stranded.get();
-    assert!((272..BUG_SCHEDULES_MAX).any(|seed| strands(seed, setup) && !strands(seed, Setup::default())));
+    find(|world| world.has_stranded.get(), setup, 272);
 }
 
 /// A known defect of the membership log. The other schedules avoid it.
 #[test]
 fn the_simulation_finds_that_an_expired_invitation_can_shut_members_out() {
     find(
-        Promise::Membership,
+        breaks(Promise::Membership),
         Setup {
             invitations_expire: true,
             bug: None,
@@ -117,12 +116,15 @@ fn the_simulation_finds_that_an_expired_invitation_can_shut_members_out() {
     );
 }
 
-/// Returns the first seed that breaks a promise with a setup, and keeps it without.
-fn find(promise: Promise, setup: Setup, first: u64) -> u64 {
-    let breaks = |seed, setup| run(seed, setup).violations.take().contains_key(&promise);
-    let found =
-        (first..first + BUG_SCHEDULES_MAX).find(|seed| breaks(*seed, setup) && !breaks(*seed, Setup::default()));
-    found.unwrap_or_else(|| panic!("no schedule breaks {promise:?} with {setup:?}"))
+/// Returns the first seed that shows a fault with a setup, and none without.
+fn find(is_faulty: impl Fn(World) -> bool, setup: Setup, first: u64) -> u64 {
+    (first..first + BUG_SCHEDULES_MAX)
+        .find(|seed| is_faulty(run(*seed, setup)) && !is_faulty(run(*seed, Setup::default())))
+        .unwrap_or_else(|| panic!("no schedule shows the fault with {setup:?}"))
+}
+
+fn breaks(promise: Promise) -> impl Fn(World) -> bool {
+    move |world| world.violations.take().contains_key(&promise)
 }
 
 fn run(seed: u64, setup: Setup) -> World {
@@ -134,6 +136,28 @@ fn run(seed: u64, setup: Setup) -> World {
         world.log.join("\n")
     );
     world
+}
+
+/// Checks all seeds, on all cores. Prints each violation at once, and fails at the end.
+fn sweep<T: Send>(seeds: &Range<u64>, check: impl Fn(u64) -> Result<T, String> + Sync) -> Vec<T> {
+    let workers = thread::available_parallelism().map_or(1, Into::into);
+    let passed = Mutex::new(Vec::new());
+    let failed = Mutex::new(Vec::new());
+    let work = |worker| {
+        for seed in seeds.clone().skip(worker).step_by(workers) {
+            match check(seed) {
+                Ok(result) => passed.lock().unwrap().push(result),
+                Err(violation) => {
+                    report(&format!("GOSSIPSTORE_SEED={seed}: {violation}"));
+                    failed.lock().unwrap().push(seed);
+                }
+            }
+        }
+    };
+    thread::scope(|scope| (0..workers).for_each(|worker| drop(scope.spawn(move || work(worker)))));
+    let failed = failed.into_inner().unwrap();
+    assert!(failed.is_empty(), "the schedules {failed:?} break a promise");
+    passed.into_inner().unwrap()
 }
 
 /// Returns the seeds of this run, given their number in the short and in the long form.

@@ -18,7 +18,7 @@ mod oracle;
 mod packs;
 mod relays;
 
-use std::{collections::BTreeMap, rc::Rc, sync::Mutex, thread, time::Duration};
+use std::{collections::BTreeMap, rc::Rc, time::Duration};
 
 use gossipstore_core::{
     id::Peer,
@@ -32,7 +32,7 @@ use gossipstore_net::Options;
 use self::{
     admins::Invited, adversary::Adversary, links::Wire, member::Member, oracle::Oracle, packs::SentPack, relays::Relay,
 };
-use crate::{report, seeds};
+use crate::{report, seeds, sweep};
 
 const STEPS: usize = 70;
 const DEVICES_MAX: usize = 6;
@@ -323,27 +323,15 @@ fn check(condition: bool, violation: &str) -> Checked {
 #[test]
 fn no_schedule_violates_a_promise_to_members() {
     let seeds = seeds(110, 5_000);
-    let workers = thread::available_parallelism().map_or(1, Into::into);
-    let (counts, violations) = (Mutex::new(BTreeMap::<_, u64>::new()), Mutex::new(Vec::new()));
-    let sweep = |worker| {
-        for seed in seeds.clone().skip(worker).step_by(workers) {
-            let mut world = World::new(seed, None);
-            let violation = world.run().err().map(|violation| format!("seed {seed}: {violation}"));
-            violations.lock().unwrap().extend(violation);
-            let counts = &mut *counts.lock().unwrap();
-            world
-                .counts
-                .iter()
-                .for_each(|(event, n)| *counts.entry(*event).or_default() += n);
-        }
-    };
-    thread::scope(|scope| (0..workers).for_each(|worker| drop(scope.spawn(move || sweep(worker)))));
-    let violations = violations.into_inner().unwrap();
-    assert!(violations.is_empty(), "{violations:#?}");
-    report(&format!(
-        "members: seeds {seeds:?}: no violation; {:?}",
-        counts.into_inner().unwrap()
-    ));
+    let all_counts = sweep(&seeds, |seed| {
+        let mut world = World::new(seed, None);
+        world.run().map(|()| world.counts)
+    });
+    let mut counts = BTreeMap::<_, u64>::new();
+    for (event, count) in all_counts.into_iter().flatten() {
+        *counts.entry(event).or_default() += count;
+    }
+    report(&format!("members: seeds {seeds:?}: no violation; {counts:?}"));
 }
 
 #[test]
