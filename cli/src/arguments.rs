@@ -206,6 +206,9 @@ pub(crate) enum MembersCommand {
         #[command(flatten)]
         force: Force,
     },
+    /// Accepts the uploads of removed members that hold the only copy of other members' writes.
+    /// That includes the removed members' own changes in them, so export first.
+    AcceptStrandedWrites,
 }
 
 #[derive(Clone, Copy, ValueEnum)]

@@ -26,6 +26,9 @@ const LINK_GRACE_PERIOD: Duration = Duration::from_secs(2);
 /// The longest wait for the last upload.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
+const STRANDED: &str = "some writes are only in the uploads of a removed member; wait for a writer that has them, \
+                        or let an admin run `accept-stranded-writes`";
+
 /// An open store whose node is running.
 pub(crate) struct Member {
     pub(crate) store: Handle,
@@ -172,6 +175,11 @@ impl Member {
 
     /// Closes the store. Uploads first, because the member who has the writes may leave soon.
     pub(crate) async fn close(self) {
+        for mailbox in self.store.status().mailboxes {
+            if mailbox.has_stranded_writes {
+                eprintln!("gossipstore: {}: {STRANDED}", mailbox.relay);
+            }
+        }
         if let Some(mailboxes) = self
             .mailboxes
             .filter(|_| self.timeout.is_some() && self.store.status().pending > 0)
@@ -235,6 +243,7 @@ pub(crate) fn summary(status: &Status) -> String {
     let relays = status.relays.iter().map(|relay| {
         let mailbox = status.mailboxes.iter().find(|mailbox| mailbox.relay == relay.address);
         let error = relay.error.clone().or_else(|| mailbox?.error.clone());
+        let error = error.or_else(|| mailbox?.has_stranded_writes.then(|| STRANDED.into()));
         format!(
             "{}: {}",
             relay.address,

@@ -50,6 +50,7 @@ pub(crate) async fn execute(command: MembersCommand, member: &Member) -> Result<
         }
         MembersCommand::Remove { member, force } => members.set_role(id_of(&member)?, None, force.force).await?,
         MembersCommand::Revoke { id, force } => members.revoke(&id, force.force).await?,
+        MembersCommand::AcceptStrandedWrites => members.accept_stranded_writes().await?,
     }
     member.sync_log().await?;
     Ok(output.map_or(Ok(()), |invitation| writeln!(io::stdout(), "{invitation}"))?)
