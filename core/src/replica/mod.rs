@@ -262,7 +262,7 @@ impl Replica {
                 } => self.on_peer_up(peer, PeerKind::of_member(is_writer), member, now),
                 Input::GuestUp { peer } => self.on_peer_up(peer, PeerKind::Guest, MemberId::default(), now),
                 Input::WriterRemoved => self.on_writer_removed(now),
-                Input::MailboxRead { vector } => self.compare_with_writer(Some(&vector), now),
+                Input::MailboxRead { vector } => self.on_mailbox_read(&vector, now),
                 Input::PeerDown { peer } => self.on_peer_down(peer, false, now),
                 Input::PeerLeft { peer } => self.on_peer_down(peer, true, now),
                 Input::Received { peer, frame } => self.on_frame(peer, &frame, now),

@@ -27,6 +27,8 @@ pub(super) enum ReloadState {
     Waiting(Arc<VersionVector>, Timestamp),
     /// That time is over, so the next comparison decides.
     Overdue(Arc<VersionVector>),
+    /// The writers lack own ones among these events, and the application was told.
+    Rejected(Arc<VersionVector>),
     /// The next tick reloads.
     Due,
 }
@@ -55,6 +57,20 @@ impl Replica {
         }
     }
 
+    /// Handles [`Input::MailboxRead`](super::Input::MailboxRead).
+    pub(super) fn on_mailbox_read(&mut self, theirs: &VersionVector, now: Timestamp) {
+        let is_own = |(author, _): &(_, u64)| self.store.own_authors().contains(author);
+        let missing: VersionVector = self.store.vector().beyond(theirs).filter(is_own).collect();
+        // The mailbox has lost writes of this former writer. Only a writer can bring them back.
+        if self.commands.rights == Rights::Read
+            && matches!(self.upkeep.reload, ReloadState::Idle)
+            && !missing.is_empty()
+        {
+            self.upkeep.reload = ReloadState::Waiting(Arc::new(missing), now + GRACE_PERIOD);
+        }
+        self.compare_with_writer(Some(theirs), now);
+    }
+
     /// Handles the end of a complete sync with a writer or a mailbox. `theirs` is `None` if it is
     /// only known to be behind.
     pub(super) fn compare_with_writer(&mut self, theirs: Option<&VersionVector>, now: Timestamp) {
@@ -62,7 +78,7 @@ impl Replica {
             ReloadState::Idle | ReloadState::Due => return,
             ReloadState::Unchecked => (self.snapshot(), false),
             ReloadState::Waiting(unchecked, until) => (Arc::clone(unchecked), *until <= now),
-            ReloadState::Overdue(unchecked) => (Arc::clone(unchecked), true),
+            ReloadState::Overdue(unchecked) | ReloadState::Rejected(unchecked) => (Arc::clone(unchecked), true),
         };
         if self.commands.rights == Rights::Write || theirs.is_some_and(|theirs| theirs.dominates(&unchecked)) {
             self.upkeep.reload = ReloadState::Idle;
@@ -79,9 +95,10 @@ impl Replica {
             }
             _ if !is_overdue => {}
             _ if !lacks_own => self.upkeep.reload = ReloadState::Due,
-            // Own writes are never deleted. The next opening compares again.
+            ReloadState::Rejected(_) => {}
+            // Own writes are never deleted.
             _ if theirs.is_some() || self.unconfirmed() > 0 => {
-                self.upkeep.reload = ReloadState::Idle;
+                self.upkeep.reload = ReloadState::Rejected(unchecked);
                 self.outputs.push_back(Output::Emit(Event::WritesRejected));
             }
             _ => {}

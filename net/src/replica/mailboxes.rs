@@ -219,6 +219,19 @@ impl State {
         self.relays.mailboxes.iter().map(status).collect()
     }
 
+    /// Returns whether a connected mailbox holds all events of this device.
+    pub(super) fn has_mailbox_with_own_writes(&self) -> bool {
+        let own = self.replica.store().own_authors();
+        let connected = self.relays.mailboxes.iter().filter(|mailbox| mailbox.url.is_some());
+        connected.filter_map(|mailbox| mailbox.stored.as_ref()).any(|stored| {
+            !self
+                .replica
+                .vector()
+                .beyond(stored)
+                .any(|(author, _)| own.contains(&author))
+        })
+    }
+
     /// Returns the number of this device's events that no mailbox holds. Until a mailbox has been
     /// read, these are the events that neither a mailbox nor a member has ever confirmed.
     pub(super) fn uncopied_count(&self) -> usize {

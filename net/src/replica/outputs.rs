@@ -93,7 +93,7 @@ impl State {
             Event::Forked(fork) => Some(NodeEvent::Forked(fork)),
             Event::Agreed => {
                 self.roster.on_agreed();
-                None
+                std::mem::take(&mut self.has_rejected_writes).then_some(NodeEvent::StatusChanged)
             }
             Event::WritesRejected => {
                 self.has_rejected_writes = true;

@@ -109,7 +109,8 @@ impl State {
             role: TabRole::Leader,
             access: self.roster.access().into(),
             invitation_refused: self.roster.refusal().map(Into::into),
-            writes_rejected: (self.has_rejected_writes || has_rejected_files) && !is_hidden,
+            writes_rejected: (self.has_rejected_writes && !self.has_mailbox_with_own_writes() || has_rejected_files)
+                && !is_hidden,
             network: status::network(responsive.map(|linked| linked.report.path), self.relays.status()),
             disconnected: self.network.settings.is_disconnected,
             peers: self
