@@ -22,6 +22,8 @@ pub(crate) struct Clock {
     wall: Timestamp,
     /// The difference between the two clocks when a jump was last reported, in milliseconds.
     offset_ms: i128,
+    /// The result of [`Self::set_back_ms`] at that time.
+    reported_set_back_ms: u64,
 }
 
 impl Clock {
@@ -32,6 +34,7 @@ impl Clock {
             last_uptime: environment.uptime(),
             wall: environment.wall_time(),
             offset_ms: offset_ms(environment.wall_time(), environment.uptime()),
+            reported_set_back_ms: 0,
         }
     }
 
@@ -51,8 +54,11 @@ impl Clock {
     /// Returns whether the readings since the last such result show that the wall clock has jumped.
     pub(crate) fn take_jump(&mut self) -> bool {
         let offset_ms = offset_ms(self.wall, self.last_uptime);
-        let has_jumped = offset_ms.abs_diff(self.offset_ms) > JUMP_MIN.as_millis();
+        // A jump ahead and back leaves the offset as it was, but not the node's time.
+        let set_back_ms = self.set_back_ms().abs_diff(self.reported_set_back_ms);
+        let has_jumped = offset_ms.abs_diff(self.offset_ms).max(set_back_ms.into()) > JUMP_MIN.as_millis();
         if has_jumped {
+            self.reported_set_back_ms = self.set_back_ms();
             self.offset_ms = offset_ms;
         }
         has_jumped
@@ -97,6 +103,15 @@ mod tests {
             "the machine slept: the wall clock is right"
         );
         assert_eq!(clock.read(Timestamp(90_000), later(9)), Timestamp(90_000));
+    }
+
+    #[test]
+    fn reports_a_jump_that_was_taken_back() {
+        let mut clock = Clock::new(&SimulatedSystem::new([0; 32], Timestamp(10_000)).into());
+        clock.read(Timestamp(90_000), Duration::from_millis(1));
+        clock.read(Timestamp(10_002), Duration::from_millis(2));
+        assert!(clock.take_jump());
+        assert!(!clock.take_jump());
     }
 
     #[test]
