@@ -324,7 +324,12 @@ impl State {
                 .iter()
                 .filter(|entry| store.own_authors().contains(&entry.dot.author));
             for file in own.filter_map(|entry| Reference::parse(entry.value.loaded()?)) {
+                let was_unsent = self.files.catalog.is_unsent(&file.id());
                 self.files.catalog.on_referenced(&file);
+                if !was_unsent {
+                    // After a crash, nothing else would show that the file may have no copy.
+                    self.files.flush_catalog();
+                }
             }
         }
     }
