@@ -10,13 +10,13 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use super::{
-    Delivery, OwnAuthors, Store,
+    OwnAuthors, Store,
     entry_slot::{EntrySlot, KeyNumber, NO_SLOT, State},
 };
 use crate::{
     budget::Budget,
     causality::{Dots, Entry, Equivocation, Frontier, Value, VersionVector},
-    id::{AuthorId, Dot},
+    id::Dot,
     limits::DOT_NUMBER_MAX,
     ordered,
 };
@@ -155,18 +155,8 @@ impl Loader {
         }
         store.vector = vector;
         store.frontier = frontier;
-        // Own authors matter only for undelivered events and live entries. The others are dropped.
-        let is_needed = |author: &AuthorId| {
-            let index = store
-                .authors
-                .number(author)
-                .and_then(|number| store.live_dots.get(number as usize));
-            index.is_some_and(|index| !index.is_empty())
-        };
-        store.own_authors = own_authors
-            .iter()
-            .filter(|(author, delivery)| *delivery != Delivery::COMPLETE || is_needed(author))
-            .collect();
+        // Also those without live entries: their deletes may have lost all other copies.
+        store.own_authors = own_authors;
         store.forks = forks.into_iter().map(|fork| (fork.dot.author, fork)).collect();
         Ok(store)
     }
