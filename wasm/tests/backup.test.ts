@@ -214,3 +214,17 @@ it('gives restored rows their times back', async () => {
   await store.restore(backup);
   expect(await times()).toEqual(before);
 });
+
+it.each([9, increment(2)])('brings back nothing of an expired row with the same id (%o)', async (n) => {
+  const store = await member();
+  const rows = store.collection<{ n: number; text?: string }>('rows');
+  await rows.insertMany([['r', { n: 3 }]]);
+  const [backup, row] = [await store.export(), await rows.get('r')];
+  await rows.delete('r');
+  await skipTime();
+  rows.insert({ n: 1 }, { id: 'r', ttl: 60_000 });
+  await rows.update('r', { n, text: 'expired' });
+  await skipTime(61_000);
+  await store.restore(backup);
+  expect(await rows.get('r')).toEqual(row);
+});

@@ -184,3 +184,37 @@ it('undoes and redoes an upsert of a row that another member has seeded', async 
   await ada.redo();
   expect(await rows.get('settings')).toMatchObject({ theme: 'dark' });
 });
+
+describe('of a delete whose id was used again', () => {
+  async function deleted() {
+    const [ada, ben] = [await member(), await member()];
+    type Row = { n: number; tags: Set<string>; text?: string };
+    const [adas, bens] = [ada.collection<Row>('rows'), ben.collection<Row>('rows')];
+    adas.insert({ n: 1, tags: new Set() }, 'r');
+    await adas.update('r', { n: increment(5), tags: add('old') });
+    await skipTime();
+    await adas.delete('r');
+    await meet(ada, ben);
+    const undo = async () => {
+      await meet(ada, ben);
+      await skipTime(61_000);
+      await ada.undo();
+      const row = await adas.get('r');
+      return [row?.n, row?.tags, row?.text];
+    };
+    return { bens, undo };
+  }
+
+  it('leaves the fields that were set since', async () => {
+    const { bens, undo } = await deleted();
+    await bens.upsert('r', { n: 100, tags: new Set(['new']) });
+    expect(await undo()).toEqual([100, new Set(['new']), undefined]);
+  });
+
+  it('brings back nothing of a row that has expired', async () => {
+    const { bens, undo } = await deleted();
+    bens.insert({ n: 0, tags: new Set() }, { id: 'r', ttl: 60_000 });
+    await bens.update('r', { n: 9, text: 'expired' });
+    expect(await undo()).toEqual([6, new Set(['old']), undefined]);
+  });
+});

@@ -98,20 +98,18 @@ impl FieldWriter<'_> {
             _ => {}
         }
         changes.remove(self.replaced(self.field.whole));
+        let sum = self.field.sum();
         for siblings in self.field.keys_below() {
             let is_removed = match self.field.part(&siblings[0]) {
                 // The author of a subtotal goes on counting from it, so a removed one would return.
                 Part::Subtotal => self.is(Mutation::AssignmentRemovesSubtotals),
                 // So the field cannot be missing again, and a restore needs its default.
-                Part::Start if self.field.sum().is_some() && is_integer(&siblings[0]) => false,
+                Part::Start if sum.is_some() && is_integer(&siblings[0]) => false,
                 _ => !self.is(Mutation::AssignmentKeepsItems),
             };
             changes.remove(self.replaced(siblings).filter(|_| is_removed));
         }
-        let sum = self
-            .field
-            .sum()
-            .filter(|_| !self.is(Mutation::AssignmentRemovesSubtotals));
+        let sum = sum.filter(|_| !self.is(Mutation::AssignmentRemovesSubtotals));
         let target = match value {
             UNDEFINED => default.and_then(counter::decode).or(Some(0)),
             _ => counter::decode(value),

@@ -41,6 +41,10 @@ pub(super) fn apply(
         return Ok(());
     }
     let mut changes = Changes::default();
+    if row.is_some() && !wanted.is_empty() {
+        // The head has its old time, and would bring back the entries that have expired since.
+        changes.remove(draft.hidden.iter().filter(|entry| is_seen(entry)));
+    }
     let time = restored_time(wanted);
     for key in keys {
         let (present, wanted) = (draft.siblings(key), siblings_in(wanted, key));

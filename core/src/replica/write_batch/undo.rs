@@ -72,10 +72,29 @@ impl Undo<'_> {
         } else if head.is_none_or(|head| head.removed.is_empty()) && unit.values().any(has_added) {
             self.fields(row, unit)
         } else {
-            // A delete. Subtotals come back as copies, so that they count once.
-            unit.iter()
-                .try_for_each(|(key, difference)| self.swap(key, difference).map(drop))
+            self.delete(row, unit)
         }
+    }
+
+    /// Reverses a delete. Subtotals come back as copies, so that they count once.
+    fn delete(&mut self, row: &RowKey, unit: &Unit) -> Result<(), CommandError> {
+        let has_head = unit.contains_key(row.head());
+        if has_head {
+            // The head has its old time, and would bring back the entries that have expired since.
+            let hidden = self.draft.hidden.iter();
+            self.changes
+                .remove(hidden.filter(|entry| self.writer.could_see(&entry.dot)));
+        }
+        let is_created_again = has_head && !self.draft.siblings(row.head()).is_empty();
+        for (key, difference) in unit {
+            // Subtotals and items would change the value that somebody has set since.
+            let is_replaced =
+                matches!(row.place(key), Place::Field(name, _) if self.was_set_since(&row.field(name), unit));
+            if !(is_created_again && is_replaced) {
+                self.swap(key, difference)?;
+            }
+        }
+        Ok(())
     }
 
     /// Returns whether a row has no entry of another replica, and reads as the unit has left it.
