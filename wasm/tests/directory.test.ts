@@ -267,6 +267,23 @@ describe('a damaged folder', () => {
     });
   });
 
+  it.each([
+    ['a wrong checksum in its log', /\.log$/, (bytes: Uint8Array) => bytes.map((byte, at) => byte ^ Number(at === 0))],
+    ['a manifest without an end', /^MANIFEST/, (bytes: Uint8Array) => bytes.subarray(0, -1)],
+  ])('with %s is rescued as well after a failed opening as before', async (_, file, damage) => {
+    for (const path of pathsOf(file)) writeFileSync(path, damage(readFileSync(path)));
+    for (let n = 0; n < 2; n += 1) await failure('StorageUnreadable', () => GossipStore.open('notes', options()));
+    expect(await rescue()).toMatchObject({ values: 3, leftOut: [] });
+  });
+
+  it('is listed, rescued and opened without its marker', async () => {
+    for (const marker of pathsOf(/^GOSSIPSTORE/)) rmSync(marker);
+    expect(await rescue()).toMatchObject({ values: 3, leftOut: [] });
+    expect(await GossipStore.list({ storage: { directory } })).toMatchObject([{ name: 'notes' }]);
+    expect((await open(options(), 'notes')).size).toBe(3);
+    expect(pathsOf(/^ORIGINALS/)).toEqual([]);
+  });
+
   it('is rescued without its latest writes, and says so', async () => {
     for (const log of pathsOf(/\.log$/)) rmSync(log);
     expect(await rescue()).toMatchObject({ values: 3, leftOut: ['the latest writes'] });

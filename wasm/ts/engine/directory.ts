@@ -4,8 +4,10 @@
  */
 import { invalidOptions } from '../check.js';
 import {
+  dropOriginals,
   hasData,
   isStore,
+  keepOriginals,
   prepareFolder,
   removeFolder,
   savedWriteCount,
@@ -56,8 +58,11 @@ export async function openDirectory(path: string, store: string): Promise<Record
   const level = await openLevel(path, store);
   try {
     const count = await readWriteCount(level);
-    if (count >= (await savedWriteCount(path))) return toRecordStore(path, level, count);
-    const remedy = `put back a copy of the folder, or delete its file ${WRITE_COUNT} to go on with the rest`;
+    if (count >= (await savedWriteCount(path))) {
+      await dropOriginals(path);
+      return toRecordStore(path, level, count);
+    }
+    const remedy = `try \`rescue\`, put back a copy of the folder, or delete its file ${WRITE_COUNT} to go on with the rest`;
     throw new Error(`its files are damaged, and the latest writes are lost; ${remedy}`);
   } catch (error) {
     await level.close();
@@ -98,11 +103,14 @@ async function importLevel(): Promise<LevelClass> {
 async function openLevel(path: string, store: string): Promise<Level> {
   const ClassicLevel = await importLevel();
   await prepareFolder(path, store);
+  const isOld = await hasData(path);
+  const hasKept = isOld && (await keepOriginals(path));
   // Without its file CURRENT, LevelDB would begin a new database and delete the tables.
-  const level = new ClassicLevel(path, { ...ENCODINGS, createIfMissing: !(await hasData(path)) });
+  const level = new ClassicLevel(path, { ...ENCODINGS, createIfMissing: !isOld });
   try {
     await level.open();
   } catch (error) {
+    if (hasKept) await dropOriginals(path);
     throw unreadable(path, error);
   }
   return level;

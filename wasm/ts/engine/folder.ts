@@ -9,6 +9,7 @@ import { importOnServer } from './server.js';
 interface NodeModules {
   chmod(path: string, mode: number): Promise<void>;
   copyFile(from: string, to: string): Promise<void>;
+  link(from: string, to: string): Promise<void>;
   mkdtemp(prefix: string): Promise<string>;
   tmpdir(): string;
   mkdir(path: string, options: object): Promise<unknown>;
@@ -34,6 +35,9 @@ export const WRITE_COUNT = 'WRITES';
 
 /** The files in which LevelDB keeps records: tables and logs. */
 const DATA_FILE = /^\d+\.(ldb|log)$/;
+
+/** The folder with the files from before an opening that has not succeeded yet. */
+const ORIGINALS = 'ORIGINALS';
 
 /** Only the owner may enter the folder, because it contains the store secret. */
 const PRIVATE_MODE = 0o700;
@@ -61,9 +65,10 @@ export async function folderOf(directory: string, store: string): Promise<string
   return real(node.resolve(directory, folderName(store, node))).catch(unusable(directory));
 }
 
-/** Returns whether a folder holds a store. */
+/** Returns whether a folder holds a store, even if it has lost its marker. */
 export async function isStore(folder: string): Promise<boolean> {
-  return (await filesIn(folder)).includes(MARKER);
+  const files = await filesIn(folder);
+  return files.includes(MARKER) || (files.includes(WRITE_COUNT) && files.some((file) => DATA_FILE.test(file)));
 }
 
 /** Returns whether a folder has files with records. */
@@ -71,13 +76,38 @@ export async function hasData(folder: string): Promise<boolean> {
   return (await filesIn(folder)).some((file) => DATA_FILE.test(file));
 }
 
+/**
+ * Keeps the files with records for a rescue, by hard links: LevelDB deletes a damaged log when it
+ * opens. Returns `false` if earlier ones are kept, or if the disk refuses.
+ */
+export async function keepOriginals(folder: string): Promise<boolean> {
+  const { join, link, mkdir } = await importNode();
+  const files = (await filesIn(folder)).filter((file) => DATA_FILE.test(file));
+  try {
+    await mkdir(join(folder, ORIGINALS), {});
+  } catch {
+    return false;
+  }
+  // Some file systems have no hard links, and the store has to open there, too.
+  await Promise.allSettled(files.map((file) => link(join(folder, file), join(folder, ORIGINALS, file))));
+  return true;
+}
+
+/** Deletes the links of `keepOriginals`. If that fails, the next opening tries again. */
+export async function dropOriginals(folder: string): Promise<void> {
+  const { join, rm } = await importNode();
+  await rm(join(folder, ORIGINALS), { recursive: true, force: true }).catch(() => {});
+}
+
 /** Lends a private copy of the files with records. */
 export async function withCopyOfData<T>(folder: string, use: (copy: string) => Promise<T>): Promise<T> {
   const { copyFile, join, mkdtemp, rm, tmpdir } = await importNode();
   const copy = await mkdtemp(join(tmpdir(), 'gossipstore-'));
   try {
-    for (const file of await filesIn(folder)) {
-      if (DATA_FILE.test(file)) await copyFile(join(folder, file), join(copy, file));
+    for (const source of [folder, join(folder, ORIGINALS)]) {
+      for (const file of await filesIn(source)) {
+        if (DATA_FILE.test(file)) await copyFile(join(source, file), join(copy, file));
+      }
     }
     return await use(copy);
   } finally {
@@ -90,9 +120,10 @@ export async function storesIn(directory: string): Promise<string[]> {
   const node = await importNode();
   const names: string[] = [];
   for (const entry of await filesIn(directory)) {
-    const marked = await markedName(node.join(directory, entry));
+    const folder = node.join(directory, entry);
+    if (!(await isStore(folder).catch(() => false))) continue;
     // If the marker is damaged, the folder tells the name, unless that was shortened.
-    const candidates = marked === undefined ? [] : [marked, new URLSearchParams(`=${entry}`).get('')];
+    const candidates = [await markedName(folder), new URLSearchParams(`=${entry}`).get('')];
     const name = candidates.find((name) => name && folderName(name, node) === entry);
     if (name) names.push(name);
   }
@@ -103,7 +134,7 @@ export async function storesIn(directory: string): Promise<string[]> {
 export async function prepareFolder(folder: string, store: string): Promise<void> {
   const { chmod, join, mkdir, writeFile } = await importNode();
   const files = await filesIn(folder);
-  if (files.length > 0 && !files.includes(MARKER)) {
+  if (files.length > 0 && !(await isStore(folder))) {
     throw invalidOptions('open', `${folder} contains files that are no store; choose another name or directory`);
   }
   await mkdir(folder, { recursive: true, mode: PRIVATE_MODE }).catch(unusable(folder));
