@@ -167,9 +167,8 @@ impl From<ImportError> for Failure {
 impl From<MembersError> for Failure {
     fn from(error: MembersError) -> Self {
         let code = match error {
-            MembersError::Refused(MemberError::NotAnAdmin | MemberError::NotBelow | MemberError::NotAMember) => {
-                "NotAllowed"
-            }
+            MembersError::Refused(MemberError::NotAnAdmin | MemberError::NotBelow | MemberError::NotAMember)
+            | MembersError::StrandedWrites => "NotAllowed",
             MembersError::Refused(MemberError::NoSuchMember | MemberError::NoSuchInvitation) => "NoSuchMember",
             MembersError::Refused(MemberError::TooManyMembers) => "TooManyMembers",
             MembersError::Refused(_) => "InvalidOptions",

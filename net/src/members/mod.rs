@@ -60,6 +60,8 @@ pub enum MembersError {
     Refused(MemberError),
     /// The store has mailboxes, and none has answered. Nothing was changed.
     MailboxUnreachable,
+    /// The member has stranded writes, which its removal would give up. Nothing was changed.
+    StrandedWrites,
     /// The name of the store or its relays do not fit an invitation. Nothing was changed.
     Invitation(InvitationError),
     /// The store is closed, or the change is made but not durable.
@@ -107,7 +109,8 @@ impl Members {
     /// stay. With `force`, the change is also made if none answers.
     ///
     /// # Errors
-    /// Fails if this member is no admin above the other, or if no mailbox answers.
+    /// Fails if this member is no admin above the other. Without `force`, it also fails if no
+    /// mailbox answers, or if a removal would give up stranded writes.
     pub async fn set_role(&self, member: MemberId, role: Option<MemberRole>, force: bool) -> Result<(), MembersError> {
         let role = role.map(Into::into);
         // The log of a mailbox may have the member, or another role for it.
@@ -116,8 +119,18 @@ impl Members {
             Err(error) if error != MemberError::NoSuchMember => return Err(error.into()),
             Ok(false) => Vec::new(),
             _ => {
-                self.valid_packs((role < Some(Role::Writer)).then_some(member), force)
-                    .await?
+                let demoted = (role < Some(Role::Writer)).then_some(member);
+                let was_writer = self.is_writer(member);
+                let mut reading = self.read_mailboxes(demoted).await;
+                if !was_writer && self.is_writer(member) {
+                    // The mailboxes that answered before this was known have got no notice.
+                    reading = self.read_mailboxes(demoted).await;
+                }
+                let vector = self.store.read(|replica| replica.vector().clone());
+                if role.is_none() && !force && reading.lists.iter().any(|list| list.has_stranded_of(member, &vector)) {
+                    return Err(MembersError::StrandedWrites);
+                }
+                reading.checked_packs(force)?
             }
         };
         self.change(|roster, now| Ok(roster.set_role(member, role, &packs, now)?))
@@ -134,7 +147,7 @@ impl Members {
             let id = ids.find(|id| id.to_string() == invitation).unwrap_or_default();
             roster.check_revoke(&id).map(|_| id)
         })?;
-        let packs = self.valid_packs(None, force).await?;
+        let packs = self.read_mailboxes(None).await.checked_packs(force)?;
         self.change(|roster, now| Ok(roster.revoke(&id, &packs, now)?)).await
     }
 
@@ -194,6 +207,13 @@ impl Members {
         Ok(())
     }
 
+    fn is_writer(&self, member: MemberId) -> bool {
+        self.store.read_roster(|roster, _| {
+            let mut found = roster.log().find_members(&member.0);
+            found.any(|member| member.role >= Some(Role::Writer))
+        })
+    }
+
     /// Changes the roster, and waits until that is durable.
     async fn change<T>(
         &self,
@@ -208,15 +228,7 @@ impl Members {
         Ok(result)
     }
 
-    /// Returns the valid packs of the mailboxes that answer, after merging their logs.
-    async fn valid_packs(&self, demoted: Option<MemberId>, force: bool) -> Result<Vec<PackHash>, MembersError> {
-        let reading = self.read_mailboxes(demoted).await;
-        if !force {
-            reading.check_answered()?;
-        }
-        Ok(reading.valid_packs())
-    }
-
+    /// Returns the lists of the mailboxes that answer, after merging their logs.
     async fn read_mailboxes(&self, demoted: Option<MemberId>) -> Reading {
         let mut events = self.store.subscribe(Some(WatchedPrefixes::default()));
         while self.store.is_connecting_to_mailbox() && events.next().await.is_some() {}
@@ -251,6 +263,13 @@ impl Reading {
             true => Err(MembersError::MailboxUnreachable),
             false => Ok(()),
         }
+    }
+
+    fn checked_packs(&self, force: bool) -> Result<Vec<PackHash>, MembersError> {
+        if !force {
+            self.check_answered()?;
+        }
+        Ok(self.valid_packs())
     }
 
     fn valid_packs(&self) -> Vec<PackHash> {
@@ -302,7 +321,10 @@ impl fmt::Display for MembersError {
         match self {
             Self::Refused(error) => error.fmt(f),
             Self::MailboxUnreachable => f.write_str(
-                "no mailbox has answered, so writes and newcomers that only a mailbox knows would be lost; try again when online, or pass `force`",
+                "no mailbox has answered, so writes and newcomers that only a mailbox knows would be lost; try again when online; a removal can also be made with `force`",
+            ),
+            Self::StrandedWrites => f.write_str(
+                "this member has stranded writes, which its removal would give up; accept them first, make it a reader for now, or pass `force`",
             ),
             Self::Invitation(error) => error.fmt(f),
             Self::Store(error) => error.fmt(f),

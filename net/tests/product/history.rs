@@ -28,6 +28,7 @@ pub struct Call {
     pub device: usize,
     /// Its last event.
     pub dot: Dot,
+    /// Its timestamp, which stays ahead after a clock was corrected.
     pub time: Time,
     pub is_acknowledged: bool,
     pub effect: Effect,

@@ -268,7 +268,10 @@ impl World {
                 } else {
                     Promise::MailboxHasWrites
                 };
-                self.report(promise, format!("relay {relay} lacks the call {at}"));
+                self.report(
+                    promise,
+                    format!("relay {relay} lacks the call {at}: {:?}", store.status().mailboxes),
+                );
             }
         }
         let shown = self.shown_files(&store, &time);

@@ -87,6 +87,8 @@ pub struct World {
     pub calls_at_loss: usize,
     pub files: BTreeMap<i64, Reference>,
     pub backups: Vec<Backup>,
+    /// The most that a clock has been ahead, in milliseconds.
+    pub clock_lead: u64,
     pub has_restored: bool,
     pub has_dropped_relay: bool,
     /// For each relay, whether a removal was made without it, or it has lost data since one.
@@ -125,6 +127,7 @@ impl World {
             calls_at_loss: 0,
             files: BTreeMap::new(),
             backups: Vec::new(),
+            clock_lead: 0,
             has_restored: false,
             has_dropped_relay: false,
             has_missed_removal: [false; RELAYS],
@@ -137,7 +140,9 @@ impl World {
     }
 
     pub fn run(&mut self, setup: Setup) {
-        self.begin(setup);
+        self.network.has_links = self.random.chance(60);
+        let people = 2 + self.random.below(3);
+        self.begin(setup, people);
         let share = self.random.pick(&[35, 50, 80]);
         let kinds = KINDS.iter().filter(|_| self.random.chance(share));
         let kinds = Vec::from_iter(
@@ -204,9 +209,8 @@ impl World {
         self.check()
     }
 
-    fn begin(&mut self, setup: Setup) {
-        self.network.has_links = self.random.chance(60);
-        for device in 0..2 + self.random.below(3) {
+    fn begin(&mut self, setup: Setup, people: usize) {
+        for device in 0..people {
             let mut options = Options::new("store").secret(Secret::new(self.random.bytes()));
             options.mutated = Mutated::new(setup.bug);
             options.files = self.random.pick(&[
@@ -370,6 +374,7 @@ impl World {
             false => 0,
         };
         system.set_wall_time(Timestamp(self.network.now.saturating_add_signed(error)));
+        self.clock_lead = self.clock_lead.max(error.max(0).unsigned_abs());
         let person = &mut self.people[device];
         person.lag = person.lag.max(error.min(0).unsigned_abs());
         person.undo_steps.iter_mut().for_each(|step| step.keeps_files_until = 0);
@@ -463,4 +468,42 @@ impl World {
             }
         }
     }
+}
+
+#[test]
+fn a_change_of_their_author_gives_up_no_stranded_writes() {
+    const AUTHOR: usize = 1;
+    const REMOVED: usize = 2;
+    let set_role = |world: &mut World, device: usize, role, force| {
+        let members = world.store(OWNER).members();
+        let id = world.people[device].id;
+        let result = world.call(OWNER, async move { members.set_role(id, role, force).await });
+        world.wait(MINUTE);
+        result
+    };
+    let mut world = World::new(0);
+    world.relays = vec![0];
+    world.begin(Setup::default(), 3);
+    world.open(AUTHOR);
+    world.open(REMOVED);
+    world.wait(2 * MINUTE);
+    world.switch_network(OWNER);
+    world.network.update_connections();
+    world.count(AUTHOR);
+    world.wait(2 * MINUTE);
+    let written = world.vector(AUTHOR);
+    world.close(AUTHOR);
+    world.lose_mailbox(0);
+    world.network.update_connections();
+    set_role(&mut world, REMOVED, None, true).unwrap();
+    world.close(REMOVED);
+    world.switch_network(OWNER);
+    world.network.update_connections();
+
+    let refused = Err(gossipstore_net::MembersError::StrandedWrites);
+    assert_eq!(set_role(&mut world, AUTHOR, None, false), refused);
+    set_role(&mut world, AUTHOR, Some(MemberRole::Reader), false).unwrap();
+    assert!(accept_stranded_writes(&mut world.network, OWNER));
+    set_role(&mut world, AUTHOR, None, false).unwrap();
+    assert!(world.vector(OWNER).dominates(&written));
 }

@@ -340,7 +340,7 @@ impl World {
             self.history.calls.len()
         ));
         self.history.calls.push(Call {
-            time: self.time(device),
+            time: *self.time(device).start()..=self.time(device).end() + self.clock_lead,
             device,
             dot,
             is_acknowledged,

@@ -247,6 +247,20 @@ impl Log {
         !self.bugs.has(LogBug::PacksIgnored) && valid.any(|operation| may_write(&operation.draft.member))
     }
 
+    /// Iterates over the members that have lost the right to write since an earlier state of the
+    /// log, even if they have it again.
+    pub fn demoted_since<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = Identity> + 'a {
+        let added = self.valid().filter(|operation| !before.contains(&operation.id));
+        added.filter_map(|operation| {
+            Some(
+                operation
+                    .target()
+                    .filter(|target| target.role < Some(Role::Writer))?
+                    .member,
+            )
+        })
+    }
+
     /// Returns the log with the offered operations, or `None` if they change nothing. `now` is in
     /// seconds since 1970.
     ///

@@ -179,9 +179,9 @@ impl Visit<'_> {
         if let Some(offer) = offer.filter(|offer| !offer.operations.is_empty())
             && let Some(merged) = self.merge(&log, offer.operations)?
         {
-            log = Arc::new(merged);
+            let before = std::mem::replace(&mut log, Arc::new(merged));
             self.store_log(mailbox, &log)?;
-            mailbox.prune_notices(&log);
+            mailbox.end_notices(&before, &log);
         }
         let is_member = self.role(&log).is_some();
         if is_member {

@@ -10,10 +10,11 @@ use core::mem;
 use super::{PackId, Packs, Summary};
 use crate::{
     causality::VersionVector,
-    id::AuthorId,
+    id::{AuthorId, MemberId},
     mailbox::{KeyId, Listed, header::Header},
-    membership::{Log, PackHash, Role},
+    membership::{Log, PackHash},
     mutation::Mutation,
+    wire::WireError,
 };
 
 /// A void pack that a former writer has signed.
@@ -23,15 +24,21 @@ pub(super) struct LatePack {
     pub(super) parent: Option<PackId>,
     pub(super) key: KeyId,
     hash: PackHash,
-    /// The last events of present writers that it adds. `None` if its key is locked.
+    /// The last events of other present members that it adds. `None` if it cannot be read here.
     counts: Option<Summary>,
 }
 
 impl Packs {
-    /// Returns whether a late pack may have events of present writers that are neither in a valid
+    /// Returns whether a late pack may have events of present members that are neither in a valid
     /// pack nor in this vector.
     pub fn has_stranded(&self, vector: &VersionVector) -> bool {
         !self.stranded(vector).is_empty()
+    }
+
+    /// Returns whether a member has events only in late packs. Its removal would give them up.
+    pub fn has_stranded_of(&self, member: MemberId, vector: &VersionVector) -> bool {
+        let mut counts = self.late.iter().flat_map(|pack| pack.counts.iter().flatten());
+        counts.any(|count| count.0.member() == member && self.is_missing(count, vector))
     }
 
     /// Returns the hashes of the stranded packs that can be read here, for an admin to vouch for.
@@ -42,7 +49,7 @@ impl Packs {
 
     /// Returns the stranded packs, and the late ones that they build on.
     pub(super) fn stranded(&self, vector: &VersionVector) -> Vec<&LatePack> {
-        let is_missing = |(author, n): &(AuthorId, u64)| vector.get(author).max(self.vector.get(author)) < *n;
+        let is_missing = |count| self.is_missing(count, vector);
         let mut stranded: Vec<&LatePack> = Vec::new();
         for pack in self.late.iter().rev() {
             let is_needed = pack.counts.as_ref().is_none_or(|counts| counts.iter().any(is_missing))
@@ -56,20 +63,19 @@ impl Packs {
 
     /// Adds a late pack, after its parent.
     pub(super) fn add_late(&mut self, listed: &Listed<'_>, header: &Header<'_>, hash: PackHash, log: &Log) {
-        let mut counts = self
-            .open_summary(listed, header)
-            .and_then(Result::ok)
-            .unwrap_or_default();
+        let summary = self.open_summary(listed, header);
+        let is_unread = self.is_locked(&header.key) || matches!(summary, Some(Err(WireError::Version(_))));
+        let mut counts = summary.and_then(Result::ok).unwrap_or_default();
         counts.retain(|(author, _)| {
             log.find_members(&author.member().0)
-                .any(|member| member.role >= Some(Role::Writer))
+                .any(|member| member.role.is_some() && member.identity != header.signer)
         });
         self.late.push(LatePack {
             id: listed.id,
             parent: listed.parent,
             key: header.key,
             hash,
-            counts: (!self.is_locked(&header.key)).then_some(counts),
+            counts: (!is_unread).then_some(counts),
         });
     }
 
@@ -82,5 +88,9 @@ impl Packs {
                 self.late.push(pack);
             }
         }
+    }
+
+    fn is_missing(&self, (author, n): &(AuthorId, u64), vector: &VersionVector) -> bool {
+        vector.get(author).max(self.vector.get(author)) < *n
     }
 }

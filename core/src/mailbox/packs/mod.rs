@@ -224,9 +224,11 @@ impl Packs {
     /// the events of the mailbox, with their values.
     pub fn all_files(&self, store: &Store) -> Option<Vec<FileId>> {
         let is_level = *store.vector() == self.vector || store.mutated().is(Mutation::GarbageNamedWhileBehind);
-
-        // A pack that becomes void brings back the references that it has removed.
-        let is_final = self.others_under_notice.is_empty() && self.self_under_notice.is_none();
+        // A pack that becomes void brings back the references that it has removed. The vector
+        // leaves out such packs of others, but the files that they add have to be known.
+        let is_read =
+            |pack: &Pack| !self.others_under_notice.contains(&pack.signer) || store.vector().dominates(&pack.vector);
+        let is_final = self.self_under_notice.is_none() && self.packs.iter().all(is_read);
         (is_level && is_final && self.is_fully_known() && store.deferred_count() == 0).then(|| {
             let mut ids: Vec<_> = store.files().map(|entry| entry.id).collect();
             ids.dedup();

@@ -38,8 +38,17 @@ impl Mailbox {
         !self.writers_under_notice().contains(&writer) || !kept.any(|pack| ids.iter().any(|id| pack.id == id.0))
     }
 
+    /// Drops the notices whose changes have arrived. A later change may have come with them, and
+    /// have given the right back.
+    pub(in crate::mailboxes) fn end_notices(&mut self, before: &Log, log: &Log) {
+        for writer in log.demoted_since(before) {
+            self.change().notices.retain(|notice| notice.writer != writer.0);
+        }
+        self.prune_notices(log);
+    }
+
     /// Drops the notices of members that may not write by this log.
-    pub(in crate::mailboxes) fn prune_notices(&mut self, log: &Log) {
+    fn prune_notices(&mut self, log: &Log) {
         let notices = &mut self.change().notices;
         notices.retain(|notice| writer_of(notice).and_then(|writer| log.role(&writer)) >= Some(Role::Writer));
         notices.drain(..notices.len().saturating_sub(MEMBERS_MAX));
