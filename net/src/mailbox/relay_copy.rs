@@ -38,6 +38,10 @@ const LAST_REQUEST_DELAY: Duration = Duration::from_millis(500);
 /// WebSockets of a page that is being left before it tells the page.
 const DISCONNECT_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
+/// The pause between a merge that ends during a step and the next read. Without it, a relay that
+/// confirms packs and does not list them would get them in an endless loop.
+const MERGE_READ_DELAY: Duration = Duration::from_secs(1);
+
 /// How long new links wait for the log of a relay, which may have a removal.
 const LOG_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -290,7 +294,7 @@ impl RelayCopy {
             }
             (Ok(Some(_)), _) => {
                 self.is_merged = false;
-                self.schedule.request(Step::Read, now);
+                self.schedule.request(Step::Read, now + MERGE_READ_DELAY);
             }
             // The next visit tries again. Nothing waits for it.
             (Err(error), _) => {

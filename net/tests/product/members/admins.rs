@@ -112,6 +112,9 @@ impl World {
             return self.announce(at);
         };
         let before = before.role(&member);
+        // A relay that has not let this admin in gives it no list, and so misses the removal.
+        let admin = change.draft.member;
+        self.may_lose_writes |= self.relays.iter().any(|relay| relay.log().role(&admin).is_none());
         let pack_count = (0..self.relays.len())
             .flat_map(|relay| self.held_vectors(relay))
             .count();

@@ -72,7 +72,7 @@ const BUGS: [(Mutation, u64); 37] = [
     (Mutation::GossipUnverified, 25),
     (Mutation::GossipOvertakesLog, 13),
     (Mutation::RemovedStaysLinked, 6),
-    (Mutation::ReaderNeverReloads, 35),
+    (Mutation::ReaderNeverReloads, 117),
     (Mutation::ReaderKeepsLies, 105),
     (Mutation::StageSurvivesRemoval, 94),
     (Mutation::ReaderRenewsAuthor, 94),
