@@ -61,7 +61,7 @@ impl Member {
         options.name = STORE_NAME.into();
         options.member_name.clone_from(&arguments.name);
         options.secret = key.as_ref().map(|key| key.secret.clone());
-        options.relays = options.relays.or(key.as_ref().map(|key| key.relays.clone()));
+        options.relays = key.as_ref().map(|key| key.relays.clone());
         options.recovery = key;
         if matches!(arguments.command, Command::Replicate { .. }) {
             options.files = FileLimit::All;

@@ -124,7 +124,10 @@ fn create(options: &Options) -> Result<Membership, OpenError> {
     };
     let secret = options.secret.clone().map_or_else(random, Ok)?;
     Ok(match &options.invitation {
-        Some(invitation) => Membership::by_invitation(secret, invitation.clone()),
+        Some(invitation) => {
+            address::parse(options.relays.as_ref().unwrap_or(&invitation.relays))?;
+            Membership::by_invitation(secret, invitation.clone())
+        }
         None => Membership::of_owner(secret),
     })
 }
@@ -246,6 +249,22 @@ mod tests {
             ..invitation(1, Role::Admin)
         };
         assert_eq!(open(&Options::join(diverted), &mut storage), other_store());
+    }
+
+    #[test]
+    fn only_the_first_invitation_sets_the_relays() {
+        let mut storage = MemoryStorage::default();
+        let mut join = |relay: &str| {
+            let relays = vec![relay.to_owned()];
+            let options = Options::join(Invitation {
+                relays,
+                ..invitation(1, Role::Writer)
+            });
+            open(&options, &mut storage).map(|membership| membership.relays)
+        };
+        assert!(matches!(join("nowhere"), Err(OpenError::InvalidRelayAddress { .. })));
+        assert_eq!(join(RELAY).unwrap(), [RELAY]);
+        assert_eq!(join("wss://other.test").unwrap(), [RELAY]);
     }
 
     #[test]

@@ -26,7 +26,8 @@ pub struct Options {
     /// The name that the member takes, unless it has one.
     pub member_name: Option<String>,
     /// The multiaddresses of the relays, each ending in `/p2p/<peer id>`. With an empty list the
-    /// store stays on this device. If omitted, the relays of the last opening are used.
+    /// store stays on this device. If omitted, the relays of the last opening are used, and at the
+    /// first opening those of the invitation.
     pub relays: Option<Vec<String>>,
     /// STUN and TURN servers, which help two browsers behind routers to connect directly. If
     /// omitted, the STUN servers of the relays are used.
@@ -134,7 +135,7 @@ impl Options {
     pub fn join(invitation: Invitation) -> Self {
         Self {
             invitation: Some(invitation.clone()),
-            ..Self::new(invitation.name).relays(invitation.relays)
+            ..Self::new(invitation.name)
         }
     }
 

@@ -34,12 +34,10 @@ pub fn read_invitation(text: &str) -> Result<JsValue, Failure> {
     })
 }
 
-/// Returns the id of the store and the relays of a recovery copy. Nothing if it is damaged.
+/// Returns the id of the store of a recovery copy. Nothing if it is damaged.
 #[wasm_bindgen(js_name = readRecoveryCopy)]
-pub fn read_recovery_copy(text: &str) -> Vec<String> {
-    Membership::from_text(text).map_or_else(Vec::new, |copy| {
-        [copy.store.to_string()].into_iter().chain(copy.relays).collect()
-    })
+pub fn read_recovery_copy(text: &str) -> Option<String> {
+    Membership::from_text(text).map(|copy| copy.store.to_string())
 }
 
 /// Returns the id that the member with this secret has in a store.

@@ -299,3 +299,19 @@ it('rescues nothing of a store that is not there', async () => {
   expect(await GossipStore.rescue('notes', { storage: { directory } })).toBeUndefined();
   expect(readdirSync(directory)).toEqual([]);
 });
+
+it('keeps its relays when a link names others', async () => {
+  const storage = { directory };
+  const relays = ['ws://127.0.0.1:2'];
+  const own = await GossipStore.open('notes', { storage, relays });
+  const other = await GossipStore.join(await own.invite(), {
+    name: 'notes',
+    storage: 'memory',
+    relays: ['ws://127.0.0.1:3'],
+  });
+  const link = await other.invite();
+  await Promise.all([own.close(), other.close()]);
+  const again = await GossipStore.join(link, { storage });
+  expect([again.name, again.status.relays.map(({ address }) => address)]).toEqual(['notes', relays]);
+  await again.close();
+});

@@ -12,9 +12,6 @@ import { type CheckedOptions, checkOpen, type StorageOption } from '../options.j
 import { exists } from '../storage/list.js';
 import { checkInvitation, checkJoin, decode, type JoinOptions, nameSuffix } from './invitation.js';
 
-/** The highest number of relays of a store. */
-const RELAYS_MAX = 16;
-
 /** How many characters of an invitation's name are kept, so that the longer name fits another. */
 const NAME_CHARS_MAX = 60;
 
@@ -22,7 +19,6 @@ const NAME_CHARS_MAX = 60;
 interface Resident {
   /** Its id; `undefined` if it cannot be read. */
   readonly store: string | undefined;
-  readonly relays: readonly string[];
 }
 
 /**
@@ -51,9 +47,9 @@ export async function join<S>(
     const isFree = freeNames.includes(name) && resident?.store === undefined;
     if (!isMember && !isFree) continue;
 
-    // An old invitation must not replace relays that were chosen later.
-    const relays = [...new Set([...(resident?.relays ?? []), ...decoded.relays])].slice(0, RELAYS_MAX);
-    return open({ ...checked, name, invitation: text, store: decoded.store, relays: checked.relays ?? relays });
+    // Anybody who knows the id of a store can make a link to it that names other relays.
+    const relays = checked.relays ?? (resident ? undefined : decoded.relays);
+    return open({ ...checked, name, invitation: text, store: decoded.store, relays });
   }
   const reason = `this device has a store named \`${checked.name}\`, and it is not the store of the invitation`;
   throw new GossipStoreError('NameTaken', `${reason}; give this one another name`);
@@ -67,15 +63,15 @@ export async function hasStore(name: string, storage: StorageOption): Promise<bo
 async function residentOf(name: string, storage: StorageOption): Promise<Resident | undefined> {
   try {
     const recovery = recoveryOf(name, storage);
-    const [store, ...relays] = recovery === undefined ? [] : (await loadWasm()).readRecoveryCopy(recovery);
-    if (store !== undefined) return { store, relays };
+    const store = recovery === undefined ? undefined : (await loadWasm()).readRecoveryCopy(recovery);
+    if (store !== undefined) return { store };
     const place = await placeOf(name, storage);
     if (!(await exists(name, place))) return undefined;
-    return await inspect(name, place, async ({ state }) => ({ store: state.opened.store, relays: [] }));
+    return await inspect(name, place, async ({ state }) => ({ store: state.opened.store }));
   } catch (error) {
     const failure = toFailure(error);
     if (failure.code !== 'StorageUnreadable') throw toError(failure);
-    return { store: undefined, relays: [] };
+    return { store: undefined };
   }
 }
 
