@@ -82,9 +82,15 @@ pub(super) struct Relay {
 
 impl Relay {
     /// Returns `None` if the relay is not connected, or keeps no mailboxes.
-    pub(super) fn new(status: &RelayStatus) -> Option<Self> {
-        let services = status.services.filter(|services| services.has_mailboxes)?;
-        let peer = status.peer.filter(|_| status.state == RelayState::Connected)?;
+    ///
+    /// Addresses with one identity share a connection, but each is asked for its mailbox: a hostile
+    /// relay can pass the connection on to an honest one, and answer for the mailbox itself.
+    pub(super) fn new(status: &RelayStatus, all: &[RelayStatus]) -> Option<Self> {
+        let peer = status.peer?;
+        let connected = all
+            .iter()
+            .find(|relay| relay.peer == Some(peer) && relay.state == RelayState::Connected)?;
+        let services = connected.services.filter(|services| services.has_mailboxes)?;
         Self::at(&status.address, peer, services.is_in_cluster)
     }
 

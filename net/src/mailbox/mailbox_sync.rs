@@ -232,7 +232,7 @@ impl MailboxSync {
                 || RelayCopy::new(address.clone(), self.visitor.is_some()),
                 |index| before.swap_remove(index),
             );
-            let relay = status.and_then(Relay::new);
+            let relay = status.and_then(|status| Relay::new(status, &self.relays));
             if relay.as_ref() != copy.client.as_ref().map(|client| &client.relay) {
                 has_lost_relay |= relay.is_none();
                 let client = relay.map(|relay| Client::new(Arc::clone(&self.store), Arc::clone(&self.http), relay));

@@ -22,7 +22,7 @@ use gossipstore_core::{
 };
 use gossipstore_net::{
     MailboxState::Waiting,
-    Secret, SyncState,
+    Secret, Status, SyncState,
     mailbox::{HttpClient, HttpError, NativeHttpClient, Referrals},
     storage::Pending,
 };
@@ -347,5 +347,39 @@ async fn a_false_pack_does_not_block_the_writes_of_others() {
         if is_sealed {
             until_saved(&cat).await;
         }
+    }
+}
+
+#[tokio::test]
+async fn an_address_that_passes_the_connection_on_does_not_switch_the_other_off() {
+    struct Withholding(&'static str);
+    impl HttpClient for Withholding {
+        fn post(&self, url: &str, body: Vec<u8>, bytes_max: usize, timeout: Duration) -> Pending<Answer> {
+            match url.contains(self.0) {
+                true => Box::pin(std::future::pending()),
+                false => NativeHttpClient::default().post(url, body, bytes_max, timeout),
+            }
+        }
+    }
+    let relay = start().await;
+    fill(&relay).await;
+    let hosts = ["127.0.0.1", "localhost"];
+    for hostile in hosts {
+        let member = Member::open_at(
+            "mailbox",
+            hosts.map(|host| format!("ws://{host}:{}", relay.socket.port())),
+        );
+        let is_doubled = |status: &Status| status.relays.iter().any(|relay| relay.error.is_some());
+        member.until_status("one connection", is_doubled).await;
+        tokio::spawn(
+            member
+                .handle
+                .mailboxes(Withholding(hostile), Referrals::default())
+                .run(),
+        );
+        member
+            .until_status("the data", |status| status.storage.used_bytes > 0)
+            .await;
+        member.close().await;
     }
 }
