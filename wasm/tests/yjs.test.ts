@@ -196,6 +196,25 @@ it('skips cursors that it cannot read, and shows others again when their tab ret
   await Promise.all([mine.destroy(), theirs.destroy()]);
 });
 
+it.each([
+  ['#30bced33', true],
+  ['hsl(120deg 50% 50% / .5)', true],
+  ['red;position:fixed;inset:0', false],
+  ['url(//a.test)', false],
+  [['red;inset:0'], false],
+])('shows a cursor of the colour %j under the name of its member', async (color, isKept) => {
+  const [ada, eve] = [await member(), await member()];
+  await eve.members.setName('Eve');
+  await connect(ada, eve);
+  await expect.poll(() => ada.members.get(eve.me)?.name).toBe('Eve');
+  const [mine, theirs] = [(await editor(ada)).provider, (await editor(eve)).provider];
+  const colours = { color, colorLight: color };
+  theirs.awareness.setLocalStateField('user', { name: 'Ben', ...colours });
+  const user = { name: 'Eve', ...(isKept && colours) };
+  await expect.poll(() => mine.awareness.getStates().get(theirs.doc.clientID)).toEqual({ user });
+  await Promise.all([mine.destroy(), theirs.destroy()]);
+});
+
 it.each(seeds(4))('ends with all edits of all editors, whatever happens to the entries (seed %i)', async (seed) => {
   const random = seededRandom(seed);
   const pick = <T>(items: readonly T[]) => items[Math.floor(random() * items.length)] as T;

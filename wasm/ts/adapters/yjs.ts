@@ -32,7 +32,7 @@ export class GossipProvider {
     this.#log = new UpdateLog(store, name, doc, this);
     this.whenSynced = this.#log.loaded;
     const channel = store.presence.channel<Cursor>(`yjs/${name}`);
-    this.#cursors = new Cursors(doc, channel, this, (error) => store.reportError(error));
+    this.#cursors = new Cursors(doc, channel, this, store);
     this.awareness = this.#cursors.awareness;
   }
 

@@ -1,8 +1,14 @@
 /** Shares the awareness of a Yjs document, such as cursors, as the presence of a store. */
-import { Awareness, applyAwarenessUpdate, encodeAwarenessUpdate, removeAwarenessStates } from 'y-protocols/awareness';
+import {
+  Awareness,
+  applyAwarenessUpdate,
+  encodeAwarenessUpdate,
+  modifyAwarenessUpdate,
+  removeAwarenessStates,
+} from 'y-protocols/awareness';
 import type { Doc } from 'yjs';
 import type { Failure } from '../engine/host.js';
-import type { PresenceChannel } from '../replicated-store.js';
+import type { GossipStore, PresenceChannel } from '../replicated-store.js';
 
 /** The state of one editor. */
 export interface Cursor {
@@ -10,22 +16,25 @@ export interface Cursor {
   readonly update: Uint8Array;
 }
 
+/** A CSS colour: a name, hexadecimal digits, or a function of numbers. */
+const COLOUR = /^(#?\w+|(rgba?|hsla?|hwb|(ok)?l(ab|ch))\([\w\s.,%/-]*\))$/i;
+
 export class Cursors {
   readonly awareness: Awareness;
   readonly #channel: PresenceChannel<Cursor>;
   readonly #origin: unknown;
-  readonly #reportError: (error: unknown) => void;
+  readonly #store: GossipStore;
   readonly #unsubscribe: () => void;
   /** The clients whose cursors are shown. */
   #clients = new Set<number>();
   /** The tabs whose cursors cannot be read. Each is reported once. */
   #unreadable = new Set<string>();
 
-  constructor(doc: Doc, channel: PresenceChannel<Cursor>, origin: unknown, reportError: (error: unknown) => void) {
+  constructor(doc: Doc, channel: PresenceChannel<Cursor>, origin: unknown, store: GossipStore) {
     this.awareness = new Awareness(doc);
     this.#channel = channel;
     this.#origin = origin;
-    this.#reportError = reportError;
+    this.#store = store;
     this.awareness.on('update', this.#publish);
     this.#unsubscribe = channel.subscribe(() => this.#show());
     this.#show();
@@ -46,7 +55,7 @@ export class Cursors {
       }
     } catch (error) {
       // Yjs also renews the state from a timer, where nobody could catch this.
-      this.#reportError(error);
+      this.#store.reportError(error);
     }
   };
 
@@ -54,14 +63,18 @@ export class Cursors {
   #show(): void {
     const clients = new Set<number>();
     const unreadable = new Set<string>();
-    for (const { id, value } of this.#channel.others) {
+    for (const { id, by, value } of this.#channel.others) {
       try {
-        applyAwarenessUpdate(this.awareness, value.update, this.#origin);
+        const update = modifyAwarenessUpdate(value.update, (state) =>
+          sanitize(state, this.#store.members.get(by)?.name),
+        );
+        applyAwarenessUpdate(this.awareness, update, this.#origin);
         if (value.client !== this.awareness.clientID) clients.add(value.client);
       } catch (cause) {
         unreadable.add(id);
         const message = `the cursor of the tab ${id} cannot be shown and is skipped; that tab may need an update`;
-        if (!this.#unreadable.has(id)) this.#reportError({ code: 'ValueCorrupt', message, cause } satisfies Failure);
+        if (!this.#unreadable.has(id))
+          this.#store.reportError({ code: 'ValueCorrupt', message, cause } satisfies Failure);
       }
     }
     const departed = [...this.#clients].filter((client) => !clients.has(client));
@@ -71,4 +84,15 @@ export class Cursors {
     this.#clients = clients;
     this.#unreadable = unreadable;
   }
+}
+
+/** Editors put the colours of `user` into a `style` attribute, and even a reader has a cursor. */
+function sanitize(state: { user?: object } | null, name: string | undefined): unknown {
+  if (!state?.user || typeof state.user !== 'object') return state;
+  const isSafe = ([key, value]: [string, unknown]) =>
+    !/^color(Light)?$/.test(key) || (typeof value === 'string' && COLOUR.test(value));
+  return {
+    ...state,
+    user: { ...Object.fromEntries(Object.entries(state.user).filter(isSafe)), ...(name && { name }) },
+  };
 }
