@@ -193,3 +193,25 @@ it('passes files over a simulated network', async () => {
   expect(await same(await read(ben, 'a'), contents(2 * CHUNK))).toBe(true);
   await network.close();
 });
+
+it.each([
+  ['text/html'],
+  ['image/svg+xml'],
+  ['application/xhtml+xml'],
+  ['text/xsl'],
+  ['multipart/x-mixed-replace'],
+  [''],
+  ['image/png,text/html'],
+  ['image/png;a=b,text/html', 'image/png'],
+  ['text/plain; charset=utf-8', 'text/plain;charset=utf-8'],
+  ['video/webm;codecs=vp9', 'video/webm;codecs=vp9'],
+])(
+  'gives the blob of a file of type "%s" no type that runs scripts',
+  async (type, safe = 'application/octet-stream') => {
+    const store = await member();
+    await store.set('file', new Blob(['<script></script>'], { type }));
+    const file = (await store.get('file')) as StoredFile;
+    expect((await file.blob()).type).toBe(safe);
+    expect((await file.blob({ allowScripts: true })).type).toBe(type);
+  },
+);

@@ -20,7 +20,7 @@ export type { WasmSource } from './engine/wasm-source.js';
 export { type ErrorCode, GossipStoreError } from './errors.js';
 export { ConflictEvent, StatusEvent, StoreErrorEvent, type StoreEventMap, SyncProgressEvent } from './events.js';
 export type { ExportOptions, RestoreOptions } from './files/backup.js';
-export { type ReadOptions, type Storable, StoredFile } from './files/stored-file.js';
+export { type BlobOptions, type ReadOptions, type Storable, StoredFile } from './files/stored-file.js';
 export type {
   Access,
   FilesStatus,

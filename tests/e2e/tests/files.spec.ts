@@ -80,3 +80,19 @@ test.describe('without a mailbox', () => {
     await expect.poll(() => ada.status).toMatchObject({ sync: 'saved', pending: 0 });
   });
 });
+
+test('a file that is opened from its object URL runs scripts only if the app allows it', async ({ join }) => {
+  const { page } = await join('Ada');
+  const show = (allowScripts: boolean) =>
+    page.evaluate(async (allowScripts) => {
+      const { store } = window.gossipstore as { store: GossipStore };
+      const svg = '<svg xmlns="http://www.w3.org/2000/svg" onload="top.document.title = 1234"/>';
+      await store.set('file', new Blob([svg], { type: 'image/svg+xml' }));
+      const src = URL.createObjectURL(await ((await store.get('file')) as StoredFile).blob({ allowScripts }));
+      document.body.append(Object.assign(document.createElement('iframe'), { src }));
+    }, allowScripts);
+  await Promise.all([page.waitForEvent('download'), show(false)]);
+  await expect(page).not.toHaveTitle('1234');
+  await show(true);
+  await expect(page).toHaveTitle('1234');
+});

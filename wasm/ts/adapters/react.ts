@@ -4,6 +4,7 @@
  */
 import { useCallback, useEffect, useRef, useState, useSyncExternalStore } from 'react';
 import type {
+  BlobOptions,
   Collection,
   FieldEditor,
   Member,
@@ -119,10 +120,13 @@ const FILE_RETRY_DELAY_MS = 2_000;
  * Fetches a file, and renders an object URL of it: `<img src={useFileUrl(card.photo).url} />`. The
  * fetch is cancelled and the URL revoked when the file changes or the component is unmounted.
  *
- * The file's type is the writer's choice. Show the URL in `img`, `video` or `audio`, or as a link
- * with `download`: a page that is opened from it runs with the rights of your own.
+ * The URL runs no scripts, so `img` shows an SVG file only with `allowScripts`; see
+ * `StoredFile.blob`.
  */
-export function useFileUrl(file: StoredFile | null | undefined): FileUrl {
+export function useFileUrl(
+  file: StoredFile | null | undefined,
+  { allowScripts }: Pick<BlobOptions, 'allowScripts'> = {},
+): FileUrl {
   const [state, setState] = useState({ ...NO_URL, id: '' });
   const id = file?.id;
   // All objects of one id have the same bytes.
@@ -135,7 +139,11 @@ export function useFileUrl(file: StoredFile | null | undefined): FileUrl {
     let retry: ReturnType<typeof setTimeout> | undefined;
     const load = async () => {
       try {
-        const blob = await file.blob({ signal, onProgress: (done, total) => update({ progress: done / total }) });
+        const blob = await file.blob({
+          allowScripts,
+          signal,
+          onProgress: (done, total) => update({ progress: done / total }),
+        });
         if (!signal.aborted) url = URL.createObjectURL(blob);
         update({ url, progress: 1 });
       } catch (error) {
@@ -150,7 +158,7 @@ export function useFileUrl(file: StoredFile | null | undefined): FileUrl {
       if (url) URL.revokeObjectURL(url);
       setState({ ...NO_URL, id: '' });
     };
-  }, [id]);
+  }, [id, allowScripts]);
   return state.id === id ? state : NO_URL;
 }
 

@@ -1,5 +1,5 @@
 /** A file as a value. The rules are in `core/src/files`. */
-import { checkFunction, checkOptions, checkSignal, invalidOptions } from '../check.js';
+import { checkFlag, checkFunction, checkOptions, checkSignal, invalidOptions } from '../check.js';
 
 /** The length of each chunk but the last, in bytes (`CHUNK_BYTES` in core). */
 export const CHUNK_BYTES = 512 * 1024;
@@ -14,6 +14,9 @@ const READ_AHEAD = 4;
 
 /** How many chunks are copied into a `Blob` at once. A browser may move that to its disk. */
 const CHUNKS_PER_BLOB = 8;
+
+/** The media types in which browsers run no script with the rights of the page. */
+const INERT_TYPE = /^((image|audio|video|font)\/(?!.*(svg|xml))[\w.-]+|text\/(plain|csv)|application\/(json|pdf))$/;
 
 type Bytes = Uint8Array<ArrayBuffer>;
 
@@ -31,6 +34,14 @@ export interface ReadOptions {
   signal?: AbortSignal | undefined;
   /** Called with the number of bytes that have arrived, and the size. */
   onProgress?: ((done: number, total: number) => void) | undefined;
+}
+
+export interface BlobOptions extends ReadOptions {
+  /**
+   * Whether to keep any type, such as HTML or SVG. If such a file is opened from an object URL, its
+   * scripts run with the rights of your page, and can read its secrets. Default: `false`.
+   */
+  allowScripts?: boolean | undefined;
 }
 
 /** The type `V`, or a `Blob` where it has a `StoredFile`. */
@@ -117,14 +128,20 @@ export class StoredFile {
     return new ReadableStream({ pull }, { highWaterMark: 0 });
   }
 
-  /** Returns the whole file as a `Blob` with its type, for `URL.createObjectURL` or an upload. */
-  async blob(options?: ReadOptions): Promise<Blob> {
+  /**
+   * Returns the whole file as a `Blob`, for `URL.createObjectURL` or an upload. The writer chooses
+   * the type, so it is kept only for images other than SVG, audio, video, fonts, plain text, CSV,
+   * JSON and PDF. All else is `application/octet-stream`, unless `allowScripts` is set.
+   */
+  async blob(options?: BlobOptions): Promise<Blob> {
+    const { allowScripts, ...read } = checkOptions('blob', options, ['signal', 'onProgress', 'allowScripts']);
+    const type = checkFlag('blob', 'allowScripts', allowScripts) ? this.type : inertType(this.type);
     const blobs: Blob[] = [];
     const pieces: Bytes[] = [];
-    for await (const piece of this.#pieces(checkRead('blob', options))) {
+    for await (const piece of this.#pieces(checkRead('blob', read))) {
       if (pieces.push(piece) === CHUNKS_PER_BLOB) blobs.push(new Blob(pieces.splice(0)));
     }
-    return new Blob([...blobs, ...pieces], { type: this.type });
+    return new Blob([...blobs, ...pieces], { type });
   }
 
   /** Returns all bytes. */
@@ -180,6 +197,13 @@ export function checkRead(method: string, options: ReadOptions | undefined): Rea
   const { signal, onProgress } = checkOptions(method, options, ['signal', 'onProgress']);
   if (onProgress !== undefined) checkFunction(method, 'onProgress', onProgress);
   return { signal: checkSignal(method, signal), onProgress };
+}
+
+/** A browser guesses a missing type, and a parameter can hide a second one behind a comma. */
+function inertType(type: string): string {
+  const [essence = '', ...parameters] = type.toLowerCase().split(/\s*;\s*/);
+  if (!INERT_TYPE.test(essence)) return 'application/octet-stream';
+  return [essence, ...parameters.filter((parameter) => /^\w+=[\w.-]+$/.test(parameter))].join(';');
 }
 
 /** Returns a promise that also rejects when a signal aborts. */
