@@ -56,7 +56,7 @@ export function Bin() {
 /** Offers to bring back each card that is deleted from now on, by anybody. */
 function announceDeletes(board: Board): () => void {
   const announce = async (card: Card) => {
-    const who = card.deletedBy === board.store.me ? 'You' : nameOf(await board.people.get(card.deletedBy));
+    const who = card.deletedBy === board.store.me ? 'You' : nameOf(board.store.members.get(card.deletedBy));
     showToast({
       text: `${who} deleted “${titleOf(card)}”.`,
       action: { label: 'Bring it back', run: () => board.restore(card.id) },

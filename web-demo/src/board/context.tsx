@@ -35,20 +35,25 @@ export function useCanEdit(): boolean {
   return useSyncExternalStore(subscribe, () => canEdit(store));
 }
 
-/** Returns everybody who has ever edited, and the viewers. Those cannot write a row, but have names as members. */
+/**
+ * Returns the members, and former ones who have edited. Any writer can change a row, so it supplies
+ * the name only of a former member.
+ */
 export function usePeople(): readonly Person[] {
   const { store, people } = useBoard();
   const [rows, members] = [useRows(people, { limit: 100 }), useMembers(store)];
   return useMemo(() => {
-    const viewers = members.filter(({ id }) => !rows.some((row) => row.id === id));
-    return [...rows, ...viewers.map(({ id, name = '' }) => ({ id, name, colour: -1 }))];
+    const people = new Map<string, Person>(rows.map((row) => [row.id, row]));
+    for (const { id, name = '' } of members) people.set(id, { id, name, colour: people.get(id)?.colour ?? -1 });
+    return [...people.values()];
   }, [rows, members]);
 }
 
 export const colourOf = (person: Person | undefined): string =>
   COLOURS[(person?.colour ?? -1) % COLOURS.length] ?? UNKNOWN_COLOUR;
 
-export const nameOf = (person: Person | undefined): string => person?.name.trim().slice(0, 30) || 'Somebody';
+export const nameOf = (person: { name?: string | undefined } | undefined): string =>
+  person?.name?.trim().slice(0, 30) || 'Somebody';
 
 export function useNameOf(): (by: string) => string {
   const people = usePeople();

@@ -70,10 +70,18 @@ export class Board {
   /** Gives this device a person, unless it has one: by default, the next free name and colour. */
   async introduce(person?: { name?: string; colour: number }) {
     const colour = person?.colour ?? Math.max(2, await this.people.count());
-    const name =
-      person?.name ?? this.store.members.get(this.store.me)?.name ?? (NAMES[colour % NAMES.length] as string);
+    const known = this.store.members.get(this.store.me)?.name;
+    const name = known ?? person?.name ?? (NAMES[colour % NAMES.length] as string);
+    if (known === undefined) await this.store.members.setName(name);
     // Unlike `insert`, this is no step for `undo`.
     await this.people.insertMany([{ id: this.store.me, name, colour }]);
+  }
+
+  /** Changes the own name. The row has a copy, for the time after the membership. */
+  async rename(name: string) {
+    const { members, me } = this.store;
+    await members.setName(name);
+    if (canEdit(this.store) && (await this.people.get(me))) await this.people.update(me, { name });
   }
 
   /** Moves a card so that it has this index in a day, or else to the day's end. */

@@ -1,8 +1,8 @@
 // The people of this board, and the other boards of this browser.
 import type { MemberRole } from '@gossipstore/core';
-import { useField, useMembers, useRow } from '@gossipstore/core/react';
+import { useMembers } from '@gossipstore/core/react';
 import { useEffect, useState } from 'react';
-import { Face, useBoard, useCanEdit, useNameOf, usePeople, usePresent } from '../board/context.js';
+import { Face, useBoard, useNameOf, usePeople, usePresent } from '../board/context.js';
 import { useTripTitle } from '../board/trip-title.js';
 import { Dialog } from './dialog.js';
 import { MemberList } from './members.js';
@@ -69,31 +69,28 @@ export function People({ settings }: { settings: Settings }) {
   );
 }
 
-/** A viewer cannot change its row, so its name is that of the member. A visitor has neither. */
+/** A visitor is no member, and so has no name. */
 function OwnName() {
-  const { store, people } = useBoard();
-  const row = useRow(people, store.me);
-  const field = useField(people, row, 'name');
+  const board = useBoard();
+  const { store } = board;
   const me = useMembers(store).find(({ id }) => id === store.me);
-  const asMember = {
-    defaultValue: row?.name ?? me?.name,
-    disabled: row !== undefined,
-    onBlur: ({ target: { value } }: { target: HTMLInputElement }) =>
-      value !== (me?.name ?? '') && store.members.setName(value),
+  const [typed, setTyped] = useState<string>();
+  const rename = (name: string) => {
+    setTyped(name);
+    return board.rename(name);
   };
-  const canEdit = useCanEdit();
   if (!me) return null;
   return (
     <div className="people">
       <div className="row">
         <Face by={store.me} />
         <input
-          key={String(canEdit)}
           className="field grow"
           aria-label="Your name"
           placeholder="Your name"
           maxLength={30}
-          {...(canEdit ? field : asMember)}
+          value={typed ?? me.name ?? ''}
+          onChange={({ target }) => rename(target.value)}
         />
         <span className="hint">{ROLES[me.role as MemberRole]}</span>
       </div>

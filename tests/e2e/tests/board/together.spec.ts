@@ -175,6 +175,19 @@ test('data of a hostile member is shown as text or left out', { tag: '@long' }, 
   await expect(ada.page.getByText('this version of the board cannot show')).toBeVisible();
 });
 
+test('a writer cannot rename another member', async ({ pair: [ada, cleo] }) => {
+  await cleo.page.evaluate(async () => {
+    const store = window.gossipstore?.store as NonNullable<typeof window.gossipstore>['store'];
+    for (const { id } of store.members.current)
+      await store.collection('people').upsert(id, { name: 'Troll', colour: 1 });
+    await store.collection('cards', {}).insertMany([{ title: 'Renamed', place: '0/a9' }]);
+  });
+  await expect(ada.card('Renamed')).toBeVisible();
+  await ada.button('People and boards').click();
+  await expect(ada.page.getByLabel('Role of Cleo')).toBeVisible();
+  await expect(ada.page.getByLabel('Troll')).toHaveCount(0);
+});
+
 test('with 2,000 cards and a peer that edits, tasks stay short', { tag: ['@alone', '@long'] }, async ({
   pair: [ada, cleo],
 }) => {
