@@ -1,6 +1,7 @@
 import { cpSync, existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { defineConfig } from 'vite';
+import { securityPolicy } from '../scripts/security-policy.mjs';
 
 const HERE = import.meta.dirname;
 const names = readdirSync(HERE).filter((name) => existsSync(join(HERE, name, 'package.json')));
@@ -15,7 +16,7 @@ const excalidrawFonts = {
 
 export default defineConfig({
   base: './',
-  plugins: [excalidrawFonts],
+  plugins: [excalidrawFonts, securityPolicy],
   build: {
     target: 'es2022',
     chunkSizeWarningLimit: 5_000,

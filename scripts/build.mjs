@@ -38,6 +38,7 @@ export const WASM_TESTS = [
 export const SITE = { '/playground': PLAYGROUND_DIST, '/docs': DOCS_DIST, '/examples': EXAMPLES_DIST, '': DEMO_DIST };
 
 const SITE_STYLE = 'web-demo/src/styles/site.css';
+const SITE_POLICY = 'scripts/security-policy.mjs';
 
 /** The parts that can be built, each after those that it needs. Cargo skips unchanged crates. */
 const PARTS = {
@@ -89,12 +90,15 @@ function buildInspector() {
 
 /** Builds the page in a folder, which also depends on the other paths. */
 function buildPage(label, [folder, ...others], output) {
-  const sources = fingerprint([folder, ...others, 'tsconfig.base.json'], lastBuilt('package'));
+  const sources = fingerprint([folder, ...others, SITE_POLICY, 'tsconfig.base.json'], lastBuilt('package'));
   return unlessBuilt(label, sources, output, () => vite(label, folder));
 }
 
 function buildDocs() {
-  const sources = fingerprint(['docs', 'core/PROTOCOL.md'], `${lastBuilt('package')} ${process.env.GOSSIPSTORE_BASE}`);
+  const sources = fingerprint(
+    ['docs', 'core/PROTOCOL.md', SITE_POLICY],
+    `${lastBuilt('package')} ${process.env.GOSSIPSTORE_BASE}`,
+  );
   return unlessBuilt('docs', sources, DOCS_DIST, () => run('docs', 'npm', ['run', 'build', '--workspace', 'docs']));
 }
 

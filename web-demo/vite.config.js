@@ -1,13 +1,11 @@
-import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { renderToStaticMarkup } from 'react-dom/server';
 import { defineConfig, runnerImport } from 'vite';
 import { VitePWA } from 'vite-plugin-pwa';
+import { integrityOf, securityPolicy } from '../scripts/security-policy.mjs';
 
 const HERE = import.meta.dirname;
-
-const integrityOf = (content) => `sha256-${createHash('sha256').update(content).digest('base64')}`;
 
 /** Renders the sample cards into the page, so that its first paint does not wait for a script. */
 const placeholder = {
@@ -15,26 +13,6 @@ const placeholder = {
   async transformIndexHtml(html) {
     const { module } = await runnerImport(join(HERE, 'src/page/placeholder.tsx'), { logLevel: 'error' });
     return html.replace('<!--placeholder-->', renderToStaticMarkup(module.Placeholder()));
-  },
-};
-
-/** The page may run its own code and wasm, and talk to relays. Data of a peer can load nothing. */
-const contentSecurityPolicy = {
-  name: 'content-security-policy',
-  apply: 'build',
-  transformIndexHtml(html) {
-    const content = [
-      "default-src 'self'",
-      `script-src 'self' 'wasm-unsafe-eval' '${integrityOf(/<script>(.*?)<\/script>/s.exec(html)[1])}'`,
-      // Photos.
-      "img-src 'self' blob:",
-      // The libraries for dragging and for notes insert style elements.
-      "style-src 'self' 'unsafe-inline'",
-      // The relays are a setting, which is read at run time.
-      "connect-src 'self' ws: wss: http: https:",
-      "object-src 'none'; base-uri 'none'; form-action 'none'",
-    ].join('; ');
-    return [{ tag: 'meta', attrs: { 'http-equiv': 'Content-Security-Policy', content }, injectTo: 'head-prepend' }];
   },
 };
 
@@ -54,7 +32,7 @@ export default defineConfig({
   },
   plugins: [
     placeholder,
-    contentSecurityPolicy,
+    securityPolicy,
     VitePWA({
       includeManifestIcons: false,
       manifest: {

@@ -3,6 +3,7 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { defineConfig } from 'vitepress';
 import llmsTxt from 'vitepress-plugin-llms';
 import { ROOT } from '../../scripts/paths.mjs';
+import { withSecurityPolicy } from '../../scripts/security-policy.mjs';
 import api from '../api/typedoc-sidebar.json' with { type: 'json' };
 
 const REPOSITORY = 'https://github.com/gossipstore/gossipstore';
@@ -101,6 +102,7 @@ export default defineConfig({
   },
   vue: { template: { compilerOptions: { isCustomElement: (tag) => tag.startsWith('gossipstore-') } } },
   vite: { plugins: [llmsTxt({ ignoreFiles: ['api/**'], sidebar })] },
+  transformHtml: withSecurityPolicy,
   buildEnd: ({ outDir }) => adaptMarkdownCopies(outDir),
   themeConfig: {
     logo: { src: '/icon.svg', alt: '' },

@@ -1,7 +1,9 @@
 import { defineConfig } from 'vite';
+import { securityPolicy } from '../../scripts/security-policy.mjs';
 
 export default defineConfig({
   base: './',
+  plugins: [securityPolicy],
   build: {
     target: 'es2022',
     // These have `light-dark()`. Its substitute would not follow the theme of the docs.

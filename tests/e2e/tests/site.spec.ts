@@ -1,4 +1,7 @@
 // The docs and the examples, as parts of the site.
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { SITE } from '../../../scripts/build.mjs';
 import { isLong } from '../../../scripts/form.mjs';
 import { expect, expectAccessible, SMALL_PHONE, test } from '../board.ts';
 import { chromiumOnly } from '../world.ts';
@@ -42,3 +45,13 @@ for (const [size, options] of Object.entries({ 'on a desktop': {}, 'at 360 pixel
     }
   });
 }
+
+test('every page has a Content Security Policy before all else', () => {
+  for (const folder of Object.values(SITE)) {
+    const pages = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.html'));
+    const hasPolicy = (name: string) =>
+      readFileSync(join(folder, name), 'utf8').includes('<head><meta http-equiv="Content-Security-Policy"');
+    expect(pages).not.toEqual([]);
+    expect(pages.filter((name) => !hasPolicy(name))).toEqual([]);
+  }
+});
