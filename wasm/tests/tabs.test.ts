@@ -159,7 +159,7 @@ it('rejects `forget` while a tab that does not respond has the database open', a
   expect(await get(first, 'k')).toBeUndefined();
 });
 
-it('adds the relays of an invitation to those that the store has', async () => {
+it('keeps the relays of a store when an invitation names others', async () => {
   const [old, chosen] = [
     '/ip4/127.0.0.1/tcp/1/ws/p2p/12D3KooWEyoppNCUx8Yx66oV9fJnriXwCcXwDDUA2kj6vnc6iDEp',
     '/ip4/127.0.0.1/tcp/2/ws/p2p/12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN',
@@ -175,7 +175,7 @@ it('adds the relays of an invitation to those that the store has', async () => {
     await store.close();
     return { name: store.name, relays };
   }, invitation);
-  expect(joined).toEqual({ name: 'list', relays: [chosen, old] });
+  expect(joined).toEqual({ name: 'list', relays: [chosen] });
 });
 
 it('finds a joined store again after a reload, and opens a link that is pasted into the open page', async () => {
