@@ -100,7 +100,7 @@ fn the_simulation_finds_that_repeating_foreign_packs_strands_writes() {
         bug: Some(Mutation::ForeignPacksRepeated),
         ..Setup::default()
     };
-    println!("seed {}", find(|world| world.has_stranded.get(), setup, 272));
+    println!("seed {}", find(|world| world.has_stranded.get(), setup, 400));
 }
 
 /// A known defect of the membership log. The other schedules avoid it.
