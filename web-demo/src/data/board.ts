@@ -81,7 +81,8 @@ export class Board {
   async rename(name: string) {
     const { members, me } = this.store;
     await members.setName(name);
-    if (canEdit(this.store) && (await this.people.get(me))) await this.people.update(me, { name });
+    // A batch is no step for `undo`, which could not reverse the name of the member.
+    if (canEdit(this.store) && (await this.people.get(me))) await this.people.updateMany([[me, { name }]]);
   }
 
   /** Moves a card so that it has this index in a day, or else to the day's end. */
