@@ -38,8 +38,11 @@ export function portIsFree(port) {
  * of other tests cannot take it before the caller listens, or while a relay is restarted.
  */
 export async function freePort() {
+  // Each worker of Playwright has its own range, or it could take the port of a stopped relay.
+  const worker = process.env.TEST_PARALLEL_INDEX;
+  const first = worker === undefined ? 12_000 : 24_000 + (Number(worker) % 8) * 1_000;
   for (;;) {
-    const port = randomInt(12_000, 32_000);
+    const port = first + randomInt(worker === undefined ? 12_000 : 1_000);
     if (await portIsFree(port)) return port;
   }
 }

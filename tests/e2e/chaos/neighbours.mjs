@@ -19,7 +19,10 @@ export class Neighbours {
   async disturb(id) {
     const n = this.#dice.below(COUNT);
     const store = await this.#open(n);
-    await store.set(`${n}/${id}`, 'x'.repeat(this.#dice.chance(0.1) ? 100_000 : 1));
+    await store.set(`${n}/${id}`, 'x'.repeat(this.#dice.chance(0.1) ? 100_000 : 1)).catch((error) => {
+      // The tab was frozen during the write.
+      if (error.code !== 'Superseded') throw error;
+    });
     if (this.#dice.chance(0.2)) await store.disconnect().then(() => store.reconnect());
     if (this.#dice.chance(0.3)) {
       this.#stores[n] = undefined;
